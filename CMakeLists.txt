@@ -75,7 +75,7 @@ tidegate_module(participant/tablet   USES participant/rowset)
 tidegate_module(participant/compact  USES participant/tablet)
 tidegate_module(participant/index    USES common/expr participant/tablet)
 tidegate_module(participant/link     USES ${COMMON})
-tidegate_module(participant/format   USES common/arrow common/expr ${COMMON}
+tidegate_module(participant/format   USES common/arrow common/expr common/proto
                                      FOREIGN dep_zlib dep_archive)
 tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
 tidegate_module(participant/read     USES common/arrow participant/index participant/link)
@@ -89,7 +89,8 @@ tidegate_program(tidegate-participant participant)
 # ---- client ------------------------------------------------------------------------------------
 tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
-tidegate_module(client/cli           USES client/local_cluster)
+tidegate_module(client/import        USES client participant/format)
+tidegate_module(client/cli           USES client/local_cluster client/import FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 
 enable_testing()

@@ -426,9 +426,12 @@ static int transfer_to_any(struct client *client, const char *target)
         memcpy(client->request.peer, client->addresses[client->current], ADDRESS_BYTES);
         client->request.err = 0;
         int err = transfer(client, target);
-        if (!nothing_sent(client, err) || tried == client->address_count)
+        if (client->request.headers_complete || err == TG_CANCELED || err == TG_NOMEM)
             return err;
         client->current = (client->current + 1) % client->address_count;
+        bool repeatable = nothing_sent(client, err) || strcmp(client->request.method, "GET") == 0;
+        if (!repeatable || tried == client->address_count)
+            return err;
     }
 }
 
@@ -504,11 +507,12 @@ int client_download(struct client *client, const char *target, client_sink *sink
 /* Doris error messages have the form "errCode = 2, detailMessage = TEXT". */
 #define DETAIL "detailMessage = "
 
-static int envelope_error(const struct json_value *root, const struct json_value *data,
-                          struct tg_errmsg *msg)
+int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
 {
-    struct slice text = json_value_text(data);
+    struct slice text = json_value_text(json_value_get(root, "data"));
 
+    if (text.len == 0)
+        text = json_value_text(json_value_get(root, "Message"));
     if (text.len == 0)
         text = json_value_text(json_value_get(root, "msg"));
     if (text.len == 0)
@@ -542,10 +546,25 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
     *data = json_value_get(root, "data");
     if (code != NULL && slice_equal_str(json_value_text(code), "0"))
         return 0;
-    int err = envelope_error(root, *data, msg);
+    int err = client_response_error(root, msg);
     json_doc_close(*doc);
     *doc = NULL;
     *data = NULL;
+    return err;
+}
+
+int client_call(struct client *client, const char *method, const char *target,
+                struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
+{
+    struct http_reply reply = {0};
+    int err = target != NULL ? client_request(client, method, target, NULL, NULL, 0, &reply, msg)
+                             : out_of_memory(msg);
+
+    *doc = NULL;
+    *data = NULL;
+    if (err == 0)
+        err = client_envelope(&reply, doc, data, msg);
+    http_reply_close(&reply);
     return err;
 }
 
@@ -587,6 +606,17 @@ uint64_t client_json_uint(const struct json_value *object, const char *key)
     memcpy(number, text.data, text.len);
     number[text.len] = '\0';
     return strtoull(number, NULL, 10);
+}
+
+void client_target(struct buf *out, const char *db, const char *table, const char *route)
+{
+    buf_append_str(out, "/api/");
+    client_url_encode(db, out);
+    if (table != NULL) {
+        buf_append_str(out, "/");
+        client_url_encode(table, out);
+    }
+    buf_printf(out, "/%s", route);
 }
 
 void client_url_encode(const char *text, struct buf *out)

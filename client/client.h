@@ -24,7 +24,7 @@ struct client;
 
 struct client_options {
     /* Comma-separated [http://]host:port of any nodes; an IPv6 address goes in brackets. A request
-     * moves on to the next only if it could not connect, so it is never applied twice. */
+     * moves on to the next only if it could not connect or is a GET without a response, so it is never applied twice. */
     const char *url;
     const char *user; /* NULL sends no credentials */
     const char *password;
@@ -78,12 +78,19 @@ void http_reply_close(struct http_reply *reply);
  * Errors: TG_REFUSED with the server's message, TG_UNSUPPORTED (unknown route), TG_CORRUPT. */
 int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                     const struct json_value **data, struct tg_errmsg *msg);
+/* Returns TG_REFUSED with the message of a failed load, two-phase request or envelope. */
+int client_response_error(const struct json_value *root, struct tg_errmsg *msg);
+/* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM. */
+int client_call(struct client *client, const char *method, const char *target,
+                struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
 /* Runs a statement in database db ("" for none). Results as for client_envelope. */
 int client_sql(struct client *client, const char *db, const char *statement, struct json_doc **doc,
                const struct json_value **data, struct tg_errmsg *msg);
 
 /* Returns an unsigned integer member of a JSON object, or 0 if there is none. */
 uint64_t client_json_uint(const struct json_value *object, const char *key);
+/* Appends /api/DB/TABLE/route, or /api/DB/route if table is NULL. */
+void client_target(struct buf *out, const char *db, const char *table, const char *route);
 /* Appends text, percent-encoding everything except letters, digits and -_.~ */
 void client_url_encode(const char *text, struct buf *out);
 

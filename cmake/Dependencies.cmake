@@ -49,6 +49,7 @@ tidegate_pkg(crypto libcrypto)
 tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
+tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
 
 find_program(LEMON lemon)

@@ -20,6 +20,7 @@ FUNCTION_LINES_MAX = 120
 LIBRARY_HEADERS = {
     "archive": "dep_archive",
     "curl/": "dep_curl",
+    "histedit.h": "dep_edit",
     "ini.h": "dep_inih",
     "llhttp.h": "dep_llhttp",
     "lmdb.h": "dep_lmdb",

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 int cli_failed(const struct tg_errmsg *msg)
@@ -12,28 +13,27 @@ int cli_failed(const struct tg_errmsg *msg)
     return CLI_FAILED;
 }
 
-int cli_connect(const struct cli_connect *connect, struct client **client)
+int cli_client_options(const struct cli_connect *connect, struct client_options *options)
 {
-    struct client_options options = {
-        .url = connect->url,
+    const char *url = connect->url != NULL ? connect->url : getenv("TIDEGATE_URL");
+
+    *options = (struct client_options){
+        .url = url != NULL ? url : "127.0.0.1:8030",
         .user = connect->user,
         .password = connect->password,
         .timeout_ms = connect->timeout_s * 1000,
     };
-    struct tg_errmsg msg = {{0}};
-
-    return client_open(&options, client, &msg) == 0 ? CLI_OK : cli_failed(&msg);
+    return CLI_OK;
 }
 
-void cli_target(struct buf *out, const char *db, const char *table, const char *route)
+int cli_connect(const struct cli_connect *connect, struct client **client)
 {
-    buf_append_str(out, "/api/");
-    client_url_encode(db, out);
-    if (table != NULL) {
-        buf_append_str(out, "/");
-        client_url_encode(table, out);
-    }
-    buf_printf(out, "/%s", route);
+    struct client_options options;
+    struct tg_errmsg msg = {{0}};
+
+    if (cli_client_options(connect, &options) != CLI_OK)
+        return CLI_FAILED;
+    return client_open(&options, client, &msg) == 0 ? CLI_OK : cli_failed(&msg);
 }
 
 void cli_parameter(struct buf *out, const char *name, const char *value)

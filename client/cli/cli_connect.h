@@ -16,9 +16,9 @@ struct cli_connect {
     uint64_t timeout_s;
 };
 
-#define CLI_CONNECT_INIT                     \
-    {                                        \
-        "127.0.0.1:8030", "", "root", "", 60 \
+#define CLI_CONNECT_INIT         \
+    {                            \
+        NULL, "", "root", "", 60 \
     }
 
 /* The connection flags, for inclusion in a subcommand's flag table. */
@@ -29,7 +29,7 @@ struct cli_connect {
      &(connect).url,                                                                            \
      0,                                                                                         \
      "HOST:PORT",                                                                               \
-     "coordinators to try, separated by commas (default 127.0.0.1:8030)"},                      \
+     "coordinators, comma-separated (default $TIDEGATE_URL or 127.0.0.1:8030)"},                \
         {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                            \
         {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME", "user (default root)"},             \
         {"password", 'p', CLI_TEXT, &(connect).password, 0, "TEXT", "password (default none)"}, \
@@ -63,14 +63,13 @@ void cli_guard_header(struct buf *out, const char *name, const char *value);
 void cli_condition_headers(struct buf *out, const struct cli_condition *condition);
 
 /* Returns CLI_OK, or prints an error and returns CLI_FAILED. */
+int cli_client_options(const struct cli_connect *connect, struct client_options *options);
 int cli_connect(const struct cli_connect *connect, struct client **client);
 /* Prints the message to stderr and returns CLI_FAILED. */
 int cli_failed(const struct tg_errmsg *msg);
 /* Reports a failed write to stdout (error is an errno value or 0) and returns CLI_FAILED. A closed
  * pipe, as in `tidegate scan | head`, fails without a message. */
 int cli_output_failed(int error);
-/* Appends /api/DB/TABLE/route, or /api/DB/route if table is NULL. */
-void cli_target(struct buf *out, const char *db, const char *table, const char *route);
 /* Appends ?name=value or &name=value; nothing if value is NULL. */
 void cli_parameter(struct buf *out, const char *name, const char *value);
 /* Prints the response body, adding a final newline if it has none. */

@@ -55,7 +55,7 @@ static int resolve(struct client *client, const struct diff *d, const char *text
     struct http_reply reply = {0};
     char us[NUMBER_BYTES] = "";
 
-    cli_target(&target, d->connect.db, d->table, "_scan");
+    client_target(&target, d->connect.db, d->table, "_scan");
     cli_parameter(&target, "limit", "1");
     if (text != NULL)
         cli_parameter(&target, parameter_for(text), text);
@@ -143,7 +143,7 @@ static int print_diff(struct client *client, struct diff *d)
     struct http_reply reply = {0};
 
     d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
-    cli_target(&target, d->connect.db, d->table, "_changes");
+    client_target(&target, d->connect.db, d->table, "_changes");
     cli_parameter(&target, "mode", "net");
     cli_parameter(&target, "before", "true");
     cli_parameter(&target, "after", d->reversed ? d->to.version : d->from.version);

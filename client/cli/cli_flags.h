@@ -16,7 +16,7 @@ enum cli_flag_kind {
     CLI_LIST  /* struct string_list *, may be repeated */
 };
 
-enum { CLI_ARGS_MAX = 64, CLI_FLAG_NAME_MAX = 64 };
+enum { CLI_ARGS_MAX = 1025 /* a table and the loads of one transaction */, CLI_FLAG_NAME_MAX = 64 };
 
 struct cli_flag {
     const char *name; /* without dashes */

@@ -1,55 +1,45 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate load: streams a file or standard input into a table. */
+/* tidegate load: its flags, and the form that sends a plain Stream Load. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/load_files.h"
+#include "client/cli/progress_bar.h"
+#include "client/import/upload.h"
+#include "common/base/check.h"
+#include "common/base/random.h"
+#include "common/proto/txn_2pc_response.h"
 
-enum { PROGRESS_MS = 200, LOAD_WAIT_S = 3600 /* the response follows the commit */ };
+enum { LOAD_WAIT_S = 3600 /* the response follows the commit */ };
 
-struct load_source {
+struct load_flags {
+    struct cli_connect connect;
+    struct load_files_options files;
+    struct cli_condition condition;
+    struct string_list headers;
+    const char *columns, *where, *partitions, *txn, *first_line, *timezone, *filter_ratio;
+    bool overwrite;
+};
+
+/* ---- with --table: one request, with the server's defaults ---- */
+
+struct raw_source {
     int fd;
     int error; /* errno of a failed read */
     uint64_t sent;
-    uint64_t size;      /* 0 = not known */
-    bool show_progress; /* progress on stderr */
-    double started;
-    double shown;
+    struct progress_bar bar;
 };
-
-static double now(void)
-{
-    struct timespec time;
-
-    clock_gettime(CLOCK_MONOTONIC, &time);
-    return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
-}
-
-static void print_progress(struct load_source *source, bool done)
-{
-    double at = now();
-    double mb = (double)source->sent / 1e6;
-    double elapsed = at - source->started;
-
-    if (!source->show_progress || (!done && at - source->shown < PROGRESS_MS / 1000.0))
-        return;
-    source->shown = at;
-    fprintf(stderr, "\r%.1f MB", mb);
-    if (source->size > 0)
-        fprintf(stderr, " of %.1f (%.0f %%)", (double)source->size / 1e6,
-                100.0 * (double)source->sent / (double)source->size);
-    fprintf(stderr, ", %.1f MB/s  %s", elapsed > 0 ? mb / elapsed : 0.0, done ? "\n" : "");
-}
 
 static long produce(void *data, void *bytes, size_t cap)
 {
-    struct load_source *source = data;
+    struct raw_source *source = data;
     ssize_t n;
 
     do
@@ -59,11 +49,11 @@ static long produce(void *data, void *bytes, size_t cap)
         source->error = errno;
     if (n > 0)
         source->sent += (uint64_t)n;
-    print_progress(source, n <= 0);
+    progress_bar_show(&source->bar, source->sent);
     return n;
 }
 
-static int open_source(const char *path, struct load_source *source)
+static int open_source(const char *path, struct raw_source *source)
 {
     struct stat info;
     struct tg_errmsg msg = {{0}};
@@ -74,8 +64,7 @@ static int open_source(const char *path, struct load_source *source)
         return cli_failed(&msg);
     }
     if (fstat(source->fd, &info) == 0 && S_ISREG(info.st_mode))
-        source->size = (uint64_t)info.st_size;
-    source->started = now();
+        source->bar.total = (uint64_t)info.st_size;
     return CLI_OK;
 }
 
@@ -98,6 +87,133 @@ static int print_result(const struct http_reply *reply)
     return ok ? CLI_OK : CLI_FAILED;
 }
 
+static int upload(struct client *client, const char *target, const char *headers,
+                  struct raw_source *source)
+{
+    struct http_reply reply = {0};
+    struct tg_errmsg msg = {{0}};
+    int err = target != NULL && headers != NULL
+                  ? client_upload(client, target, headers, produce, source, &reply, &msg)
+                  : tg_fail(&msg, TG_NOMEM, "out of memory");
+
+    progress_bar_erase(&source->bar);
+    if (source->error != 0)
+        tg_fail(&msg, TG_IO, "could not read the input: %s", strerror(source->error));
+    int rc = err == 0 ? print_result(&reply) : cli_failed(&msg);
+    if (err != 0 && err != TG_UNREACHABLE && err != TG_CANCELED)
+        fputs("tidegate: the outcome of the load is unknown; check it with: tidegate txn state "
+              "--label LABEL\n",
+              stderr);
+    http_reply_close(&reply);
+    return rc;
+}
+
+static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
+                    const struct cli_args *args, struct buf *lines)
+{
+    const struct load_files_options *o = &f->files;
+    struct raw_source source = {.fd = -1};
+    struct buf target = BUF_INIT;
+    struct client *client = NULL;
+
+    if (args->count != 1 || f->connect.db[0] == '\0')
+        return cli_usage_error(usage, "--table needs --db and one FILE");
+    if (o->create || o->key != NULL || o->dry_run || o->strict || f->first_line != NULL)
+        return cli_usage_error(usage, "these flags need the table as DB.TABLE, not --table");
+    cli_header(lines, "label", o->label);
+    cli_header(lines, "format", o->survey.format);
+    cli_header(lines, "column_separator", o->survey.separator);
+    cli_header(lines, "enclose", o->survey.quote);
+    cli_header(lines, "timezone", f->timezone);
+    cli_header(lines, "txn_id", f->txn);
+    cli_header(lines, "two_phase_commit", o->two_phase || f->txn != NULL ? "true" : NULL);
+    progress_bar_init(&source.bar, 0, o->quiet);
+    int rc = open_source(args->items[0], &source);
+    if (rc == CLI_OK)
+        rc = cli_connect(&f->connect, &client);
+    if (rc == CLI_OK) {
+        client_target(&target, f->connect.db, o->table, "_stream_load");
+        rc = upload(client, buf_cstr(&target), buf_cstr(lines), &source);
+    }
+    client_close(client);
+    if (source.fd > STDIN_FILENO)
+        close(source.fd);
+    buf_close(&target);
+    return rc;
+}
+
+/* ---- with DB.TABLE ---- */
+
+/* Returns the first header that would contradict those that load_files sets, or NULL. */
+static const char *reserved_header(const struct string_list *headers)
+{
+    static const char *const reserved[] = {
+        "label:",     "txn_id:",           "two_phase_commit:", "format:",    "compress_type:",
+        "columns:",   "column_separator:", "line_delimiter:",   "enclose:",   "skip_lines:",
+        "jsonpaths:", "json_root:",        "timezone:",         "overwrite:", "max_filter_ratio:"};
+
+    for (size_t h = 0; h < headers->count; h++)
+        for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++)
+            if (strncasecmp(headers->items[h], reserved[i], strlen(reserved[i])) == 0)
+                return headers->items[h];
+    return NULL;
+}
+
+static int check_flags(const struct cli_usage *usage, struct load_flags *f)
+{
+    static const char *const first_lines[] = {
+        [FIRST_LINE_NAMES] = "names", [FIRST_LINE_DATA] = "data", [FIRST_LINE_SKIP] = "skip"};
+    struct survey_options *survey = &f->files.survey;
+    const char *reserved = reserved_header(&f->headers);
+
+    for (unsigned i = FIRST_LINE_NAMES; f->first_line != NULL && i <= FIRST_LINE_SKIP; i++)
+        if (strcmp(f->first_line, first_lines[i]) == 0)
+            survey->first_line = (enum first_line)i;
+    survey->own_columns = f->columns != NULL;
+    if (f->first_line != NULL && survey->first_line == FIRST_LINE_DETECT)
+        return cli_usage_error(usage, "--first-line must be names, data or skip");
+    if (survey->format != NULL && strcmp(survey->format, "csv") != 0 &&
+        strcmp(survey->format, "json") != 0)
+        return cli_usage_error(usage, "--format must be csv or json; other formats need --table");
+    if (survey->quote != NULL && strlen(survey->quote) > 1)
+        return cli_usage_error(usage, "--quote must be one character, or '' for none");
+    if (reserved != NULL)
+        return cli_usage_error(
+            usage, "-H '%s' cannot be used with DB.TABLE; use its flag, or --table", reserved);
+    if (f->txn != NULL)
+        return cli_usage_error(usage, "--txn needs --table");
+    if (f->files.create ? f->columns != NULL : f->files.key != NULL)
+        return cli_usage_error(usage, "--create is required with --key, and excludes --columns");
+    if (f->files.label != NULL && !txn_label_is_valid(f->files.label))
+        return cli_usage_error(usage, "--label must be 1 to 128 letters, digits, '-', '_' or ':'");
+    return CLI_OK;
+}
+
+static int load_detected(const struct cli_usage *usage, struct load_flags *f,
+                         const struct cli_args *args, struct buf *lines)
+{
+    const char *dot = args->count > 0 ? strchr(args->items[0], '.') : NULL;
+    struct buf db = BUF_INIT;
+
+    if (args->count < 2 || (dot == NULL && f->connect.db[0] == '\0'))
+        return cli_usage_error(usage, "DB.TABLE and at least one FILE are required");
+    int rc = check_flags(usage, f);
+    if (rc != CLI_OK || (rc = cli_client_options(&f->connect, &f->files.client)) != CLI_OK)
+        return rc;
+    if (dot != NULL)
+        buf_append(&db, args->items[0], (size_t)(dot - args->items[0]));
+    cli_header(lines, "timezone", f->timezone != NULL ? f->timezone : "UTC");
+    f->files.db = dot != NULL ? buf_cstr(&db) : f->connect.db;
+    f->files.table = dot != NULL ? dot + 1 : args->items[0];
+    f->files.headers = buf_cstr(lines);
+    TG_CHECK_MEMORY(f->files.db != NULL && f->files.headers != NULL);
+    rc = load_files(&f->files, args->items + 1, args->count - 1);
+    buf_close(&db);
+    return rc;
+}
+
+/* ---- both forms ---- */
+
 /* Converts -H arguments to header lines. */
 static int add_headers(const struct cli_usage *usage, const struct string_list *list,
                        struct buf *out)
@@ -112,104 +228,73 @@ static int add_headers(const struct cli_usage *usage, const struct string_list *
     return CLI_OK;
 }
 
-static int upload(struct client *client, const char *target, const char *headers,
-                  struct load_source *source)
+static int load(const struct cli_usage *usage, struct load_flags *f, const struct cli_args *args)
 {
-    struct http_reply reply = {0};
-    struct tg_errmsg msg = {{0}};
-    int err = target != NULL && headers != NULL
-                  ? client_upload(client, target, headers, produce, source, &reply, &msg)
-                  : tg_fail(&msg, TG_NOMEM, "out of memory");
+    struct buf lines = BUF_INIT;
 
-    if (source->error != 0)
-        tg_fail(&msg, TG_IO, "could not read the input: %s", strerror(source->error));
-    int rc = err == 0 ? print_result(&reply) : cli_failed(&msg);
-    if (err != 0 && err != TG_UNREACHABLE && err != TG_CANCELED)
-        fputs("tidegate: the outcome of the load is unknown; check it with: tidegate txn state "
-              "--label LABEL\n",
-              stderr);
-    http_reply_close(&reply);
+    if ((f->columns != NULL && strpbrk(f->columns, "\r\n") != NULL) ||
+        (f->where != NULL && strpbrk(f->where, "\r\n") != NULL))
+        return cli_usage_error(usage, "--columns and --where must each be one line");
+    cli_header(&lines, "columns", f->columns);
+    cli_header(&lines, "where", f->where);
+    cli_guard_header(&lines, "partitions", f->partitions);
+    int rc = add_headers(usage, &f->headers, &lines);
+    /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
+    f->files.identity =
+        f->overwrite ? random_u64(random_system()) : checksum64(lines.data, lines.len);
+    cli_header(&lines, "overwrite", f->overwrite ? "true" : NULL);
+    cli_header(&lines, "max_filter_ratio", f->filter_ratio);
+    cli_condition_headers(&lines, &f->condition);
+    if (rc == CLI_OK)
+        rc = f->files.table != NULL ? load_raw(usage, f, args, &lines)
+                                    : load_detected(usage, f, args, &lines);
+    buf_close(&lines);
     return rc;
 }
 
 int cli_load(int argc, char **argv)
 {
-    struct cli_connect connect = CLI_CONNECT_INIT;
-    const char *table = NULL;
-    const char *label = NULL;
-    const char *format = NULL;
-    const char *separator = NULL;
-    const char *columns = NULL;
-    const char *where = NULL;
-    const char *txn = NULL;
-    const char *partitions = NULL;
-    struct cli_condition condition = {0};
-    bool overwrite = false;
-    bool two_phase = false;
-    bool quiet = false;
-    struct string_list headers = {.count = 0};
+    struct load_flags f = {.connect = CLI_CONNECT_INIT, .files.parallel = 4};
+    struct load_files_options *o = &f.files;
     const struct cli_flag flags[] = {
-        CLI_CONNECT_TABLE(connect),
-        {"table", 't', CLI_TEXT, &table, 0, "NAME", "table"},
-        {"label", 'l', CLI_TEXT, &label, 0, "TEXT", "label; a label is loaded at most once"},
-        {"format", 'f', CLI_TEXT, &format, 0, "FORMAT", "format of the file (default csv)"},
-        {"separator", 's', CLI_TEXT, &separator, 0, "TEXT", "column separator (default tab)"},
-        {"columns", 0, CLI_TEXT, &columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
-        {"where", 0, CLI_TEXT, &where, 0, "CONDITION", "load only rows that match"},
-        {"partitions", 0, CLI_TEXT, &partitions, 0, "P,Q", "load only into these partitions"},
-        {"overwrite", 0, CLI_BOOL, &overwrite, 0, NULL, "replace the table, or --partitions"},
-        CLI_CONDITION_TABLE(condition),
-        {"two-phase", 0, CLI_BOOL, &two_phase, 0, NULL, "precommit only; commit it with txn"},
-        {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to an open transaction"},
-        {"header", 'H', CLI_LIST, &headers, 0, "NAME:VALUE", "additional Stream Load header"},
-        {"quiet", 'q', CLI_BOOL, &quiet, 0, NULL, "no progress"}};
+        CLI_CONNECT_TABLE(f.connect),
+        {"create", 0, CLI_BOOL, &o->create, 0, NULL, "create a missing table from the files"},
+        {"key", 0, CLI_TEXT, &o->key, 0, "A,B", "with --create: make it a UNIQUE table"},
+        {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
+        {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT", "label (default: derived from the files)"},
+        {"format", 'f', CLI_TEXT, &o->survey.format, 0, "FORMAT", "csv or json"},
+        {"separator", 's', CLI_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},
+        {"quote", 0, CLI_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
+        {"first-line", 0, CLI_TEXT, &f.first_line, 0, "KIND", "names, data or skip"},
+        {"timezone", 0, CLI_TEXT, &f.timezone, 0, "ZONE", "for times with an offset (default UTC)"},
+        {"ignore-unknown", 0, CLI_BOOL, &o->survey.ignore_unknown, 0, NULL,
+         "skip fields that the table lacks"},
+        {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "fail if a value would be changed"},
+        {"max-filter-ratio", 0, CLI_TEXT, &f.filter_ratio, 0, "0..1",
+         "share of a file's rows that may be bad (default 0)"},
+        {"columns", 0, CLI_TEXT, &f.columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
+        {"where", 0, CLI_TEXT, &f.where, 0, "CONDITION", "load only rows that match"},
+        {"partitions", 0, CLI_TEXT, &f.partitions, 0, "P,Q", "load only into these partitions"},
+        {"overwrite", 0, CLI_BOOL, &f.overwrite, 0, NULL, "replace the table, or --partitions"},
+        CLI_CONDITION_TABLE(f.condition),
+        {"parallel", 'j', CLI_UINT, &o->parallel, UPLOAD_THREADS_MAX, "N",
+         "files sent at once (default 4)"},
+        {"two-phase", 0, CLI_BOOL, &o->two_phase, 0, NULL, "precommit only; commit it with txn"},
+        {"table", 't', CLI_TEXT, &o->table, 0, "NAME", "instead of DB.TABLE: a plain Stream Load"},
+        {"txn", 0, CLI_TEXT, &f.txn, 0, "ID", "with --table: join an open transaction"},
+        {"header", 'H', CLI_LIST, &f.headers, 0, "NAME:VALUE", "additional Stream Load header"},
+        {"quiet", 'q', CLI_BOOL, &o->quiet, 0, NULL, "print only warnings and the outcome"}};
     const struct cli_usage usage = {
-        "tidegate load --db NAME --table NAME [FLAGS] FILE",
-        "Loads FILE ('-' for standard input) and prints the server's response.\n\n"
-        "FORMAT is csv, csv_with_names, csv_with_names_and_types, json, postgres_text\n"
-        "or mysql_text. As in Doris, the defaults are lenient. Consider:\n\n"
-        "  -H strict_mode:true   fail on invalid values instead of storing NULL\n"
-        "  -H 'enclose:\"'        parse quoted CSV fields",
+        "tidegate load DB.TABLE FILE... [--create] [FLAGS]",
+        "Loads the files ('-' for standard input) as one transaction. Detects their format,\n"
+        "compression, separator, quoting and header, and reports values that did not fit.\n"
+        "Running the same command again loads nothing twice.\n\n"
+        "With --db and --table instead of DB.TABLE, it streams one FILE as curl would, with\n"
+        "Doris's defaults and any of the server's formats, and prints the response.",
         flags, sizeof flags / sizeof flags[0]};
-    struct load_source source = {.fd = -1};
-    struct buf lines = BUF_INIT;
-    struct buf target = BUF_INIT;
-    struct client *client = NULL;
     struct cli_args args;
 
-    connect.timeout_s = LOAD_WAIT_S;
+    f.connect.timeout_s = LOAD_WAIT_S;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
-    if (rc != CLI_OK)
-        return rc;
-    if (args.count != 1 || table == NULL || connect.db[0] == '\0')
-        return cli_usage_error(&usage, "--db, --table and one FILE are required");
-    if ((columns != NULL && strpbrk(columns, "\r\n") != NULL) ||
-        (where != NULL && strpbrk(where, "\r\n") != NULL))
-        return cli_usage_error(&usage, "--columns and --where must each be one line");
-    cli_header(&lines, "columns", columns);
-    cli_header(&lines, "where", where);
-    cli_header(&lines, "label", label);
-    cli_header(&lines, "format", format);
-    cli_header(&lines, "column_separator", separator);
-    cli_header(&lines, "txn_id", txn);
-    cli_header(&lines, "two_phase_commit", two_phase || txn != NULL ? "true" : NULL);
-    cli_header(&lines, "overwrite", overwrite ? "true" : NULL);
-    cli_guard_header(&lines, "partitions", partitions);
-    cli_condition_headers(&lines, &condition);
-    rc = add_headers(&usage, &headers, &lines);
-    if (rc == CLI_OK)
-        rc = open_source(args.items[0], &source);
-    if (rc == CLI_OK)
-        rc = cli_connect(&connect, &client);
-    if (rc == CLI_OK) {
-        source.show_progress = !quiet && isatty(STDERR_FILENO);
-        cli_target(&target, connect.db, table, "_stream_load");
-        rc = upload(client, buf_cstr(&target), buf_cstr(&lines), &source);
-    }
-    client_close(client);
-    if (source.fd > STDIN_FILENO)
-        close(source.fd);
-    buf_close(&lines);
-    buf_close(&target);
-    return rc;
+    return rc == CLI_OK ? load(&usage, &f, &args) : rc;
 }

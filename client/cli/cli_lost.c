@@ -63,7 +63,6 @@ static int run(struct client *client, const char *db, const char *table, uint64_
                bool force)
 {
     struct buf target = BUF_INIT;
-    struct http_reply reply = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     struct tg_errmsg msg = {{0}};
@@ -73,15 +72,10 @@ static int run(struct client *client, const char *db, const char *table, uint64_
     buf_append_str(&target, "/");
     client_url_encode(table, &target);
     buf_printf(&target, "/_declare_lost?tablet=%lu&force=%s", tablet, force ? "true" : "false");
-    int err = target.err != 0
-                  ? tg_fail(&msg, TG_NOMEM, "out of memory")
-                  : client_request(client, "POST", buf_cstr(&target), NULL, NULL, 0, &reply, &msg);
-    if (err == 0)
-        err = client_envelope(&reply, &doc, &data, &msg);
+    int err = client_call(client, "POST", buf_cstr(&target), &doc, &data, &msg);
     if (err == 0)
         print(data);
     json_doc_close(doc);
-    http_reply_close(&reply);
     buf_close(&target);
     return err != 0 ? cli_failed(&msg) : CLI_OK;
 }

@@ -79,7 +79,7 @@ static int print_page(struct client *client, const struct read_flags *read, cons
 {
     struct buf target = BUF_INIT;
 
-    cli_target(&target, read->connect.db, read->table, route);
+    client_target(&target, read->connect.db, read->table, route);
     cli_parameter(&target, "partitions", read->partitions);
     cli_parameter(&target, "columns", read->columns);
     cli_parameter(&target, "where", read->where);

@@ -114,7 +114,7 @@ static int send_request(struct client *client, const struct request *request)
     const struct json_value *data = NULL;
     struct tg_errmsg msg = {{0}};
 
-    cli_target(&target, request->connect.db, request->table, request->route);
+    client_target(&target, request->connect.db, request->table, request->route);
     cli_parameter(&target, "name", request->name);
     cli_parameter(&target, "version", request->version);
     cli_parameter(&target, "savepoint", request->savepoint);

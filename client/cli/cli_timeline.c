@@ -61,13 +61,12 @@ static int print_page(struct listing *list, const struct json_value *data, struc
 static int fetch_page(struct client *client, struct listing *list)
 {
     struct buf target = BUF_INIT;
-    struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     uint64_t wanted = MIN(list->limit - list->printed, INSTANTS_PER_REQUEST);
 
-    cli_target(&target, list->connect.db, list->table, "_timeline");
+    client_target(&target, list->connect.db, list->table, "_timeline");
     buf_printf(&target, "?limit=%" PRIu64, MAX(wanted, 1));
     cli_parameter(&target, "action", list->action);
     cli_parameter(&target, "state", list->state);
@@ -76,16 +75,11 @@ static int fetch_page(struct client *client, struct listing *list)
     cli_parameter(&target, "to", list->to);
     cli_parameter(&target, "version", list->version);
     cli_parameter(&target, "cursor", list->cursor);
-    const char *path = buf_cstr(&target);
-    int err = path != NULL ? client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg)
-                           : tg_fail(&msg, TG_NOMEM, "out of memory");
-    if (err == 0)
-        err = client_envelope(&reply, &doc, &data, &msg);
+    int err = client_call(client, "GET", buf_cstr(&target), &doc, &data, &msg);
     if (err == 0)
         err = print_page(list, data, &msg);
     buf_close(&target);
     json_doc_close(doc);
-    http_reply_close(&reply);
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 

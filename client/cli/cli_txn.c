@@ -57,7 +57,7 @@ static int run_operation(struct client *client, const char *db, const char *oper
     struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
 
-    cli_target(&target, db, NULL, "_stream_load_2pc");
+    client_target(&target, db, NULL, "_stream_load_2pc");
     cli_header(&headers, "txn_operation", operation);
     cli_header(&headers, "txn_id", call->txn);
     cli_header(&headers, "label", call->label);
@@ -86,7 +86,7 @@ static int run_state(struct client *client, const char *db, const struct txn_cal
     const struct json_value *data;
     int rc = CLI_OK;
 
-    cli_target(&target, db, NULL, "get_load_state");
+    client_target(&target, db, NULL, "get_load_state");
     cli_parameter(&target, "label", call->label);
     const char *path = buf_cstr(&target);
     if (path == NULL || client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg) != 0 ||

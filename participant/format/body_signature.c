@@ -4,21 +4,26 @@
 
 #include <string.h>
 
-#define WIDE               "the body is encoded as UTF-16 or UTF-32; convert it to UTF-8"
-#define PACKED(name, type) "the body is compressed with " name "; send it with compress_type: " type
-#define OTHER(name)        "the body is in " name " format, which is not supported; send CSV or JSON"
+#define WIDE .error = "the body is encoded as UTF-16 or UTF-32; convert it to UTF-8"
+#define PACKED(name, type, kind)                                                        \
+    .error = "the body is compressed with " name "; send it with compress_type: " type, \
+    .compress_type = type, .compression = kind
+#define OTHER(name) \
+    .error = "the body is in " name " format, which is not supported; send CSV or JSON"
 
 /* In a pattern, '_' stands for NUL and '?' for any other byte. */
 static const struct {
     const char *pattern;
     const char *error;
+    const char *compress_type;
+    enum load_compression compression;
 } SIGNATURES[] = {
-    {"\x1F\x8B\x08", PACKED("gzip", "gz")},
-    {"BZh?1AY&SY", PACKED("bzip2", "bz2")},
-    {"\x04\x22\x4D\x18", PACKED("LZ4", "lz4")},
-    {"\x28\xB5\x2F\xFD", PACKED("zstd", "zstd")},
+    {"\x1F\x8B\x08", PACKED("gzip", "gz", LOAD_GZ)},
+    {"BZh?1AY&SY", PACKED("bzip2", "bz2", LOAD_BZ2)},
+    {"\x04\x22\x4D\x18", PACKED("LZ4", "lz4", LOAD_LZ4)},
+    {"\x28\xB5\x2F\xFD", PACKED("zstd", "zstd", LOAD_ZSTD)},
     {"\xFD\x37zXZ", OTHER("xz")},
-    {"\x89LZO", PACKED("lzop", "lzop")},
+    {"\x89LZO", PACKED("lzop", "lzop", LOAD_LZOP)},
     {"PK\x03\x04", OTHER("ZIP")},
     {"PAR1\x15", OTHER("Parquet")},
     {"Obj\x01?\x14\x61vro.", OTHER("Avro")},
@@ -58,4 +63,14 @@ const char *body_signature_error(struct slice start, bool nul_separator)
 size_t body_signature_bom(struct slice start)
 {
     return matches(start, "\xEF\xBB\xBF") ? 3 : 0;
+}
+
+enum load_compression body_signature_compression(struct slice start, const char **compress_type)
+{
+    for (size_t i = 0; i < sizeof SIGNATURES / sizeof SIGNATURES[0]; i++) {
+        *compress_type = SIGNATURES[i].compress_type;
+        if (matches(start, SIGNATURES[i].pattern))
+            return SIGNATURES[i].compression;
+    }
+    return LOAD_PLAIN;
 }

@@ -7,10 +7,13 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
+#include "participant/format/load_options.h"
 
 /* Returns a static error message, or NULL if the body may be text. `start` holds at least the first
  * 16 bytes, or the whole body. nul_separator: NUL bytes are expected and do not indicate UTF-16. */
 const char *body_signature_error(struct slice start, bool nul_separator);
+/* Unless it returns LOAD_PLAIN, also gives the value for the header compress_type. */
+enum load_compression body_signature_compression(struct slice start, const char **compress_type);
 /* The length of the UTF-8 byte order mark at the start, or 0. */
 size_t body_signature_bom(struct slice start);
 

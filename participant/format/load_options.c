@@ -214,6 +214,7 @@ static int read_limits(const struct reader *r)
                                    "between 0 and 1",
                            ratio);
     }
+    o->report_conversions = header_bool(r, "report_conversions");
     if (strict != NULL) {
         o->strict_mode = strcasecmp(strict, "true") == 0;
         if (!o->strict_mode && strcasecmp(strict, "false") != 0)

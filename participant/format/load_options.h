@@ -48,6 +48,7 @@ struct load_options {
     struct load_intent intent; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
+    bool report_conversions;
     struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;

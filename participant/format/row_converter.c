@@ -99,6 +99,7 @@ void row_converter_close(struct row_converter *converter)
     for (uint32_t i = 0; c->texts != NULL && i < c->mapping->field_count; i++)
         vector_close(&c->texts[i]);
     free(c->texts);
+    buf_close(&c->changes);
     vector_close(&c->sign);
     free(c->columns);
     free(c->constants);
@@ -223,6 +224,60 @@ static bool has_field(const struct field_rows *rows, int field)
     return field >= 0 && (uint32_t)field < rows->columns;
 }
 
+/* ---- the conversion report ---- */
+
+struct change {
+    uint32_t row;
+    uint32_t target;
+    enum conversion_change kind;
+};
+
+static void note_change(struct row_converter *c, struct change change)
+{
+    if (c->report != NULL)
+        buf_append(&c->changes, &change, sizeof change);
+}
+
+/* Only an exact conversion detects rounding, so it is tried first. */
+static uint64_t convert_noting_rounding(struct row_converter *c, const struct field_rows *rows,
+                                        uint32_t index)
+{
+    const uint32_t field = (uint32_t)c->mapping->targets[index].field;
+    uint64_t flags = convert_field(c, rows, field, true, NULL, &c->columns[index]);
+
+    if (memchr(c->bad, CONVERT_BAD_INEXACT, rows->rows) == NULL)
+        return flags;
+    for (uint32_t r = 0; r < rows->rows; r++)
+        if (c->bad[r] == CONVERT_BAD_INEXACT)
+            note_change(c, (struct change){r, index, CONVERSION_ROUNDED});
+    memset(c->bad, 0, rows->rows);
+    vector_clear(&c->columns[index]);
+    return convert_field(c, rows, field, false, NULL, &c->columns[index]);
+}
+
+/* An empty field that becomes NULL loses nothing. */
+static int report_changes(struct row_converter *c, const struct field_rows *rows)
+{
+    struct change change;
+    int err = c->changes.err;
+
+    for (size_t i = 0; i < c->changes.len; i += sizeof change) {
+        memcpy(&change, c->changes.data + i, sizeof change);
+        const struct row_target *target = &c->mapping->targets[change.target];
+        struct slice text = rows->lines[change.row];
+        if (has_field(rows, target->field)) {
+            size_t at = (size_t)change.row * rows->columns + (uint32_t)target->field;
+            text = slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
+        }
+        if (c->dropped[change.row] == DROP_NONE && text.len > 0)
+            conversion_report_add(c->report, target->name, change.kind, text);
+    }
+    buf_clear(&c->changes);
+    return err;
+}
+
+/* ---- checking a column ---- */
+
 /* Drops the rows whose value in this column is unacceptable, and clears c->bad. Returns whether any
  * were dropped. */
 static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index)
@@ -258,6 +313,9 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
         if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0 || decides)) {
             drop(c, r, reason, index);
             any = true;
+        } else if (bad != 0 && (deletes == NULL || deletes[r] == 0)) {
+            bool cut = bad == CONVERT_BAD_TOO_LONG && !vector_is_null(column, r);
+            note_change(c, (struct change){r, index, cut ? CONVERSION_TRUNCATED : CONVERSION_NULL});
         }
     }
     return any;
@@ -339,8 +397,10 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
-    uint64_t flags =
-        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
+    uint64_t flags = c->report != NULL && column->width > 0 && !is_exact(target)
+                         ? convert_noting_rounding(c, rows, index)
+                         : convert_field(c, rows, (uint32_t)target->field, is_exact(target),
+                                         target->tree, column);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)
@@ -459,6 +519,7 @@ static int feed_program(struct row_converter *c, const struct field_rows *rows)
         if (m->targets[i].input != NULL)
             err = convert_target(c, rows, i);
     memset(c->dropped, DROP_NONE, rows->rows);
+    buf_clear(&c->changes);
     return err < 0 ? err : 0;
 }
 
@@ -643,7 +704,7 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
         err = finish_rows(c, rows->rows);
         any_dropped |= err > 0;
     }
-    if (err < 0)
+    if (err < 0 || (err = report_changes(c, rows)) != 0)
         return err;
     *batch = (struct row_batch){.columns = c->columns,
                                 .column_count = c->mapping->target_count,

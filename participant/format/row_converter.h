@@ -5,6 +5,7 @@
 #define TG_PARTICIPANT_FORMAT_ROW_CONVERTER_H
 
 #include "common/model/vector.h"
+#include "participant/format/conversion_report.h"
 #include "participant/format/error_log.h"
 #include "participant/format/field_rows.h"
 #include "participant/format/load_options.h"
@@ -30,7 +31,9 @@ struct row_converter {
     /* The AUTO_INCREMENT values that remain, [auto_next, auto_end). The caller sets them after init. */
     uint64_t auto_next;
     uint64_t auto_end;
-    bool auto_exhausted; /* the reason for a TG_LIMIT */
+    bool auto_exhausted;              /* the reason for a TG_LIMIT */
+    struct conversion_report *report; /* the caller may set it after init */
+    struct buf changes;               /* of this batch, until it is known which rows are kept */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
     struct vector sign;       /* scratch for row_mapping.sign_field */

@@ -23,6 +23,7 @@
 #include "common/model/schema.h"
 #include "common/model/txn.h"
 #include "common/model/vector.h"
+#include "participant/format/conversion_report.h"
 #include "participant/format/error_log.h"
 #include "participant/format/load_options.h"
 #include "participant/format/load_source.h"
@@ -78,6 +79,7 @@ struct load_result {
     uint64_t loaded_rows;
     uint64_t filtered_rows;
     uint64_t unselected_rows;
+    struct conversion_report conversions;
     uint64_t bytes; /* received, before decompression */
     uint64_t load_ms;
     uint64_t begin_ms;

@@ -358,6 +358,7 @@ static int prepare(struct load_run *run)
     err = row_converter_init(&run->converter, &run->mapping, run->options, &run->log);
     run->converter.auto_next = run->plan.auto_first;
     run->converter.auto_end = run->plan.auto_end;
+    run->converter.report = run->options->report_conversions ? &run->result->conversions : NULL;
     if (err == 0 && (err = partitioner_open(&run->partitioner, run->options->partitions,
                                             &run->msg)) == TG_INVALID)
         return err;

@@ -74,6 +74,10 @@ def test_operations(cluster):
     run_commands(commands("docs/operations.md"), cluster(start=False))
 
 
+def test_loading(cluster):
+    run_commands(commands("docs/loading.md"), cluster(start=False))
+
+
 def test_sql(cluster):
     run_commands(commands("docs/sql.md"), cluster(start=False))
 

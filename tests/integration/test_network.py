@@ -337,7 +337,7 @@ def test_401_has_a_challenge(cluster):
 
 
 @pytest.mark.parametrize("role", ROLES)
-@pytest.mark.parametrize("hard_limit, status", [(1024, 200), (256, 503)])
+@pytest.mark.parametrize("hard_limit, status", [(2048, 200), (256, 503)])
 def test_open_file_limit(cluster, role, hard_limit, status):
     node = cluster(1, 1).by_name[f"{role}-1"]
     node.stop()

@@ -1,0 +1,260 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Examines all files before it changes anything, then loads them in one transaction. */
+#include "client/cli/load_files.h"
+
+#include <inttypes.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client/cli/cli_connect.h"
+#include "client/cli/progress_bar.h"
+#include "client/cli/table_print.h"
+#include "client/import/destination.h"
+#include "client/import/detect.h"
+#include "client/import/upload.h"
+#include "common/base/check.h"
+
+enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
+
+struct job {
+    const struct load_files_options *options;
+    struct destination destination;
+    struct column_list columns;
+    struct upload *uploads;
+    size_t count; /* of open files */
+    char label[LABEL_BYTES];
+};
+
+static atomic_bool interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    interrupted = true;
+}
+
+static int examine(struct job *job, const char *path)
+{
+    struct upload *upload = &job->uploads[job->count++];
+    struct tg_errmsg *msg = &job->destination.msg;
+    struct buf description = BUF_INIT;
+    struct input_pass pass;
+    uint8_t start[16];
+    size_t len = 0;
+    int err = input_file_open(&upload->file, path, msg);
+
+    input_pass_open(&pass, &upload->file);
+    if (err == 0)
+        err = pass.source.read(&pass.source, start, sizeof start, UINT64_MAX, &len, msg);
+    input_pass_close(&pass);
+    input_pass_open(&pass, &upload->file);
+    if (err == 0)
+        err = detect_input(&job->options->survey, slice_of(start, len), &pass.source, &job->columns,
+                           &upload->headers, &description, msg);
+    input_pass_close(&pass);
+    for (size_t i = 0; err == 0 && i + 1 < job->count; i++)
+        if (strcmp(job->uploads[i].file.path, path) == 0)
+            err = tg_fail(msg, TG_INVALID, "it is named twice");
+    if (err == 0 && !job->options->quiet)
+        printf("%s: %.*s\n", path, (int)description.len, (const char *)description.data);
+    buf_close(&description);
+    return err != 0 ? tg_wrap(msg, err, "could not load \"%s\"", path) : 0;
+}
+
+static int create_table(struct job *job)
+{
+    const struct load_files_options *options = job->options;
+    struct tg_errmsg *msg = &job->destination.msg;
+    struct buf statement = BUF_INIT;
+
+    buf_append_str(&statement, "CREATE TABLE ");
+    column_list_quote(options->db, &statement);
+    buf_append_u8(&statement, '.');
+    column_list_quote(options->table, &statement);
+    int err = column_list_print_definition(&job->columns, options->key, &statement, msg);
+    const char *text = buf_cstr(&statement);
+    TG_CHECK_MEMORY(text != NULL);
+    if (err == 0 && !options->dry_run)
+        err = destination_create(&job->destination, text);
+    if (err == 0 && (!options->quiet || options->dry_run))
+        printf("%s;\n", text);
+    buf_close(&statement);
+    return err != 0 ? tg_wrap(msg, err, "could not create table %s.%s", options->db, options->table)
+                    : 0;
+}
+
+/* Covers the name of each file, because two days' files may be equal, but not its directory or its
+ * position, because the order of a shell pattern depends on the locale. */
+static int derive_label(struct job *job)
+{
+    uint64_t created_us, files = 0;
+    int err = destination_created_us(&job->destination, &created_us);
+
+    for (size_t i = 0; i < job->count; i++) {
+        const struct input_file *file = &job->uploads[i].file;
+        const char *name = file->spool >= 0 ? "" : basename(file->path);
+
+        files += checksum64_named(name, strlen(name), &file->digest, sizeof file->digest);
+    }
+    snprintf(job->label, sizeof job->label, "load-%08" PRIx32 "%016" PRIx64,
+             (uint32_t)(job->options->identity ^ created_us), files);
+    job->destination.label = job->label;
+    return err;
+}
+
+static bool on_progress(void *data, uint64_t sent)
+{
+    progress_bar_show(data, sent);
+    return !interrupted;
+}
+
+static bool send_files(struct job *job)
+{
+    const struct load_files_options *options = job->options;
+    struct buf target = BUF_INIT;
+    struct progress_bar bar;
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < job->count; i++) {
+        bytes += job->uploads[i].file.size;
+        buf_printf(&job->uploads[i].headers,
+                   "%stxn_id: %" PRIu64
+                   "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
+                   options->headers, job->destination.txn);
+    }
+    client_target(&target, options->db, options->table, "_stream_load");
+    struct upload_options upload = {&options->client, buf_cstr(&target),
+                                    (unsigned)options->parallel, on_progress, &bar};
+    TG_CHECK_MEMORY(upload.target != NULL);
+    progress_bar_init(&bar, bytes, options->quiet);
+    bool sent = upload_all(&upload, job->uploads, job->count);
+    progress_bar_erase(&bar);
+    buf_close(&target);
+    return sent;
+}
+
+/* Prints what went wrong with a file. Returns whether any value was changed. */
+static bool report(const struct upload *upload, const struct json_value *response)
+{
+    const struct json_value *conversions = json_value_get(response, "Conversions");
+    const char *path = upload->file.path;
+    uint64_t skipped = client_json_uint(response, "NumberFilteredRows");
+    uint64_t unlisted = client_json_uint(response, "NumberChangedValues");
+
+    if (upload->err != 0)
+        fprintf(stderr, "tidegate: could not load \"%s\": %s\n", path, upload->msg.text);
+    else if (skipped > 0)
+        fprintf(stderr, "warning: %s: skipped %" PRIu64 " bad row%s\n", path, skipped,
+                skipped == 1 ? "" : "s");
+    if (member_text(response, "FirstErrorMsg").len > 0)
+        fprintf(stderr, "  first bad row: %.*s\n", MEMBER(response, "FirstErrorMsg"));
+    if (member_text(response, "ErrorURL").len > 0)
+        fprintf(stderr, "  bad rows: %.*s\n", MEMBER(response, "ErrorURL"));
+    if (upload->err != 0 || unlisted == 0)
+        return false;
+    for (size_t i = 0; i < json_value_count(conversions); i++) {
+        const struct json_value *entry = json_value_at(conversions, i);
+        uint64_t count = client_json_uint(entry, "Count");
+
+        fprintf(stderr, "warning: %s: column %.*s: %" PRIu64 " value%s %.*s, such as \"%.*s\"\n",
+                path, MEMBER(entry, "Column"), count, count == 1 ? "" : "s",
+                MEMBER(entry, "Change"), MEMBER(entry, "Example"));
+        unlisted -= count;
+    }
+    if (unlisted > 0)
+        fprintf(stderr, "warning: %s: %" PRIu64 " further values were changed\n", path, unlisted);
+    return true;
+}
+
+static int run_transaction(struct job *job)
+{
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)SA_RESETHAND | SA_RESTART};
+    const struct load_files_options *options = job->options;
+    struct destination *d = &job->destination;
+    uint64_t rows = 0;
+    bool changed = false;
+
+    sigaction(SIGINT, &action, NULL);
+    sigaction(SIGTERM, &action, NULL);
+    bool sent = send_files(job) && !interrupted;
+    for (size_t i = 0; i < job->count; i++) {
+        const struct upload *upload = &job->uploads[i];
+        const struct json_value *response =
+            upload->response != NULL ? json_doc_root(upload->response) : NULL;
+
+        changed |= report(upload, response);
+        rows += client_json_uint(response, "NumberLoadedRows");
+    }
+    if (!sent || (changed && options->strict)) {
+        destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
+        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s",
+                       sent ? ", because --strict allows no changed values" : "");
+    }
+    int err = destination_end(d, options->two_phase ? "precommit" : "commit");
+    if (err != 0) {
+        struct tg_errmsg reason = d->msg;
+        bool aborted = destination_end(d, "abort") == 0;
+
+        return tg_fail(&d->msg, err, "could not commit transaction %" PRIu64 ": %s; %s", d->txn,
+                       reason.text,
+                       aborted ? "nothing was loaded"
+                               : "the outcome is unknown, so run the same command again");
+    }
+    printf("%s %" PRIu64 " row%s into %s.%s (transaction %" PRIu64 ", label %s).\n",
+           options->two_phase ? "Precommitted" : "Loaded", rows, rows == 1 ? "" : "s", d->db,
+           d->table, d->txn, d->label);
+    return 0;
+}
+
+static int run_job(struct job *job, const char *const *paths, size_t count)
+{
+    const struct load_files_options *options = job->options;
+    struct destination *d = &job->destination;
+    int err = destination_columns(d, &job->columns);
+
+    job->columns.inferred = err == TG_NOT_FOUND;
+    if (err == TG_NOT_FOUND)
+        err = options->create
+                  ? 0
+                  : tg_fail(&d->msg, err, "table %s.%s does not exist; add --create to create it",
+                            d->db, d->table);
+    for (size_t i = 0; err == 0 && i < count; i++)
+        err = examine(job, paths[i]);
+    if (err == 0 && job->columns.inferred)
+        err = create_table(job);
+    fflush(stdout);
+    if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
+        return err;
+    err = destination_begin(d);
+    if (err == 0)
+        return run_transaction(job);
+    if (err == TG_EXISTS && (err = destination_check_loaded(d)) == 0)
+        printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);
+    return err;
+}
+
+int load_files(const struct load_files_options *options, const char *const *paths, size_t count)
+{
+    struct job job = {
+        .options = options,
+        .destination = {.db = options->db, .table = options->table, .label = options->label},
+        .uploads = tg_must_calloc(count, sizeof *job.uploads)};
+    struct client_options control = options->client;
+
+    control.timeout_ms = MIN(control.timeout_ms, CONTROL_TIMEOUT_MS);
+    int err = client_open(&control, &job.destination.client, &job.destination.msg);
+
+    if (err == 0)
+        err = run_job(&job, paths, count);
+    for (size_t i = 0; i < job.count; i++) {
+        input_file_close(&job.uploads[i].file);
+        buf_close(&job.uploads[i].headers);
+        json_doc_close(job.uploads[i].response);
+    }
+    free(job.uploads);
+    client_close(job.destination.client);
+    return err == 0 ? CLI_OK : cli_failed(&job.destination.msg);
+}

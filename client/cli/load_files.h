@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate load DB.TABLE FILE...: see docs/loading.md. */
+#ifndef TG_CLIENT_CLI_LOAD_FILES_H
+#define TG_CLIENT_CLI_LOAD_FILES_H
+
+#include "client/client.h"
+#include "client/import/survey.h"
+
+struct load_files_options {
+    struct client_options client;
+    const char *db;
+    const char *table;
+    const char *label;   /* valid; NULL to derive one from the table, the files and `identity` */
+    uint64_t identity;   /* a hash of the options that make another load out of the same files */
+    const char *headers; /* added to each load */
+    const char *key;     /* as for column_list_print_definition */
+    struct survey_options survey;
+    uint64_t parallel;
+    bool create, dry_run, strict, two_phase, quiet;
+};
+
+/* Prints the outcome and returns an exit status. */
+int load_files(const struct load_files_options *options, const char *const *paths, size_t count);
+
+#endif

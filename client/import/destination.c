@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Uses only the public HTTP API. */
+#include "client/import/destination.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "common/base/check.h"
+
+enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
+
+/* Calls /api/DB[/TABLE]/route, which responds with an envelope. */
+static int call(struct destination *d, const char *method, const char *table, const char *route,
+                struct json_doc **doc, const struct json_value **data)
+{
+    struct buf target = BUF_INIT;
+
+    client_target(&target, d->db, table, route);
+    int err = client_call(d->client, method, buf_cstr(&target), doc, data, &d->msg);
+    buf_close(&target);
+    return err;
+}
+
+static bool error_has(const struct destination *d, int err, const char *text)
+{
+    return err == TG_REFUSED && strcasestr(d->msg.text, text) != NULL;
+}
+
+int destination_columns(struct destination *d, struct column_list *columns)
+{
+    const struct json_value *data, *column;
+    struct json_doc *doc;
+    struct json_iter iter;
+    int err = call(d, "GET", d->table, "_schema", &doc, &data);
+
+    if (err != 0)
+        return error_has(d, err, "unknown database") || error_has(d, err, "unknown table")
+                   ? TG_NOT_FOUND
+                   : err;
+    for (json_iter_init(&iter, json_value_get(data, "properties"));
+         err >= 0 && json_iter_element(&iter, &column);)
+        err = column_list_add(columns, json_value_text(json_value_get(column, "name")), &d->msg);
+    json_doc_close(doc);
+    return err < 0 ? err : 0;
+}
+
+static int run(struct destination *d, const char *statement)
+{
+    const struct json_value *data;
+    struct json_doc *doc;
+
+    TG_CHECK_MEMORY(statement != NULL);
+    int err = client_sql(d->client, "", statement, &doc, &data, &d->msg);
+    json_doc_close(doc);
+    return err;
+}
+
+int destination_create(struct destination *d, const char *statement)
+{
+    struct buf database = BUF_INIT;
+    int err = run(d, statement);
+
+    if (!error_has(d, err, "unknown database"))
+        return err;
+    buf_append_str(&database, "CREATE DATABASE IF NOT EXISTS ");
+    column_list_quote(d->db, &database);
+    err = run(d, buf_cstr(&database));
+    buf_close(&database);
+    return err != 0 ? err : run(d, statement);
+}
+
+int destination_created_us(struct destination *d, uint64_t *created_us)
+{
+    const struct json_value *data;
+    struct json_doc *doc;
+    int err = call(d, "GET", d->table, "_timeline?limit=1", &doc, &data);
+
+    *created_us = client_json_uint(data, "created_us");
+    json_doc_close(doc);
+    return err;
+}
+
+/* Finds the newest instant that matches. TG_NOT_FOUND if there is none. */
+static int find_instant(struct destination *d, const char *filter, uint64_t *version,
+                        uint64_t *completed_us)
+{
+    char route[QUERY_BYTES];
+    int len = snprintf(route, sizeof route, "_timeline?limit=1&%s", filter);
+
+    for (;;) {
+        const struct json_value *data;
+        struct json_doc *doc;
+        int err = call(d, "GET", d->table, route, &doc, &data);
+
+        if (err != 0)
+            return err;
+        const struct json_value *instant = json_value_at(json_value_get(data, "instants"), 0);
+        struct slice cursor = json_value_text(json_value_get(data, "next_cursor"));
+        bool found = instant != NULL;
+        *version = client_json_uint(instant, "version");
+        *completed_us = client_json_uint(instant, "completed_us");
+        if (cursor.len > 0)
+            snprintf(route + len, sizeof route - (size_t)len, "&cursor=%.*s", (int)cursor.len,
+                     (const char *)cursor.data);
+        json_doc_close(doc);
+        if (found || cursor.len == 0)
+            return found ? 0 : TG_NOT_FOUND;
+    }
+}
+
+int destination_check_loaded(struct destination *d)
+{
+    static const char *const undoing[] = {"restore", "replacecommit"};
+    char filter[4 * LABEL_BYTES + 16] = "label=";
+    uint64_t version, loaded_us, later, later_us;
+    size_t len = strlen(filter);
+
+    for (const char *c = d->label; *c != '\0'; c++) /* a LIKE pattern */
+        len +=
+            (size_t)snprintf(filter + len, sizeof filter - len, "%s%c", *c == '_' ? "%5C" : "", *c);
+    int err = find_instant(d, filter, &version, &loaded_us);
+    if (err == TG_NOT_FOUND)
+        return tg_fail(
+            &d->msg, TG_REFUSED,
+            "label %s was used, but not by a load into this table; choose another --label",
+            d->label);
+    for (size_t i = 0; err == 0 && loaded_us > 0 && i < 2; i++) {
+        snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
+        err = find_instant(d, filter, &later, &later_us);
+        if (err == 0)
+            return tg_fail(&d->msg, TG_REFUSED,
+                           "this input was loaded as version %" PRIu64 ", but version %" PRIu64
+                           " (%s) may have removed its rows; to load it again, give a new --label",
+                           version, later, undoing[i]);
+        err = err == TG_NOT_FOUND ? 0 : err;
+    }
+    return err;
+}
+
+static int two_phase(struct destination *d, const char *headers)
+{
+    struct buf target = BUF_INIT;
+    struct http_reply reply;
+    struct json_doc *doc = NULL;
+
+    client_target(&target, d->db, d->table, "_stream_load_2pc");
+    TG_CHECK_MEMORY(buf_cstr(&target) != NULL);
+    int err =
+        client_request(d->client, "PUT", buf_cstr(&target), headers, NULL, 0, &reply, &d->msg);
+    if (err == 0 && json_doc_parse(reply.body.data, reply.body.len, NULL, &doc, NULL) != 0)
+        err = tg_fail(&d->msg, TG_CORRUPT, "unexpected response with HTTP status %d", reply.status);
+    if (err == 0 &&
+        !slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")), "Success"))
+        err = client_response_error(json_doc_root(doc), &d->msg);
+    if (err == 0 && d->txn == 0)
+        d->txn = client_json_uint(json_doc_root(doc), "txn_id");
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    buf_close(&target);
+    return err;
+}
+
+int destination_begin(struct destination *d)
+{
+    char text[QUERY_BYTES];
+    const struct json_value *data;
+    struct json_doc *doc;
+
+    snprintf(text, sizeof text, "get_load_state?label=%s", d->label);
+    int err = call(d, "GET", NULL, text, &doc, &data);
+    struct slice state = json_value_text(data);
+    bool is_open = slice_equal_str(state, "PREPARE");
+    if (slice_equal_str(state, "VISIBLE") || slice_equal_str(state, "COMMITTED"))
+        err = TG_EXISTS;
+    json_doc_close(doc);
+    if (is_open) {
+        snprintf(text, sizeof text, "_cancel?label=%s", d->label);
+        err = call(d, "POST", NULL, text, &doc, &data);
+        json_doc_close(doc);
+    }
+    snprintf(text, sizeof text, "txn_operation: begin\r\nlabel: %s\r\n", d->label);
+    return err != 0 ? err : two_phase(d, text);
+}
+
+int destination_end(struct destination *d, const char *operation)
+{
+    char headers[128];
+
+    snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %" PRIu64 "\r\n", operation,
+             d->txn);
+    for (int attempt = 1;; attempt++) {
+        int err = two_phase(d, headers);
+
+        if (strcmp(operation, "abort") == 0
+                ? error_has(d, err, "already aborted")
+                : error_has(d, err, "already visible") || error_has(d, err, "already committed"))
+            return 0;
+        if (err == 0 || err == TG_REFUSED || attempt == END_ATTEMPTS)
+            return err;
+        sleep(1);
+    }
+}

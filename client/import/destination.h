@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The requests that surround the loads of an import: the table, the label and the transaction.
+ * Errors are those of client_request and client_envelope unless noted. */
+#ifndef TG_CLIENT_IMPORT_DESTINATION_H
+#define TG_CLIENT_IMPORT_DESTINATION_H
+
+#include "client/client.h"
+#include "client/import/column_list.h"
+
+struct destination {
+    struct client *client;
+    const char *db;
+    const char *table;
+    const char *label;
+    uint64_t txn; /* set by destination_begin */
+    struct tg_errmsg msg;
+};
+
+/* Adds the table's columns. TG_NOT_FOUND if the table or its database does not exist. */
+int destination_columns(struct destination *destination, struct column_list *columns);
+/* Runs a CREATE TABLE statement, creating the database if necessary. */
+int destination_create(struct destination *destination, const char *statement);
+/* The creation time distinguishes the table from a dropped one of the same name. */
+int destination_created_us(struct destination *destination, uint64_t *created_us);
+/* Begins a transaction, first aborting one that an interrupted run left open under the label.
+ * TG_EXISTS if the label has committed, however long ago. */
+int destination_begin(struct destination *destination);
+/* For a committed label: TG_REFUSED if it loaded another table, or its rows may have been undone. */
+int destination_check_loaded(struct destination *destination);
+/* `operation` is "commit", "precommit" or "abort". Repeats the request if it gets no response. */
+int destination_end(struct destination *destination, const char *operation);
+
+#endif

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A file to load, which is read several times: to identify it, to examine it and to send it. */
+#ifndef TG_CLIENT_IMPORT_INPUT_FILE_H
+#define TG_CLIENT_IMPORT_INPUT_FILE_H
+
+#include "common/base/checksum.h"
+#include "participant/format/load_source.h"
+
+struct input_file {
+    const char *path; /* borrowed; "-" is standard input */
+    int spool;        /* a temporary copy of a pipe, or -1 */
+    uint64_t size;
+    struct digest digest;
+};
+
+/* Reads the whole file once. Errors: TG_IO. The caller closes the file in either case. */
+int input_file_open(struct input_file *file, const char *path, struct tg_errmsg *msg);
+void input_file_close(struct input_file *file);
+
+/* One pass over a file. Instead of reporting the end of a file that has changed, the source fails
+ * with TG_CORRUPT. Passes are independent and may run in different threads. */
+struct input_pass {
+    struct load_source source;
+    const struct input_file *file;
+    int fd;
+    struct digest_stream *digest;
+};
+void input_pass_open(struct input_pass *pass, const struct input_file *file);
+void input_pass_close(struct input_pass *pass);
+
+#endif

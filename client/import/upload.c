@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each thread takes the next file once the server has accepted the previous one. */
+#include "client/import/upload.h"
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "common/base/check.h"
+
+struct batch {
+    const struct upload_options *options;
+    struct upload *uploads;
+    size_t count;
+    pthread_mutex_t
+        beginning; /* guards next; held until the load has its place in the transaction */
+    size_t next;
+    pthread_mutex_t reporting; /* guards sent */
+    uint64_t sent;
+    atomic_bool failed;
+};
+
+struct transfer {
+    struct batch *batch;
+    struct upload *upload;
+    struct input_pass pass;
+    bool begun;
+};
+
+static void mark_begun(struct transfer *transfer)
+{
+    if (!transfer->begun)
+        pthread_mutex_unlock(&transfer->batch->beginning);
+    transfer->begun = true;
+}
+
+static long produce(void *data, void *bytes, size_t cap)
+{
+    struct transfer *transfer = data;
+    struct batch *batch = transfer->batch;
+    struct upload *upload = transfer->upload;
+    struct load_source *source = &transfer->pass.source;
+    size_t n = 0;
+
+    mark_begun(transfer);
+    upload->err = source->read(source, bytes, cap, UINT64_MAX, &n, &upload->msg);
+    pthread_mutex_lock(&batch->reporting);
+    batch->sent += n;
+    bool wanted = batch->options->progress(batch->options->data, batch->sent);
+    pthread_mutex_unlock(&batch->reporting);
+    return upload->err == 0 && wanted && !batch->failed ? (long)n : -1;
+}
+
+static int check_response(struct upload *upload, const struct http_reply *reply,
+                          struct tg_errmsg *msg)
+{
+    if (json_doc_parse(reply->body.data, reply->body.len, NULL, &upload->response, NULL) != 0)
+        return tg_fail(msg, TG_CORRUPT, "unexpected response with HTTP status %d", reply->status);
+    const struct json_value *root = json_doc_root(upload->response);
+    return slice_equal_str(json_value_text(json_value_get(root, "Status")), "Success")
+               ? 0
+               : client_response_error(root, msg);
+}
+
+static void send_file(struct batch *batch, struct upload *upload)
+{
+    struct transfer transfer = {.batch = batch, .upload = upload};
+    struct http_reply reply = {0};
+    struct tg_errmsg msg = {{0}};
+    struct client *client = NULL;
+    const char *headers = buf_cstr(&upload->headers);
+    int err = client_open(batch->options->client, &client, &msg);
+
+    TG_CHECK_MEMORY(headers != NULL);
+    input_pass_open(&transfer.pass, &upload->file);
+    if (err == 0)
+        err = client_upload(client, batch->options->target, headers, produce, &transfer, &reply,
+                            &msg);
+    if (err == 0)
+        err = check_response(upload, &reply, &msg);
+    if (err != 0 && err != TG_CANCELED) {
+        upload->err = err;
+        upload->msg = msg;
+    }
+    if (err != 0)
+        batch->failed = true;
+    mark_begun(&transfer);
+    input_pass_close(&transfer.pass);
+    http_reply_close(&reply);
+    client_close(client);
+}
+
+static void *work(void *data)
+{
+    struct batch *batch = data;
+
+    for (;;) {
+        pthread_mutex_lock(&batch->beginning);
+        if (batch->next == batch->count || batch->failed)
+            break;
+        send_file(batch, &batch->uploads[batch->next++]);
+    }
+    pthread_mutex_unlock(&batch->beginning);
+    return NULL;
+}
+
+bool upload_all(const struct upload_options *options, struct upload *uploads, size_t count)
+{
+    struct batch batch = {.options = options,
+                          .uploads = uploads,
+                          .count = count,
+                          .beginning = PTHREAD_MUTEX_INITIALIZER,
+                          .reporting = PTHREAD_MUTEX_INITIALIZER};
+    pthread_t threads[UPLOAD_THREADS_MAX];
+    unsigned started = 0;
+
+    TG_CHECK(options->threads <= UPLOAD_THREADS_MAX);
+    while (started + 1 < options->threads && started + 1 < count &&
+           pthread_create(&threads[started], NULL, work, &batch) == 0)
+        started++;
+    work(&batch);
+    while (started > 0)
+        pthread_join(threads[--started], NULL);
+    return !batch.failed;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends files as parallel loads of one transaction. */
+#ifndef TG_CLIENT_IMPORT_UPLOAD_H
+#define TG_CLIENT_IMPORT_UPLOAD_H
+
+#include "client/client.h"
+#include "client/import/input_file.h"
+
+enum { UPLOAD_THREADS_MAX = 32 };
+
+struct upload {
+    struct input_file file;
+    struct buf headers;
+    struct json_doc *response; /* owned by the caller; NULL without one */
+    int err;                   /* of this file itself; 0 if another's failure stopped it */
+    struct tg_errmsg msg;
+};
+
+struct upload_options {
+    const struct client_options *client;
+    const char *target;
+    unsigned threads; /* 1 to UPLOAD_THREADS_MAX */
+    /* Called with the bytes sent so far, by one thread at a time. Returns false to cancel. */
+    bool (*progress)(void *data, uint64_t sent);
+    void *data;
+};
+
+/* Returns whether all loads succeeded; the first failure stops the others. Loads begin in the order
+ * given, so a later file's row replaces an earlier file's. */
+bool upload_all(const struct upload_options *options, struct upload *uploads, size_t count);
+
+#endif

@@ -1,0 +1,212 @@
+# SPDX-License-Identifier: Apache-2.0
+"""tidegate load DB.TABLE and tidegate sql."""
+
+import bz2
+import gzip
+import json
+import os
+import pty
+import re
+import select
+import signal
+import subprocess
+
+import pytest
+
+import tide
+
+
+class Tool:
+    def __init__(self, c, directory):
+        self.c, self.directory = c, directory
+
+    def load(self, table, contents, *flags, status=0):
+        paths = []
+        for i, content in enumerate(contents if isinstance(contents, list) else [contents]):
+            paths.append(self.directory / f"f{i}")
+            paths[-1].write_bytes(content.encode() if isinstance(content, str) else content)
+        return tide.run("tidegate", "load", f"d.{table}", *paths, *flags, status=status)
+
+    def rows(self, table):
+        text = tide.request(self.c.address(), "GET", f"/api/d/{table}/_scan?order=key").text()
+        return [list(json.loads(line).values()) for line in text.splitlines()]
+
+
+@pytest.fixture
+def tool(cluster, tmp_path, monkeypatch):
+    c = cluster(1, 1)
+    monkeypatch.setenv("TIDEGATE_URL", f"127.0.0.1:1,{c.address()}")
+    return Tool(c, tmp_path)
+
+
+def test_formats(tool):
+    rows = [[1, 'a,"b', 2.5], [2, "c;d", None]]
+    csv = 'id,name,price\n1,"a,""b",2.5\n2,c;d,\n'
+    objects = [dict(zip(["id", "name", "price"], row, strict=True)) for row in rows]
+    forms = [
+        csv,
+        csv.rstrip(),
+        csv.partition("\n")[2],
+        "\ufeff" + csv.replace("\n", "\r\n"),
+        csv.replace("\n", "\r"),
+        csv.replace('""', '\\"'),
+        gzip.compress(csv.encode()),
+        bz2.compress(csv.encode()),
+        '"ID";"Name";"Price"\n"1";"a,""b";"2.5"\n"2";"c;d";""\n',
+        '1\ta,"b\t2.5\n2\tc;d\t\\N\n',
+        'id|price|name\n1|2.5|a,"b\n2||c;d\n',
+        "\n".join(map(json.dumps, objects)),
+        "\n".join(json.dumps(o, indent=1) for o in objects),
+        json.dumps(objects, indent=1).replace('"id"', '"Id"'),
+        json.dumps({"the-rows.1": objects}),
+    ]
+    for i, form in enumerate(forms):
+        tool.load(f"t{i}", form, "--create", "--strict")
+        assert list(map(set, tool.rows(f"t{i}"))) == list(map(set, rows)), form
+        tool.load("t0", form, "--overwrite", "--strict")
+        assert tool.rows("t0") == rows, form
+
+
+def test_types_fit_every_row(tool):
+    columns = [
+        ("1", "-2", "BIGINT"),
+        ("1", "9" * 19, "LARGEINT"),
+        ("1", "9" * 39, "STRING"),
+        ("1", "007", "STRING"),
+        ("1", "+49301", "STRING"),
+        ("1.5", "0.125", "DECIMAL(18,3)"),
+        ("1.5", "1e-9", "DOUBLE"),
+        ("true", "FALSE", "BOOLEAN"),
+        ("2024-02-29", "", "DATE"),
+        ("2024-02-29", "2023-02-29", "STRING"),
+        ("2024-02-29", "2024-03-01T01:02:03.4Z", "DATETIME(6)"),
+        ("NA", "DE", "STRING"),
+    ]
+    usual, last, types = zip(*columns, strict=True)
+    text = (",".join(usual) + "\n") * 20000 + ",".join(last)
+    assert len(text) > 1 << 20
+    output = tool.load("t", text, "--create", "--strict")
+    assert tuple(re.findall(r"`c\d+` (\S+?),?\n", output)) == types
+    assert tool.rows("t")[0][10] == "2024-03-01 01:02:03.400000"
+
+
+def test_nothing_is_lost_silently(tool):
+    tool.c.sql("CREATE DATABASE d")
+    tool.c.create_table("t", "k INT, s VARCHAR(2), p DECIMAL(5,1)")
+    lossy = "1,abc,n/a\n2,ab,1.25\n3,,\n4,ab,?\n9,abc,x\n"
+    for content, flags, message in [
+        (lossy, ["--strict"], "nothing was loaded"),
+        ("k,s,q\n1,a,2\n", [], 'no column "q"'),
+        ("x,y,z\n1,a,2\n", [], "--first-line"),
+        ('{"k":1}\n' * 150000 + '{"q":2}', [], 'no column "q"'),
+        ('{"k":1}\n{"K":2}', [], "name the same column"),
+        (["1,a,1\n", "2,a,1\n3,a\n", "4,a,1\n"], [], "Column count mismatch"),
+        (gzip.compress(b"1,a,1\n")[:-4], [], "f0"),
+        ("1,a,1\n".encode("utf-16"), [], "UTF-16"),
+    ]:
+        assert message in tool.load("t", content, *flags, status=1)
+    tool.load("t", lossy, "--dry-run")
+    assert tool.rows("t") == []
+    assert sorted(re.findall("column (.*)", tool.load("t", lossy, "--where", "k < 9"))) == [
+        'p: 1 value rounded, such as "1.25"',
+        'p: 2 values became NULL, such as "n/a"',
+        's: 1 value truncated, such as "abc"',
+    ]
+    assert tool.rows("t") == [[1, "ab", None], [2, "ab", 1.3], [3, "", None], [4, "ab", None]]
+    assert "skipped 1 bad row" in tool.load("t", "5,a,1\n6\n", "--max-filter-ratio", "0.5")
+
+
+def test_later_file_wins(tool):
+    files = ["v,k\n" + f"{i},{i // 2}\n" * (1 if i % 2 else 20000) for i in range(12)]
+    tool.load("t", files, "--create", "--key", "k")
+    assert tool.rows("t") == [[k, 2 * k + 1] for k in range(6)]
+    assert tool.c.scan("t", "&version=1") == tool.c.scan("t")
+
+
+def test_running_again(tool):
+    assert "--create" in tool.load("t", "k\n1\n", status=1)
+    for _ in range(2):
+        assert "Loaded 1 row" in tool.load("t", "k\n1\n", "--create")
+        assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
+        assert tool.rows("t") == [[1]]
+        tool.c.sql("TRUNCATE TABLE d.t")
+        assert "may have removed" in tool.load("t", "k\n1\n", status=1)
+        tool.c.sql("DROP TABLE d.t")
+
+    tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
+    for expected in "Loaded", "Already":
+        assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
+    assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
+
+
+def test_file_that_changes(tool):
+    """Opening the pipe returns once the command has examined the file before it."""
+    file, pipe = tool.directory / "file", tool.directory / "pipe"
+    file.write_text("k\n1\n")
+    os.mkfifo(pipe)
+    command = [f"{tide.BIN}/tidegate", "load", "d.t", file, pipe, "--create"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
+        with open(pipe, "w") as out:
+            file.write_text("k\n2\n")
+            out.write("k\n3\n")
+        assert "the file changed" in process.stderr.read()
+    assert process.returncode == 1 and tool.rows("t") == []
+
+
+def test_read_moves_on_from_a_frozen_coordinator(cluster):
+    c = cluster(3, 1)
+    frozen, leader = c.follower(), c.leader()
+    frozen.signal(signal.SIGSTOP)
+    try:
+        tide.run("tidegate", "node", "list", "--wait=5", f"--url={frozen.http},{leader.http}")
+    finally:
+        frozen.signal(signal.SIGCONT)
+
+
+def test_script(tool):
+    script = tool.directory / "script.sql"
+    script.write_text(r"""CREATE DATABASE d; USE `d`;; -- it's; a comment
+        CREATE TABLE t (`k;` VARCHAR(9)); /* ; '
+        */ INSERT INTO t VALUES ('a\';'), ("b--"), ('c''\\'); # ;
+        nonsense;
+        DROP TABLE t""")
+    assert "script.sql:4" in tide.run("tidegate", "sql", "-f", script, status=1)
+    assert tool.rows("t") == [["a';"], ["b--"], ["c'\\"]]
+    tide.run("tidegate", "sql", "SELECT 1; /* SELECT 2", status=1)
+    tide.run("tidegate", "sql", "USE missing", status=1)
+
+
+def on_terminal(arguments, dialogue):
+    ours, theirs = pty.openpty()
+    command = [f"{tide.BIN}/tidegate", *arguments]
+    environment = {**os.environ, "TERM": "vt100", "EDITRC": os.devnull}
+    process = subprocess.Popen(command, stdin=theirs, stdout=theirs, stderr=theirs, env=environment)
+    try:
+        for pattern, keys in dialogue:
+            seen = b""
+            while not re.search(pattern, seen, re.S):
+                assert select.select([ours], [], [], tide.DEADLINE_S)[0], seen
+                seen += os.read(ours, 4096)
+            os.write(ours, keys)
+        assert process.wait(tide.DEADLINE_S) == 0
+    finally:
+        process.kill()
+        process.wait()
+        os.close(ours)
+        os.close(theirs)
+
+
+def test_terminal(tool):
+    up, back = b"\x10", b"\x02"
+    on_terminal(
+        ["sql"],
+        [
+            (b"tidegate> ", b"nonsense\n"),
+            (b" -> ", b";\n"),
+            (b"tidegate: .*tidegate> ", b"SELECT 111*7;\n"),
+            (b"777.*> ", up + back + b"0\n"),
+            (b"7770.*> ", b"quit\n"),
+        ],
+    )
+    real_file = "/usr/share/unicode/UnicodeData.txt"
+    on_terminal(["load", "d.t", real_file, "--create"], [(rb"no header.*\[#+ +\].*Loaded", b"")])
