@@ -35,7 +35,7 @@ tidegate_module(common/dml   USES common/expr common/proto)
 set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
                             common/arrow/arrow_writer.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
-tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_crypto dep_sodium)
+tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
 tidegate_module(common/leader USES common/proto common/rpc)

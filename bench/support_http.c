@@ -13,8 +13,11 @@ struct client *bench_connect(const char *address)
     struct client *client;
     struct tg_errmsg msg = {{0}};
 
-    struct client_options client_options = {
-        .url = address, .timeout_ms = 600000, .user = "root", .password = ""};
+    struct client_options client_options = {.url = address,
+                                            .timeout_ms = 600000,
+                                            .user = "root",
+                                            .password = "",
+                                            .ca_file = getenv("TIDEGATE_CA_FILE")};
     if (client_open(&client_options, &client, &msg) != 0)
         bench_die("could not connect to %s: %s", address, msg.text);
     return client;

@@ -30,6 +30,7 @@ struct request {
     struct tg_errmsg *msg;
 
     char peer[ADDRESS_BYTES]; /* host:port of the current hop, for error messages */
+    bool https;               /* of the current hop */
     bool source_used;
     bool connected; /* the current hop may have received the request */
     bool headers_complete;
@@ -42,6 +43,7 @@ struct request {
 struct client {
     CURL *curl;
     char addresses[CLIENT_ADDRESSES_MAX][ADDRESS_BYTES];
+    bool https[CLIENT_ADDRESSES_MAX];
     unsigned address_count;
     unsigned current; /* the address to try first */
     uint64_t timeout_ms;
@@ -231,12 +233,21 @@ static int on_progress(void *data, curl_off_t receive_total, curl_off_t received
 #define SET(client, option, value) \
     (curl_easy_setopt((client)->curl, CURLOPT_##option, value) == CURLE_OK)
 
+static bool has_ca(const struct client_options *options)
+{
+    return options->ca_file != NULL && options->ca_file[0] != '\0';
+}
+
 static bool configure(struct client *client, const struct client_options *options)
 {
     /* Longer than the idle timeout: a body is never sent without 100 Continue. */
     long expect_ms = INT32_MAX;
 
-    return SET(client, PROXY, "") && SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&
+    if (has_ca(options) &&
+        !(SET(client, CAINFO, options->ca_file) && SET(client, CAPATH, (char *)NULL)))
+        return false;
+    return SET(client, HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(client, PROXY, "") &&
+           SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&
            SET(client, USERNAME, options->user) && SET(client, PASSWORD, options->password) &&
            SET(client, USERAGENT, "tidegate") && SET(client, ERRORBUFFER, client->curl_error) &&
            SET(client, EXPECT_100_TIMEOUT_MS, expect_ms) &&
@@ -250,11 +261,16 @@ static bool configure(struct client *client, const struct client_options *option
            SET(client, CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS) && SET(client, NOPROGRESS, 0L);
 }
 
-/* Extracts host:port from [http://][user:password@]host:port[/path]. Returns the path, or NULL if
- * the URL has another form. */
-static const char *split_url(const char *url, char address[ADDRESS_BYTES])
+/* Extracts host:port from [http[s]://][user:password@]host:port[/path], and sets *https if there is a
+ * scheme. Returns the path, or NULL if the URL has another form. */
+static const char *split_url(const char *url, char address[ADDRESS_BYTES], bool *https)
 {
-    const char *start = url + (strncasecmp(url, "http://", 7) == 0 ? 7 : 0);
+    const char *start = url;
+
+    if (strncasecmp(url, "http://", 7) == 0 || strncasecmp(url, "https://", 8) == 0) {
+        *https = url[4] != ':';
+        start += 7 + *https;
+    }
     const char *path = start + strcspn(start, "/?#");
     const char *at = memrchr(start, '@', (size_t)(path - start));
     const char *host = at != NULL ? at + 1 : start;
@@ -269,16 +285,18 @@ static const char *split_url(const char *url, char address[ADDRESS_BYTES])
     return path;
 }
 
-static int parse_addresses(const char *list, struct client *client, struct tg_errmsg *msg)
+static int parse_addresses(const char *list, bool https, struct client *client,
+                           struct tg_errmsg *msg)
 {
     do {
-        char url[ADDRESS_BYTES + sizeof "http:///"];
+        char url[ADDRESS_BYTES + sizeof "https:///"];
         int len = (int)strcspn(list, ",");
 
         if (client->address_count == CLIENT_ADDRESSES_MAX)
             return tg_fail(msg, TG_INVALID, "more than %d addresses", CLIENT_ADDRESSES_MAX);
         bool fits = snprintf(url, sizeof url, "%.*s", len, list) < (int)sizeof url;
-        const char *path = split_url(url, client->addresses[client->address_count++]);
+        const char *path = split_url(url, client->addresses[client->address_count], &https);
+        client->https[client->address_count++] = https; /* a scheme carries over to the next */
         if (!fits || path == NULL || path[*path == '/'] != '\0' || strchr(url, '@') != NULL)
             return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port", url);
         list += len;
@@ -290,7 +308,7 @@ int client_open(const struct client_options *options, struct client **out, struc
 {
     struct client initial = {.timeout_ms = options->timeout_ms,
                              .no_redirects = options->no_redirects};
-    int err = parse_addresses(options->url, &initial, msg);
+    int err = parse_addresses(options->url, has_ca(options), &initial, msg);
 
     if (err != 0)
         return err;
@@ -358,6 +376,16 @@ static int transfer_error(struct client *client, CURLcode code)
     switch (code) {
     case CURLE_OUT_OF_MEMORY:
         return out_of_memory(request->msg);
+    case CURLE_SSL_CACERT_BADFILE:
+        return tg_fail(request->msg, TG_INVALID, "could not load the CA certificate: %s", reason);
+    case CURLE_PEER_FAILED_VERIFICATION:
+        return tg_fail(request->msg, TG_UNREACHABLE,
+                       "could not verify %s: %s; check --ca-file and the host name", request->peer,
+                       reason);
+    case CURLE_SSL_CONNECT_ERROR:
+        return tg_fail(request->msg, TG_UNREACHABLE,
+                       "TLS handshake with %s failed: %s; if it does not use TLS, use http://",
+                       request->peer, reason);
     case CURLE_COULDNT_CONNECT:
     case CURLE_OPERATION_TIMEDOUT:
     case CURLE_COULDNT_RESOLVE_HOST:
@@ -377,7 +405,7 @@ static int transfer(struct client *client, const char *target)
     struct request *request = &client->request;
     struct buf url = BUF_INIT;
 
-    buf_printf(&url, "http://%s%s", request->peer, target);
+    buf_printf(&url, "%s://%s%s", request->https ? "https" : "http", request->peer, target);
     const char *text = buf_cstr(&url);
     bool ready = text != NULL && SET(client, URL, text);
     buf_close(&url);
@@ -400,11 +428,17 @@ static int follow_redirect(struct client *client)
 {
     struct request *request = &client->request;
     char *location = NULL;
+    bool was_https = request->https;
 
     curl_easy_getinfo(client->curl, CURLINFO_REDIRECT_URL, &location);
-    const char *target = location != NULL ? split_url(location, request->peer) : NULL;
+    const char *target =
+        location != NULL ? split_url(location, request->peer, &request->https) : NULL;
     if (target == NULL)
         return tg_fail(request->msg, TG_CLOSED, "redirect from %s has no valid Location",
+                       request->peer);
+    if (was_https && !request->https)
+        return tg_fail(request->msg, TG_REFUSED,
+                       "refusing a redirect from https to http://%s; check that node's public_url",
                        request->peer);
     if (request->source_used)
         return tg_fail(request->msg, TG_CANCELED,
@@ -424,6 +458,7 @@ static int transfer_to_any(struct client *client, const char *target)
 {
     for (unsigned tried = 1;; tried++) {
         memcpy(client->request.peer, client->addresses[client->current], ADDRESS_BYTES);
+        client->request.https = client->https[client->current];
         client->request.err = 0;
         int err = transfer(client, target);
         if (client->request.headers_complete || err == TG_CANCELED || err == TG_NOMEM)

@@ -23,13 +23,17 @@ enum {
 struct client;
 
 struct client_options {
-    /* Comma-separated [http://]host:port of any nodes; an IPv6 address goes in brackets. A request
-     * moves on to the next only if it could not connect or is a GET without a response, so it is never applied twice. */
+    /* Comma-separated [http[s]://]host:port of any nodes; an IPv6 address goes in brackets. A
+     * request moves on to the next only if it could not connect or is a GET without a response,
+     * so it is never applied twice. */
     const char *url;
     const char *user; /* NULL sends no credentials */
     const char *password;
     uint64_t timeout_ms; /* idle timeout, checked once a second; time in callbacks is excluded */
     bool no_redirects;   /* return a 307 response instead of following it */
+    /* CA certificates (PEM) to trust instead of the system's, or NULL or "". Makes https the default
+     * scheme. A redirect from https to http is never followed. */
+    const char *ca_file;
 };
 
 struct http_reply {

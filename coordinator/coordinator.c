@@ -18,6 +18,15 @@
 
 /* ---- components ---- */
 
+static int open_tls(struct coordinator *c, struct tg_errmsg *msg)
+{
+    char host[HOST_BYTES];
+    uint16_t port;
+    int err = address_split(c->own->rpc, host, &port, msg);
+
+    return err != 0 ? err : tls_open(c->loop, &c->options->tls, host, &c->tls, msg);
+}
+
 static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct rpc_server_options options = {
@@ -149,6 +158,7 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
     struct http_server_options options = {
         .host = c->options->host,
         .port = port_of(c->own->http),
+        .plain_port = (uint16_t)c->options->plain_http_port,
         .connections_max = c->connections.http,
         .head_timeout_ms = 10000,
         .idle_timeout_ms = 60000,
@@ -167,6 +177,7 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
     struct mysql_server_options options = {.host = c->options->host,
                                            .port = (uint16_t)port,
                                            .connections_max = c->connections.mysql,
+                                           .allow_plain = c->options->allow_plain_mysql,
                                            .login_timeout_ms = 10000,
                                            .root_password = c->options->root_password};
     int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->api, &options, &c->mysql, msg)
@@ -278,6 +289,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     int err = coordinator_peers_init(c, msg);
 
     if (err == 0)
+        err = open_tls(c, msg);
+    if (err == 0)
         err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
     if (err == 0)
         err = raft_dir_inspect(c->raft_dir, &dir, msg);
@@ -324,6 +337,7 @@ int coordinator_run(const struct coordinator_options *options)
         fail_start(&c, err, msg.text);
     loop_run(c.loop);
     loop_close(c.loop);
+    tls_close(c.tls);
     if (c.lock >= 0)
         close(c.lock);
     return c.status;

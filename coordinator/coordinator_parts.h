@@ -41,6 +41,7 @@ struct coordinator {
     const struct coordinator_address *own;
     struct connection_limits connections;
     struct loop *loop;
+    struct tls *tls;
     int lock; /* file descriptor of the data directory's lock, -1 if none */
     char raft_dir[DATA_DIR_RAFT_BYTES];
 

@@ -72,6 +72,11 @@ const struct config_option coordinator_option_table[] = {
     FLAG(allow_empty_password, "false",
          "Allow an empty root_password when host is not a loopback address.", NULL),
 
+    TLS_OPTION_TABLE(struct coordinator_options),
+    NUMBER(plain_http_port, 0, 65535, "0",
+           "Additional HTTP port for clients that cannot use TLS; 0 disables it.", NULL),
+    FLAG(allow_plain_mysql, "false", "Accept MySQL logins without TLS although TLS is on.", NULL),
+
     NUMBER(election_timeout_ms, 50, 60000, "600",
            "Milliseconds without contact from the leader before an election starts.",
            "Failure detection"),

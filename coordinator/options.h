@@ -7,6 +7,7 @@
 
 #include "common/base/config.h"
 #include "common/model/ids.h"
+#include "common/net/tls.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
@@ -31,6 +32,10 @@ struct coordinator_options {
     char cluster_secret[OPTION_TEXT_BYTES];
     char root_password[OPTION_TEXT_BYTES];
     bool allow_empty_password;
+
+    struct tls_options tls;
+    uint64_t plain_http_port;
+    bool allow_plain_mysql;
 
     uint64_t election_timeout_ms;
     uint64_t heartbeat_ms;

@@ -66,6 +66,10 @@ const struct config_option participant_option_table[] = {
     NUMBER(heartbeat_ms, 50, 60000, "500", "Milliseconds between heartbeats to the coordinator.",
            NULL),
 
+    TLS_OPTION_TABLE(struct participant_options),
+    NUMBER(plain_http_port, 0, 65535, "0",
+           "Additional HTTP port for clients that cannot use TLS; 0 disables it.", NULL),
+
     NUMBER(loads_max, 1, 8000, "1024", "Maximum concurrent loads; further ones are rejected.",
            "Loads"),
     BYTES(load_memory_bytes, 16ull << 20, 64 * GIB, "128m",
@@ -92,7 +96,7 @@ const struct config_option participant_option_table[] = {
 
     NUMBER(thrift_port, 0, 65535, "0",
            "Port from which Flink and Spark read. 0 means 9060 if http_port is 8040, and otherwise "
-           "a free port.",
+           "a free port. It never uses TLS, so with TLS 0 closes it.",
            "Connectors"),
     TEXT(thrift_public_address, "",
          "host:port at which connectors reach thrift_port, if not at advertise_host.", NULL),

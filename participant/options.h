@@ -7,6 +7,7 @@
 
 #include "common/base/address.h"
 #include "common/base/config.h"
+#include "common/net/tls.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
@@ -35,6 +36,9 @@ struct participant_options {
     char root_password[OPTION_TEXT_BYTES];
     bool allow_empty_password;
     uint64_t heartbeat_ms;
+
+    struct tls_options tls;
+    uint64_t plain_http_port;
 
     uint64_t loads_max;
     uint64_t load_memory_bytes;

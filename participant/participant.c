@@ -40,6 +40,7 @@ enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_
 struct participant {
     const struct participant_options *options;
     struct loop *loop;
+    struct tls *tls;
     struct store *store;
     struct tablet_set *tablets;
     struct node_identity identity;
@@ -507,7 +508,8 @@ static int open_thrift(struct participant *p, unsigned connections_max, struct t
                                             .idle_ms = p->options->thrift_idle_s * 1000,
                                             .root_password = p->options->root_password};
 
-    if (connections_max == 0)
+    /* Connectors cannot use TLS on this port, so a TLS cluster opens it only on request. */
+    if (connections_max == 0 || (p->tls != NULL && p->options->thrift_port == 0))
         return 0;
     if (p->options->thrift_port == 0 && p->options->http_port == USUAL_HTTP_PORT &&
         thrift_server_open(&p->api.connectors, &options, &p->thrift, msg) == 0)
@@ -542,6 +544,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
     struct http_server_options http = {
         .host = p->options->host,
         .port = (uint16_t)p->options->http_port,
+        .plain_port = (uint16_t)p->options->plain_http_port,
         .connections_max = limits.http,
     };
     struct http_server_handlers handlers = {.on_request = api_on_request, .ctx = &p->api};
@@ -595,7 +598,8 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     address_format(options.rpc, host, rpc_server_port(p->rpc));
     advertise_thrift(p, options.thrift);
     memcpy(options.public_http, p->options->public_http, sizeof options.public_http);
-    options.public_https = p->options->public_https;
+    options.public_https =
+        options.public_http[0] != '\0' ? p->options->public_https : p->tls != NULL;
     api_load_set_address(p->api.load,
                          options.public_http[0] != '\0' ? options.public_http : options.http,
                          options.public_https);
@@ -696,6 +700,7 @@ static void close_rest(struct participant *p)
     indexer_close(p->indexer);
     store_close(p->store);
     loop_close(p->loop);
+    tls_close(p->tls);
     live_requests_close(p->requests);
     tablet_set_close(p->tablets);
 }
@@ -713,6 +718,8 @@ int participant_run(const struct participant_options *options)
     p.pins = READ_PINS_INIT;
     p.api.root_password = options->root_password;
     err = loop_open(&p.loop, &msg);
+    if (err == 0)
+        err = tls_open(p.loop, &options->tls, options->advertise_host, &p.tls, &msg);
     if (err == 0)
         err = open_store(&p, &msg);
     if (err == 0)

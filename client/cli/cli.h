@@ -5,6 +5,7 @@
 #define TG_CLIENT_CLI_CLI_H
 
 int cli_cluster(int argc, char **argv);
+int cli_cert(int argc, char **argv);
 int cli_coordinator(int argc, char **argv);
 int cli_node(int argc, char **argv);
 int cli_declare_lost(int argc, char **argv);

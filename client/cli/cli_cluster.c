@@ -77,6 +77,13 @@ static bool never_ran(const struct cluster *cluster)
     return cluster_dir_is_new(cluster);
 }
 
+static bool uses_tls(const struct cluster *cluster)
+{
+    char path[CLUSTER_CA_PATH_BYTES];
+
+    return cluster_dir_ca_file(cluster, &cluster->nodes[0], path) != NULL;
+}
+
 /* Creates the cluster if necessary. An existing cluster keeps its nodes and ports. */
 static int open_or_create(struct cluster_call *call, struct tg_errmsg *msg)
 {
@@ -88,6 +95,11 @@ static int open_or_create(struct cluster_call *call, struct tg_errmsg *msg)
     if (err == 0 && never_ran(cluster))
         err = TG_NOT_FOUND;
     call->existed = err == 0;
+    if (call->existed && call->plan.tls && !uses_tls(cluster))
+        return tg_fail(msg, TG_INVALID,
+                       "the cluster in %s was created without --tls; use a new directory, or set "
+                       "the tls_ options in its .conf files",
+                       cluster->dir);
     if (err != TG_NOT_FOUND)
         return err;
     if (call->offset_text != NULL && strcmp(call->offset_text, "auto") == 0) {
@@ -166,14 +178,20 @@ static void stop_started(struct cluster *cluster, unsigned started)
 
 static void print_nodes(const struct cluster *cluster)
 {
+    char path[CLUSTER_CA_PATH_BYTES];
+    const char *ca_file = cluster_dir_ca_file(cluster, &cluster->nodes[0], path);
+
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *node = &cluster->nodes[i];
 
-        printf("  %-15s http 127.0.0.1:%-5u  pid %ld", node->name, node->http_port, node->pid);
+        printf("  %-15s %s 127.0.0.1:%-5u  pid %ld", node->name, ca_file != NULL ? "https" : "http",
+               node->http_port, node->pid);
         if (node->mysql_port != 0)
             printf("  mysql 127.0.0.1:%u", node->mysql_port);
         putchar('\n');
     }
+    if (ca_file != NULL)
+        printf("To connect: export TIDEGATE_CA_FILE=%s\n", ca_file);
 }
 
 /* Creation flags have no effect on an existing cluster. */
@@ -419,7 +437,8 @@ static int run_add_coordinator(struct cluster_call *call)
             show_log(&call->cluster, (int)(node - call->cluster.nodes));
         return CLI_FAILED;
     }
-    printf("%s is now a voter: http 127.0.0.1:%u\n", node->name, node->http_port);
+    printf("%s is now a voter: %s 127.0.0.1:%u\n", node->name,
+           uses_tls(&call->cluster) ? "https" : "http", node->http_port);
     return CLI_OK;
 }
 
@@ -518,6 +537,7 @@ int cli_cluster(int argc, char **argv)
          "start: number of participants (default 3)"},
         {"port-offset", 0, CLI_TEXT, &call.offset_text, 0, "N",
          "start: added to all ports; a multiple of 100, or auto"},
+        {"tls", 0, CLI_BOOL, &call.plan.tls, 0, NULL, "start: use TLS, with a new CA in DIR/certs"},
         {"coordinator-option", 0, CLI_LIST, &call.coordinator_options, 0, "K=V",
          "start: extra line for coordinator.conf"},
         {"participant-option", 0, CLI_LIST, &call.participant_options, 0, "K=V",

@@ -22,6 +22,7 @@ int cli_client_options(const struct cli_connect *connect, struct client_options 
         .user = connect->user,
         .password = connect->password,
         .timeout_ms = connect->timeout_s * 1000,
+        .ca_file = connect->ca_file != NULL ? connect->ca_file : getenv("TIDEGATE_CA_FILE"),
     };
     return CLI_OK;
 }

@@ -14,11 +14,12 @@ struct cli_connect {
     const char *user;
     const char *password;
     uint64_t timeout_s;
+    const char *ca_file;
 };
 
-#define CLI_CONNECT_INIT         \
-    {                            \
-        NULL, "", "root", "", 60 \
+#define CLI_CONNECT_INIT                                          \
+    {                                                             \
+        .db = "", .user = "root", .password = "", .timeout_s = 60 \
     }
 
 /* The connection flags, for inclusion in a subcommand's flag table. */
@@ -30,6 +31,13 @@ struct cli_connect {
      0,                                                                                         \
      "HOST:PORT",                                                                               \
      "coordinators, comma-separated (default $TIDEGATE_URL or 127.0.0.1:8030)"},                \
+        {"ca-file",                                                                             \
+         0,                                                                                     \
+         CLI_TEXT,                                                                              \
+         &(connect).ca_file,                                                                    \
+         0,                                                                                     \
+         "FILE",                                                                                \
+         "use TLS and trust this CA (default $TIDEGATE_CA_FILE)"},                              \
         {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                            \
         {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME", "user (default root)"},             \
         {"password", 'p', CLI_TEXT, &(connect).password, 0, "TEXT", "password (default none)"}, \

@@ -17,6 +17,7 @@ static const struct {
     const char *help;
 } commands[] = {
     {"cluster", cli_cluster, "start, inspect, stop, kill or restart a local cluster"},
+    {"cert", cli_cert, "create or list the certificates for TLS"},
     {"coordinator", cli_coordinator, "list, add or drop coordinators, or transfer leadership"},
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
     {"declare-lost", cli_declare_lost, "accept the loss of data that has no remaining replica"},

@@ -18,6 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/certificates.h"
 #include "client/local_cluster/cluster_json.h"
 #include "common/base/buf.h"
 #include "common/base/random.h"
@@ -190,6 +191,21 @@ void cluster_dir_option(const struct cluster *cluster, const struct cluster_node
     buf_close(&text);
 }
 
+const char *cluster_dir_ca_file(const struct cluster *cluster, const struct cluster_node *node,
+                                char out[CLUSTER_CA_PATH_BYTES])
+{
+    char value[CLUSTER_OPTION_BYTES];
+
+    cluster_dir_option(cluster, node, "tls_ca_file", value);
+    if (value[0] == '/')
+        snprintf(out, CLUSTER_CA_PATH_BYTES, "%s", value);
+    else if (strncmp(value, "../", 3) == 0)
+        snprintf(out, CLUSTER_CA_PATH_BYTES, "%s/%s", cluster->dir, value + 3);
+    else
+        snprintf(out, CLUSTER_CA_PATH_BYTES, "%s/%s/%s", cluster->dir, node->name, value);
+    return value[0] != '\0' ? out : NULL;
+}
+
 /* ---- ports ---- */
 
 void cluster_dir_set_coordinator_ports(struct cluster_node *node, unsigned offset, unsigned slot)
@@ -225,6 +241,8 @@ static void set_nodes(struct cluster *cluster, const struct cluster_plan *plan, 
         set_node(&cluster->nodes[cluster->count++], true, i, offset);
     for (unsigned i = 1; i <= plan->participants; i++)
         set_node(&cluster->nodes[cluster->count++], false, i, offset);
+    for (unsigned i = 0; i < cluster->count && plan->tls; i++)
+        cluster->nodes[i].thrift_port = 0; /* it would be plain */
 }
 
 static bool port_is_free(uint16_t port)
@@ -319,6 +337,9 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
         buf_printf(out, "thrift_port = %u\n", node->thrift_port);
     print_coordinators(cluster, node->is_coordinator, out);
     buf_printf(out, "cluster_secret = %s\n", secret);
+    if (plan->tls)
+        buf_append_str(out, "tls_ca_file = ../certs/ca.crt\ntls_cert_file = ../certs/node.crt\n"
+                            "tls_key_file = ../certs/node.key\n");
     print_extra(node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);
 }
 
@@ -345,6 +366,23 @@ int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_n
     return err != 0 ? err : cluster_file_write(path, slice_of(conf->data, conf->len), msg);
 }
 
+static int make_certificates(const struct cluster *cluster, struct tg_errmsg *msg)
+{
+    static const char *const hosts[] = {"localhost", "127.0.0.1", "::1"};
+    char dir[CLUSTER_PATH_BYTES];
+    const struct certificate_request request = {.dir = dir,
+                                                .name = "node",
+                                                .hosts = hosts,
+                                                .host_count = sizeof hosts / sizeof hosts[0],
+                                                .days = CERTIFICATE_NODE_DAYS,
+                                                .overwrite = true};
+
+    snprintf(dir, sizeof dir, "%s/certs", cluster->dir);
+    int err = certificate_create_ca(dir, CERTIFICATE_CA_DAYS, msg);
+    /* The CA exists if an earlier start failed. */
+    return err != 0 && err != TG_EXISTS ? err : certificate_create_node(&request, msg);
+}
+
 int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
                      struct tg_errmsg *msg)
 {
@@ -366,6 +404,8 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
             return err;
     }
     forming_path(cluster, marker);
-    int err = cluster_file_write(marker, slice_of("", 0), msg);
+    int err = plan->tls ? make_certificates(cluster, msg) : 0;
+    if (err == 0)
+        err = cluster_file_write(marker, slice_of("", 0), msg);
     return err != 0 ? err : cluster_json_write(cluster, msg);
 }

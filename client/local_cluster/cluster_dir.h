@@ -4,6 +4,7 @@
  *   DIR/cluster.json                     nodes, process ids, addresses
  *   DIR/lock                             held while a command uses the directory
  *   DIR/forming                          exists until the cluster is first ready
+ *   DIR/certs/                           with TLS: the CA, and one certificate for all nodes
  *   DIR/coordinator-1/coordinator.conf   data/   log   pid
  *   DIR/participant-1/participant.conf   data/   log   pid */
 #ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_DIR_H
@@ -24,6 +25,7 @@ enum {
     CLUSTER_PATH_BYTES = CLUSTER_DIR_BYTES + 100,
     CLUSTER_NAME_BYTES = 24,
     CLUSTER_OPTION_BYTES = 256,
+    CLUSTER_CA_PATH_BYTES = CLUSTER_PATH_BYTES + CLUSTER_OPTION_BYTES,
     CLUSTER_CONF_BYTES_MAX = 1024 * 1024,
     CLUSTER_OFFSET_STEP = 100,
     CLUSTER_OFFSET_MAX = 23600, /* keeps all ports below the ephemeral range */
@@ -63,6 +65,7 @@ struct cluster_plan {
     uint64_t coordinators;
     uint64_t participants;
     uint64_t port_offset;
+    bool tls;
     const struct string_list
         *coordinator_options; /* "key=value" lines for every coordinator.conf */
     const struct string_list *participant_options;
@@ -106,5 +109,8 @@ void cluster_dir_formed(const struct cluster *cluster);
 /* Reads an option from the node's configuration file; "" if it is not set. */
 void cluster_dir_option(const struct cluster *cluster, const struct cluster_node *node,
                         const char *key, char out[CLUSTER_OPTION_BYTES]);
+/* Returns the absolute path of the node's tls_ca_file in out, or NULL if it does not use TLS. */
+const char *cluster_dir_ca_file(const struct cluster *cluster, const struct cluster_node *node,
+                                char out[CLUSTER_CA_PATH_BYTES]);
 
 #endif

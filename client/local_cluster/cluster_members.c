@@ -20,6 +20,7 @@ static int open_client(const struct cluster *cluster, const struct cluster_node 
 {
     char password[CLUSTER_OPTION_BYTES];
     char url[64];
+    char ca_file[CLUSTER_CA_PATH_BYTES];
 
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *node = &cluster->nodes[i];
@@ -31,6 +32,7 @@ static int open_client(const struct cluster *cluster, const struct cluster_node 
             continue;
         cluster_dir_option(cluster, node, "root_password", password);
         snprintf(url, sizeof url, "127.0.0.1:%u", node->http_port);
+        options.ca_file = cluster_dir_ca_file(cluster, node, ca_file);
         return client_open(&options, client, msg);
     }
     return tg_fail(msg, TG_UNREACHABLE, "no other coordinator is running");

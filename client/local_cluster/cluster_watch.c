@@ -18,13 +18,18 @@ static int http_get(const struct cluster *cluster, const struct cluster_node *no
                     const char *path, struct http_reply *reply)
 {
     char address[32];
+    char ca_file[CLUSTER_CA_PATH_BYTES];
     char password[CLUSTER_OPTION_BYTES];
     struct client *client;
 
     memset(reply, 0, sizeof *reply);
     snprintf(address, sizeof address, "127.0.0.1:%u", node->http_port);
     cluster_dir_option(cluster, node, "root_password", password);
-    struct client_options options = {address, "root", password, CLUSTER_REQUEST_MS, false};
+    struct client_options options = {.url = address,
+                                     .user = "root",
+                                     .password = password,
+                                     .timeout_ms = CLUSTER_REQUEST_MS,
+                                     .ca_file = cluster_dir_ca_file(cluster, node, ca_file)};
     int err = client_open(&options, &client, NULL);
     if (err != 0)
         return err;

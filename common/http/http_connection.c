@@ -12,7 +12,7 @@
 #include "common/base/log.h"
 #include "common/http/http_response.h"
 #include "common/net/log_throttle.h"
-#include "common/net/tcp.h"
+#include "common/net/tls_session.h"
 
 static void http_connection_update_reading(struct http_connection *connection);
 
@@ -25,7 +25,7 @@ static uint64_t http_connection_now(const struct http_connection *connection)
 
 void http_server_maybe_closed(struct http_server *server)
 {
-    if (!server->closing || !server->listener_closed || server->connections != NULL)
+    if (!server->closing || server->listener_count > 0 || server->connections != NULL)
         return;
     loop_timer_close(server->sweep);
     loop_timer_close(server->grace);
@@ -34,9 +34,9 @@ void http_server_maybe_closed(struct http_server *server)
     free(server);
 }
 
-static void http_connection_on_closed(uv_handle_t *handle)
+static void http_connection_on_closed(void *data)
 {
-    struct http_connection *connection = handle->data;
+    struct http_connection *connection = data;
     struct http_server *server = connection->server;
     if (connection->next != NULL)
         connection->next->previous = connection->previous;
@@ -60,7 +60,6 @@ static void http_connection_terminate(struct http_connection *connection, bool r
     if (connection->state == HTTP_CONNECTION_CLOSING)
         return;
     connection->state = HTTP_CONNECTION_CLOSING;
-    connection->reading = false;
     loop_turn_hook_remove(connection->server->loop, &connection->hook);
     struct http_exchange *exchange = connection->exchange;
     connection->exchange = NULL;
@@ -70,19 +69,15 @@ static void http_connection_terminate(struct http_connection *connection, bool r
         http_exchange_free(exchange);
     }
     reset |= connection->probed; /* a lone "H" and EOF would be a complete HTTP/0.9 response */
-    if (!reset || uv_tcp_close_reset(&connection->tcp, http_connection_on_closed) != 0)
-        uv_close((uv_handle_t *)&connection->tcp, http_connection_on_closed);
+    if (reset)
+        stream_reset(&connection->stream);
+    else
+        stream_close(&connection->stream);
 }
 
 void http_connection_close(struct http_connection *connection)
 {
     http_connection_terminate(connection, false);
-}
-
-static void http_connection_on_shutdown(uv_shutdown_t *request, int status)
-{
-    (void)request;
-    (void)status;
 }
 
 /* Lingering close (RFC 9112 section 9.6). Closing with unread input makes the kernel send a reset,
@@ -100,11 +95,7 @@ static void http_connection_linger(struct http_connection *connection)
     connection->drain_left = HTTP_DRAIN_BYTES_MAX;
     buf_close(&connection->in);
     buf_close(&connection->out);
-    if (uv_shutdown(&connection->shutdown, (uv_stream_t *)&connection->tcp,
-                    http_connection_on_shutdown) != 0) {
-        http_connection_close(connection);
-        return;
-    }
+    stream_shutdown(&connection->stream);
     http_connection_update_reading(connection);
 }
 
@@ -128,12 +119,9 @@ static void http_connection_reject(struct http_connection *connection, int statu
 
 /* ---- writing ---- */
 
-static void http_connection_on_write(uv_write_t *request, int status)
+static void http_connection_on_written(void *data, int status)
 {
-    struct http_connection *connection = request->data;
-    connection->write_busy = false;
-    if (connection->state == HTTP_CONNECTION_CLOSING)
-        return;
+    struct http_connection *connection = data;
     buf_close(&connection->writing);
     if (status != 0)
         http_connection_close(connection);
@@ -141,10 +129,17 @@ static void http_connection_on_write(uv_write_t *request, int status)
         http_connection_wake(connection);
 }
 
+static int http_connection_write(struct http_connection *connection, void *bytes, size_t len)
+{
+    connection->progress_ms = http_connection_now(connection);
+    connection->last_unsent = 0;
+    return stream_write_now(&connection->stream, &(uv_buf_t){.base = bytes, .len = len}, 1);
+}
+
 static void http_connection_flush(struct http_connection *connection)
 {
     struct buf *out = &connection->out;
-    if (connection->write_busy)
+    if (connection->stream.writing)
         return;
     if (out->err != 0) { /* checked first: out may be empty because allocation failed */
         http_connection_close(connection);
@@ -156,27 +151,12 @@ static void http_connection_flush(struct http_connection *connection)
         buf_consume(out, 1);
         connection->probed = false;
     }
-    uv_stream_t *stream = (uv_stream_t *)&connection->tcp;
-    uv_buf_t bytes = uv_buf_init((char *)out->data, (unsigned)out->len);
-    int rc = uv_try_write(stream, &bytes, 1);
-    if (rc < 0 && rc != UV_EAGAIN) {
+    int rc = http_connection_write(connection, out->data, out->len);
+    if (rc < 0) {
         http_connection_close(connection);
-        return;
-    }
-    size_t written = rc > 0 ? (size_t)rc : 0;
-    if (written < out->len) {
+    } else if (rc == STREAM_PENDING) {
         connection->writing = *out;
         buf_init(out);
-        bytes.base += written;
-        bytes.len -= written;
-        connection->write.data = connection;
-        if (uv_write(&connection->write, stream, &bytes, 1, http_connection_on_write) != 0) {
-            http_connection_close(connection);
-            return;
-        }
-        connection->write_busy = true;
-        connection->progress_ms = http_connection_now(connection);
-        connection->last_unsent = 0;
     } else if (out->capacity > HTTP_OUT_KEEP_BYTES) {
         buf_close(out);
     } else {
@@ -205,6 +185,8 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
     }
     struct http_request *request = &exchange->head.request;
     memcpy(request->peer, connection->peer, sizeof request->peer);
+    request->secure = connection->stream.tls != NULL;
+    request->on_plain_port = connection->on_plain_port;
     exchange->connection = connection;
     exchange->head_only = strcmp(request->method, "HEAD") == 0;
     bool chunked = request->framing == HTTP_BODY_CHUNKED;
@@ -362,27 +344,48 @@ static void http_connection_on_end(struct http_connection *connection)
         http_connection_close(connection);
 }
 
-static void http_connection_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static bool http_connection_needs_tls(const struct http_connection *connection)
 {
-    (void)suggested;
-    struct http_connection *connection = handle->data;
-    *buf = uv_buf_init((char *)loop_scratch(connection->server->loop), LOOP_SCRATCH_BYTES);
+    return loop_tls(connection->server->loop) != NULL && !connection->on_plain_port;
 }
 
-static void http_connection_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
+/* TLS starts only once the first bytes are known, so that a client with the wrong scheme can be told.
+ * Returns true if they are the start of a plain request to process. */
+static bool http_connection_detect(struct http_connection *connection, struct slice first)
 {
-    struct http_connection *connection = stream->data;
-    if (connection->state == HTTP_CONNECTION_CLOSING || nread == 0)
-        return;
-    if (nread == UV_EOF) {
-        connection->peer_ended = true;
-        http_connection_on_end(connection);
-    } else if (nread < 0) {
-        http_connection_close(connection);
-    } else {
-        http_connection_on_bytes(connection, (const uint8_t *)buf->base, (size_t)nread);
+    bool uses_tls = tls_is_first_byte(first.data[0]);
+
+    connection->detected = true;
+    if (uses_tls != http_connection_needs_tls(connection)) {
+        const char *reason = uses_tls ? "this port does not use TLS; use http://"
+                                      : "this port requires TLS; use https://";
+        if (log_throttle_allow(reason, connection->peer, http_connection_now(connection)))
+            log_warn("http", "connection refused peer=%s reason=%s", connection->peer,
+                     log_quote(reason));
+        http_connection_reject(connection, 400, reason);
+        return false;
     }
+    if (uses_tls)
+        stream_accept_tls(&connection->stream, TLS_ACCEPT_CLIENT, first);
+    return !uses_tls;
+}
+
+static void http_connection_on_read(void *data, const uint8_t *bytes, size_t len)
+{
+    struct http_connection *connection = data;
+    if (connection->detected || http_connection_detect(connection, slice_of(bytes, len)))
+        http_connection_on_bytes(connection, bytes, len);
     http_connection_update_reading(connection);
+}
+
+static void http_connection_on_stream_end(void *data, int status)
+{
+    struct http_connection *connection = data;
+    connection->peer_ended = status == UV_EOF;
+    if (connection->peer_ended)
+        http_connection_on_end(connection);
+    else
+        http_connection_close(connection);
 }
 
 /* Reads at most one buffer ahead of what can be processed. That detects disconnects, while TCP flow
@@ -397,13 +400,7 @@ static void http_connection_update_reading(struct http_connection *connection)
         else if (connection->state == HTTP_CONNECTION_EXCHANGE)
             wanted = connection->in.len == 0 || http_exchange_wants_body(connection->exchange);
     }
-    if (wanted == connection->reading || connection->state == HTTP_CONNECTION_CLOSING)
-        return;
-    connection->reading = wanted;
-    if (!wanted)
-        uv_read_stop((uv_stream_t *)&connection->tcp);
-    else if (uv_read_start((uv_stream_t *)&connection->tcp, http_connection_alloc,
-                           http_connection_on_read) != 0)
+    if (stream_set_reading(&connection->stream, wanted) != 0)
         http_connection_close(connection);
 }
 
@@ -456,8 +453,8 @@ static bool http_connection_step(struct http_connection *connection)
     if (exchange != NULL && (exchange->abort_requested || exchange->reset_requested))
         return true;
     if (connection->out.len > 0)
-        return !connection->write_busy;
-    if (connection->write_busy)
+        return !connection->stream.writing;
+    if (connection->stream.writing)
         return false;
     if (connection->state == HTTP_CONNECTION_FINISHING) {
         http_connection_linger(connection);
@@ -486,7 +483,7 @@ static int http_connection_tcp_state(const struct http_connection *connection)
     uv_os_fd_t fd;
     struct tcp_info info;
     socklen_t len = sizeof info;
-    if (uv_fileno((const uv_handle_t *)&connection->tcp, &fd) != 0 ||
+    if (uv_fileno((const uv_handle_t *)&connection->stream.tcp, &fd) != 0 ||
         getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
         return TCP_ESTABLISHED;
     return info.tcpi_state;
@@ -498,23 +495,22 @@ static int http_connection_tcp_state(const struct http_connection *connection)
  * would not do: HTTP/1.0 has none. The delay keeps prompt responses in one piece. */
 static void http_connection_probe(struct http_connection *connection, uint64_t now_ms)
 {
-    char first = 'H';
-    uv_buf_t byte = uv_buf_init(&first, 1);
+    static char first = 'H';
 
     if (connection->probe_at_ms == 0)
         connection->probe_at_ms = now_ms + HTTP_PROBE_MS;
     if (now_ms >= connection->probe_at_ms && !connection->probed &&
         connection->exchange->has_sink && !connection->exchange->responded &&
-        connection->out.len == 0)
-        connection->probed = uv_try_write((uv_stream_t *)&connection->tcp, &byte, 1) == 1;
+        connection->out.len == 0 && !connection->stream.writing)
+        connection->probed = http_connection_write(connection, &first, 1) >= 0;
 }
 
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
 {
     if (connection->state == HTTP_CONNECTION_CLOSING)
         return;
-    if (connection->write_busy) {
-        size_t waiting = uv_stream_get_write_queue_size((uv_stream_t *)&connection->tcp);
+    if (connection->stream.writing) {
+        size_t waiting = stream_unsent(&connection->stream);
         if (waiting != connection->last_unsent) {
             connection->last_unsent = waiting;
             connection->progress_ms = now_ms;
@@ -525,7 +521,7 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
     }
     if (connection->state == HTTP_CONNECTION_EXCHANGE) {
         int tcp_state =
-            connection->reading ? TCP_ESTABLISHED : http_connection_tcp_state(connection);
+            connection->stream.reading ? TCP_ESTABLISHED : http_connection_tcp_state(connection);
         if (tcp_state == TCP_CLOSE_WAIT)
             http_connection_probe(connection, now_ms);
         else if (tcp_state == TCP_CLOSE)
@@ -556,21 +552,29 @@ static void http_connection_reject_excess(struct http_connection *connection)
     if (log_throttle_allow("http limit", "", http_connection_now(connection)))
         log_warn("http", "too many connections http_connections_max=%u rejected_total=%zu",
                  server->options.connections_max, server->rejected_total);
+    connection->detected = true;
+    if (http_connection_needs_tls(connection))
+        stream_accept_tls(&connection->stream, TLS_ACCEPT_CLIENT, slice_of(NULL, 0));
     http_connection_reject(connection, 503, "too many connections");
     http_connection_flush(connection); /* now: it may be displaced within this turn */
 }
 
-void http_connection_accept(struct http_server *server)
+static const struct stream_handlers http_connection_handlers = {
+    .on_read = http_connection_on_read,
+    .on_end = http_connection_on_stream_end,
+    .on_written = http_connection_on_written,
+    .on_closed = http_connection_on_closed};
+
+void http_connection_accept(struct http_listener *listener)
 {
+    struct http_server *server = listener->tcp.data;
     struct http_connection *connection = calloc(1, sizeof *connection);
-    if (connection == NULL || uv_tcp_init(loop_uv(server->loop), &connection->tcp) != 0) {
-        free(connection);
-        server->accept_pending = true;
+    listener->accept_pending = connection == NULL;
+    if (connection == NULL)
         return;
-    }
-    server->accept_pending = false;
+    stream_init(&connection->stream, server->loop, &http_connection_handlers, connection);
     connection->server = server;
-    connection->tcp.data = connection;
+    connection->on_plain_port = listener != &server->listeners[0];
     connection->hook = (struct loop_turn_hook){.run = http_connection_turn, .data = connection};
     loop_turn_hook_add(server->loop, &connection->hook);
     connection->next = server->connections;
@@ -579,12 +583,12 @@ void http_connection_accept(struct http_server *server)
     server->connections = connection;
     server->connection_count++;
     connection->deadline_ms = loop_now_ms(server->loop) + server->options.head_timeout_ms;
-    if (uv_accept((uv_stream_t *)&server->listener, (uv_stream_t *)&connection->tcp) != 0) {
+    if (uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&connection->stream.tcp) != 0) {
         http_connection_close(connection);
         return;
     }
-    tcp_prepare(&connection->tcp);
-    tcp_peer(&connection->tcp, connection->peer, sizeof connection->peer);
+    tcp_prepare(&connection->stream.tcp);
+    tcp_peer(&connection->stream.tcp, connection->peer, sizeof connection->peer);
     if (server->connection_count > server->options.connections_max)
         http_connection_reject_excess(connection);
     else

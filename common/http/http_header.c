@@ -170,8 +170,8 @@ static int http_head_parse_target(struct http_head *head, char *target, char *sp
 {
     if (strlen(target) > HTTP_TARGET_BYTES_MAX)
         return http_head_fail(status, reason, 414, "request target too long");
-    if (strncasecmp(target, "http://", 7) == 0) {
-        target += 7;
+    if (strncasecmp(target, "http://", 7) == 0 || strncasecmp(target, "https://", 8) == 0) {
+        target += strcspn(target, "/") + 2;
         target += strcspn(target, "/?#");
     }
     if (target[0] != '/' && strcmp(target, "*") != 0)

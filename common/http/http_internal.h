@@ -19,6 +19,7 @@
 #include "common/http/http_body.h"
 #include "common/http/http_header.h"
 #include "common/http/http_server.h"
+#include "common/net/stream.h"
 
 enum {
     HTTP_PROBE_MS = 1000,    /* wait after EOF before checking that the client is still there */
@@ -76,9 +77,7 @@ struct http_exchange {
 struct http_connection {
     struct http_server *server;
     struct http_connection *previous, *next;
-    uv_tcp_t tcp;
-    uv_write_t write;
-    uv_shutdown_t shutdown;
+    struct stream stream;
     struct loop_turn_hook hook;
     enum http_connection_state state;
     struct http_exchange *exchange;
@@ -87,9 +86,9 @@ struct http_connection {
     struct slice rest;  /* input following the bytes being processed */
     bool handling;      /* input is being processed; `rest` is valid */
     struct buf out;     /* queued in this turn */
-    struct buf writing; /* passed to uv_write */
-    bool write_busy;
-    bool reading;
+    struct buf writing; /* passed to the stream */
+    bool on_plain_port;
+    bool detected;        /* it is known whether the client uses TLS */
     bool peer_ended;      /* the client shut down its write side */
     bool probed;          /* the first byte of the next response has already been sent */
     uint64_t probe_at_ms; /* 0 until a sweep has seen the client's FIN */
@@ -101,12 +100,17 @@ struct http_connection {
     uint64_t progress_ms;
 };
 
+struct http_listener {
+    uv_tcp_t tcp;        /* first; its data is the server */
+    bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
+};
+
 struct http_server {
     struct loop *loop;
     struct http_server_handlers handlers;
     struct http_server_options options;
-    uv_tcp_t listener;
-    bool listener_closed;
+    struct http_listener listeners[2]; /* port, then any plain_port */
+    unsigned listener_count;           /* not yet closed */
     bool closing;
     uint16_t port;
     struct http_connection *connections;
@@ -114,7 +118,6 @@ struct http_server {
     struct http_connection *rejected[HTTP_REFUSALS_MAX]; /* ring; entries may be NULL */
     size_t rejected_total;
     struct loop_timer *sweep;
-    bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
     struct loop_timer *grace;
     struct http_timed_route {
         const char *pattern;
@@ -134,10 +137,7 @@ static inline void http_connection_wake(struct http_connection *connection)
 /* Bytes not yet written to the socket. */
 static inline size_t http_connection_unsent(const struct http_connection *connection)
 {
-    size_t in_write_queue = 0;
-    if (connection->write_busy)
-        in_write_queue = uv_stream_get_write_queue_size((const uv_stream_t *)&connection->tcp);
-    return connection->out.len + in_write_queue;
+    return connection->out.len + stream_unsent(&connection->stream);
 }
 
 /* The data pointer is never NULL, so pointer arithmetic on it is defined. */
@@ -149,14 +149,14 @@ static inline struct slice http_connection_buffered(const struct http_connection
 
 /* http_connection.c: */
 /* Accepts the listener's pending connection. */
-void http_connection_accept(struct http_server *server);
+void http_connection_accept(struct http_listener *listener);
 /* Closes immediately and notifies the exchange, if any. Must not be called from a handler callback
  * of this connection. */
 void http_connection_close(struct http_connection *connection);
 /* Enforces timeouts. */
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms);
 
-/* Frees a closing server once its listener and all connections are closed. */
+/* Frees a closing server once its listeners and all connections are closed. */
 void http_server_maybe_closed(struct http_server *server);
 
 /* http_exchange.c: */

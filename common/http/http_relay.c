@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/http/http_response.h"
-#include "common/net/tcp.h"
+#include "common/net/stream.h"
 
 enum { CONNECT_TIMEOUT_MS = 2000 };
 
@@ -24,11 +24,9 @@ struct relay {
     bool retry; /* try the next server once the handle is closed */
 
     enum { RELAY_CLOSED, RELAY_CONNECTING, RELAY_CONNECTED, RELAY_CLOSING } state;
-    uv_tcp_t tcp;
-    struct tcp_dial *dial;
-    uv_write_t write;
+    struct stream stream;
     struct buf out;     /* request bytes of this turn */
-    struct buf writing; /* passed to uv_write; stays nonempty if that failed */
+    struct buf writing; /* passed to the stream; stays nonempty if that failed */
 
     llhttp_t parser;
     struct buf headers; /* of the response */
@@ -59,9 +57,9 @@ static void free_if_unused(struct relay *relay)
     free(relay);
 }
 
-static void on_disconnected(uv_handle_t *handle)
+static void on_disconnected(void *data)
 {
-    struct relay *relay = handle->data;
+    struct relay *relay = data;
 
     relay->state = RELAY_CLOSED;
     relay->header_start = 0;
@@ -78,10 +76,7 @@ static void disconnect(struct relay *relay)
 {
     if (relay->state == RELAY_CLOSED || relay->state == RELAY_CLOSING)
         return;
-    tcp_dial_cancel(relay->dial);
-    relay->dial = NULL;
-    if (relay->state != RELAY_CONNECTED || uv_tcp_close_reset(&relay->tcp, on_disconnected) != 0)
-        uv_close((uv_handle_t *)&relay->tcp, on_disconnected);
+    stream_reset(&relay->stream);
     relay->state = RELAY_CLOSING;
 }
 
@@ -193,24 +188,19 @@ static const llhttp_settings_t response_settings = {.on_header_field = on_header
                                                     .on_body = on_response_body,
                                                     .on_message_complete = on_response_end};
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void on_end(void *data, int status)
 {
-    struct relay *relay = handle->data;
+    struct relay *relay = data;
 
-    (void)suggested;
-    *buf = uv_buf_init((char *)loop_scratch(relay->loop), LOOP_SCRATCH_BYTES);
+    fail(relay, stream_strerror(&relay->stream, status));
 }
 
-static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
+static void on_read(void *data, const uint8_t *bytes, size_t len)
 {
-    struct relay *relay = stream->data;
+    struct relay *relay = data;
 
-    uv_read_stop(stream);
-    if (nread < 0) {
-        fail(relay, uv_strerror((int)nread));
-        return;
-    }
-    llhttp_errno_t rc = llhttp_execute(&relay->parser, buf->base, (size_t)nread);
+    stream_set_reading(&relay->stream, false);
+    llhttp_errno_t rc = llhttp_execute(&relay->parser, (const char *)bytes, len);
     if (rc == HPE_OK)
         wake(relay);
     else if (rc == HPE_PAUSED)
@@ -257,9 +247,9 @@ static void on_request_abort(void *data, int err, const char *reason)
 }
 
 /* A failed write only stops sending: the server may have responded before it closed. */
-static void on_written(uv_write_t *write, int status)
+static void on_written(void *data, int status)
 {
-    struct relay *relay = write->handle->data;
+    struct relay *relay = data;
 
     if (status == 0)
         buf_clear(&relay->writing);
@@ -278,7 +268,7 @@ static int flush(struct relay *relay)
     relay->out = relay->writing;
     relay->writing = full;
     http_exchange_resume(relay->exchange);
-    return uv_write(&relay->write, (uv_stream_t *)&relay->tcp, &bytes, 1, on_written);
+    return stream_write(&relay->stream, &bytes, 1);
 }
 
 static void queue_head(struct relay *relay)
@@ -296,6 +286,8 @@ static void queue_head(struct relay *relay)
             strcmp(name, "expect") != 0)
             buf_printf(&relay->out, "%s: %s\r\n", name, request->headers[i].value);
     }
+    if (request->secure && http_request_header(request, "x-forwarded-proto") == NULL)
+        buf_append_str(&relay->out, "X-Forwarded-Proto: https\r\n");
     buf_append_str(&relay->out, "\r\n");
 }
 
@@ -304,15 +296,14 @@ static void on_connected(void *data, int err, const char *reason)
     struct relay *relay = data;
     struct http_body_sink sink = {on_request_body, on_request_end, on_request_abort, relay};
 
-    relay->dial = NULL;
     if (err != 0) {
         fail(relay, reason);
         return;
     }
     relay->state = RELAY_CONNECTED;
     /* Not tcp_prepare_peer: its timeout would also end a load that is waiting for a thread. */
-    tcp_prepare(&relay->tcp);
-    uv_tcp_keepalive(&relay->tcp, 1, TCP_KEEPALIVE_S);
+    tcp_prepare(&relay->stream.tcp);
+    uv_tcp_keepalive(&relay->stream.tcp, 1, TCP_KEEPALIVE_S);
     llhttp_init(&relay->parser, HTTP_RESPONSE, &response_settings);
     relay->parser.data = relay;
     queue_head(relay);
@@ -323,12 +314,16 @@ static void on_connected(void *data, int err, const char *reason)
 
 static void connect_server(struct relay *relay)
 {
-    TG_CHECK(uv_tcp_init(loop_uv(relay->loop), &relay->tcp) == 0);
-    relay->tcp.data = relay;
+    static const struct stream_handlers handlers = {.on_ready = on_connected,
+                                                    .on_read = on_read,
+                                                    .on_end = on_end,
+                                                    .on_written = on_written,
+                                                    .on_closed = on_disconnected};
+
     relay->retry = false;
     relay->state = RELAY_CONNECTING;
-    relay->dial = tcp_dial(&relay->tcp, relay->options.servers[relay->server], CONNECT_TIMEOUT_MS,
-                           on_connected, relay);
+    stream_init(&relay->stream, relay->loop, &handlers, relay);
+    stream_connect(&relay->stream, relay->options.servers[relay->server], CONNECT_TIMEOUT_MS);
 }
 
 static void on_turn(struct loop_turn_hook *hook)
@@ -340,10 +335,10 @@ static void on_turn(struct loop_turn_hook *hook)
     if (relay->state != RELAY_CONNECTED)
         return;
     int rc = flush(relay);
-    if (rc == 0 && !http_exchange_stream_full(relay->exchange))
-        rc = uv_read_start((uv_stream_t *)&relay->tcp, on_alloc, on_read);
-    if (rc != 0 && rc != UV_EALREADY)
-        fail(relay, uv_strerror(rc));
+    if (rc >= 0 && !http_exchange_stream_full(relay->exchange))
+        rc = stream_set_reading(&relay->stream, true);
+    if (rc < 0)
+        on_end(relay, rc);
 }
 
 void http_relay_start(struct loop *loop, struct http_exchange *exchange,

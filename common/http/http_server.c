@@ -12,7 +12,7 @@
 static void http_server_listener_closed(uv_handle_t *handle)
 {
     struct http_server *server = handle->data;
-    server->listener_closed = true;
+    server->listener_count--;
     http_server_maybe_closed(server);
 }
 
@@ -25,7 +25,7 @@ static void http_server_on_connection(uv_stream_t *listener, int status)
     }
     if (server->connections == NULL)
         loop_timer_start(server->sweep, HTTP_SWEEP_MS, HTTP_SWEEP_MS);
-    http_connection_accept(server);
+    http_connection_accept((struct http_listener *)listener);
 }
 
 static void http_server_sweep(void *data)
@@ -34,9 +34,13 @@ static void http_server_sweep(void *data)
     uint64_t now = loop_now_ms(server->loop);
     for (struct http_connection *at = server->connections; at != NULL; at = at->next)
         http_connection_sweep(at, now);
-    if (server->accept_pending && !server->closing)
-        http_connection_accept(server);
-    if (server->connections == NULL && !server->accept_pending)
+    bool accept_pending = false;
+    for (unsigned i = 0; i < server->listener_count && !server->closing; i++) {
+        if (server->listeners[i].accept_pending)
+            http_connection_accept(&server->listeners[i]);
+        accept_pending |= server->listeners[i].accept_pending;
+    }
+    if (server->connections == NULL && !accept_pending)
         loop_timer_stop(server->sweep);
 }
 
@@ -59,6 +63,23 @@ static void http_server_defaults(struct http_server_options *options)
         options->drain_timeout_ms = HTTP_DRAIN_MS_MAX;
 }
 
+static int http_server_listen(struct http_server *server, uint16_t port, uint16_t *bound,
+                              struct tg_errmsg *msg)
+{
+    uv_tcp_t *tcp = &server->listeners[server->listener_count++].tcp;
+    tcp->data = server;
+    return tcp_listen(server->loop, tcp, server->options.host, port, http_server_on_connection,
+                      http_server_listener_closed, bound, msg);
+}
+
+static void http_server_stop_listening(struct http_server *server)
+{
+    server->closing = true;
+    for (unsigned i = 0; i < server->listener_count; i++)
+        if (!uv_is_closing((uv_handle_t *)&server->listeners[i].tcp))
+            uv_close((uv_handle_t *)&server->listeners[i].tcp, http_server_listener_closed);
+}
+
 int http_server_open(struct loop *loop, const struct http_server_options *options,
                      const struct http_server_handlers *handlers, struct http_server **out,
                      struct tg_errmsg *msg)
@@ -70,7 +91,6 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
     server->options = *options;
     http_server_defaults(&server->options);
     server->handlers = *handlers;
-    server->listener.data = server;
     server->sweep = loop_timer_open(loop, http_server_sweep, server);
     server->grace = loop_timer_open(loop, http_server_close_all, server);
     if (server->sweep == NULL || server->grace == NULL) {
@@ -79,11 +99,11 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
         free(server);
         return tg_fail(msg, TG_NOMEM, "could not create HTTP server: out of memory");
     }
-    int err =
-        tcp_listen(loop, &server->listener, options->host, options->port, http_server_on_connection,
-                   http_server_listener_closed, &server->port, msg);
+    int err = http_server_listen(server, options->port, &server->port, msg);
+    if (err == 0 && options->plain_port != 0)
+        err = http_server_listen(server, options->plain_port, &server->options.plain_port, msg);
     if (err != 0) {
-        server->closing = true;
+        http_server_stop_listening(server);
         return tg_wrap(msg, err, "HTTP server");
     }
     *out = server;
@@ -103,10 +123,9 @@ size_t http_server_connections(const struct http_server *server)
 void http_server_close(struct http_server *server, uint64_t grace_ms, void (*closed)(void *data),
                        void *data)
 {
-    server->closing = true;
     server->closed = closed;
     server->closed_data = data;
-    uv_close((uv_handle_t *)&server->listener, http_server_listener_closed);
+    http_server_stop_listening(server);
     for (struct http_connection *at = server->connections; at != NULL; at = at->next)
         if (at->state == HTTP_CONNECTION_HEAD)
             http_connection_close(at);

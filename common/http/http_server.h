@@ -58,7 +58,9 @@ struct http_request {
     bool expect_continue; /* Expect: 100-continue */
     bool has_expect;      /* an Expect header of any value */
     bool keep_alive;
-    char peer[64]; /* the client's IP address */
+    bool secure;        /* received over TLS */
+    bool on_plain_port; /* received on options.plain_port */
+    char peer[64];      /* the client's IP address */
 };
 
 /* Returns NULL if the header is absent or empty (Doris treats both alike). name is lower case. */
@@ -103,8 +105,9 @@ struct http_server_handlers {
 };
 
 struct http_server_options {
-    const char *host; /* name or IP address to listen on */
-    uint16_t port;    /* 0: any free port */
+    const char *host;    /* name or IP address to listen on */
+    uint16_t port;       /* 0: any free port. It requires TLS if the loop has it. */
+    uint16_t plain_port; /* a second port, without TLS; 0: none */
     /* For the following, 0 selects the default shown. */
     unsigned connections_max;  /* 1024; further connections receive a 503 */
     uint64_t head_timeout_ms;  /* 10000: receiving the request head */

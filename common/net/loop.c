@@ -32,6 +32,10 @@ struct loop {
     bool stop_requested;
     void (*on_stop)(void *data);
     void *on_stop_data;
+    uv_signal_t reload_signal;
+    void (*on_reload)(void *data);
+    void *on_reload_data;
+    struct tls *tls;
 
     pthread_mutex_t lock;
     struct loop_call *calls, **calls_end; /* under lock */
@@ -337,6 +341,8 @@ void loop_close(struct loop *loop)
         uv_close((uv_handle_t *)&loop->signals[0], NULL);
         uv_close((uv_handle_t *)&loop->signals[1], NULL);
     }
+    if (loop->on_reload != NULL)
+        uv_close((uv_handle_t *)&loop->reload_signal, NULL);
     unsigned left = 0;
     uv_walk(&loop->uv, loop_close_leftover, &left);
     if (left > 0)
@@ -365,6 +371,16 @@ bool loop_is_current_thread(const struct loop *loop)
 uint64_t loop_now_ms(const struct loop *loop)
 {
     return uv_now(&loop->uv);
+}
+
+struct tls *loop_tls(const struct loop *loop)
+{
+    return loop->tls;
+}
+
+void loop_set_tls(struct loop *loop, struct tls *tls)
+{
+    loop->tls = tls;
 }
 
 uint8_t *loop_scratch(struct loop *loop)
@@ -479,6 +495,24 @@ void loop_timer_close(struct loop_timer *timer)
 }
 
 /* ---- signals ---- */
+
+static void loop_on_hangup(uv_signal_t *handle, int number)
+{
+    struct loop *loop = handle->data;
+    (void)number;
+    loop->on_reload(loop->on_reload_data);
+}
+
+void loop_on_reload_signal(struct loop *loop, void (*reload)(void *data), void *data)
+{
+    TG_CHECK(loop->on_reload == NULL);
+    loop->on_reload = reload;
+    loop->on_reload_data = data;
+    uv_signal_init(&loop->uv, &loop->reload_signal);
+    loop->reload_signal.data = loop;
+    TG_CHECK(uv_signal_start(&loop->reload_signal, loop_on_hangup, SIGHUP) == 0);
+    uv_unref((uv_handle_t *)&loop->reload_signal);
+}
 
 static void loop_on_signal(uv_signal_t *handle, int number)
 {

@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 
 struct loop;
+struct tls;
 struct uv_loop_s;
 
 /* Returns 0 or TG_IO/TG_NOMEM. Ignores SIGPIPE for the process. */
@@ -88,5 +89,11 @@ void loop_end_watch_remove(struct loop *loop, struct loop_end_watch *watch);
 
 /* The first SIGTERM or SIGINT calls `stop` on the loop; a second one exits immediately. */
 int loop_on_stop_signal(struct loop *loop, void (*stop)(void *data), void *data);
+/* Every SIGHUP calls `reload` on the loop. */
+void loop_on_reload_signal(struct loop *loop, void (*reload)(void *data), void *data);
+
+/* The certificates for this loop's connections, or NULL if TLS is off; see tls.h. */
+struct tls *loop_tls(const struct loop *loop);
+void loop_set_tls(struct loop *loop, struct tls *tls);
 
 #endif

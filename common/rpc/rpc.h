@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* RPC between nodes over TCP. A message is a msgpack header and a raw payload, in a checksummed
  * frame (rpc_frame.h). Both sides authenticate with the cluster secret before any frame is read
- * (rpc_hello.h). All functions and callbacks run on the loop thread. */
+ * (rpc_hello.h). If the loop has TLS, all of this runs inside mutual TLS. All functions and
+ * callbacks run on the loop thread. */
 #ifndef TG_COMMON_RPC_RPC_H
 #define TG_COMMON_RPC_RPC_H
 

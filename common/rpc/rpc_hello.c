@@ -8,6 +8,7 @@
 
 #include "common/base/endian.h"
 #include "common/base/err.h"
+#include "common/net/tls_session.h"
 
 enum {
     RPC_HELLO_MAGIC = 0x48524754, /* "TGRH" */
@@ -108,6 +109,9 @@ int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, si
         *used += n;
         /* Check the prefix early: a client of another protocol may never send the rest. */
         if (hello->in_len >= RPC_HELLO_PREFIX_BYTES) {
+            if (tls_is_first_byte(hello->in[0]))
+                return rpc_hello_fail(hello, TG_CORRUPT,
+                                      "the peer uses TLS; set tls_cert_file on all nodes");
             if (load_u32le(hello->in) != RPC_HELLO_MAGIC)
                 return rpc_hello_fail(hello, TG_CORRUPT,
                                       "peer is not a Tidegate node; check the address and port");
@@ -123,6 +127,14 @@ int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, si
             return err;
     }
     return 0;
+}
+
+const char *rpc_hello_timeout_reason(const struct rpc_hello *hello)
+{
+    /* A node with TLS waits for the connecting side to start, and so both sides wait. */
+    if (!hello->accepting && !hello->proof_sent)
+        return "handshake timed out; the peer is stalled, or uses TLS while this node does not";
+    return "handshake timed out";
 }
 
 int rpc_hello_nonce(unsigned char nonce[AUTH_NONCE_BYTES])

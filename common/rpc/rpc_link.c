@@ -24,9 +24,10 @@ static void rpc_link_free_segments(struct rpc_segment *segment)
     }
 }
 
-static void rpc_link_on_close(uv_handle_t *handle)
+static void rpc_link_on_close(void *data)
 {
-    struct rpc_link *link = handle->data;
+    struct rpc_link *link = data;
+    rpc_link_free_segments(link->writing);
     rpc_reader_close(&link->reader);
     link->handlers->on_closed(link->data);
 }
@@ -37,16 +38,14 @@ void rpc_link_close(struct rpc_link *link)
         return;
     link->closing = true;
     link->up = false;
-    link->reading = false;
     loop_turn_hook_remove(link->loop, &link->hook);
-    tcp_dial_cancel(link->dial);
     loop_timer_close(link->timeout);
     link->timeout = NULL;
     rpc_link_free_segments(link->queue);
     link->queue = NULL;
     link->queue_end = &link->queue;
     link->queued_bytes = 0;
-    uv_close((uv_handle_t *)&link->tcp, rpc_link_on_close);
+    stream_close(&link->stream);
 }
 
 static void rpc_link_lost(struct rpc_link *link, int err, const char *reason)
@@ -57,9 +56,16 @@ static void rpc_link_lost(struct rpc_link *link, int err, const char *reason)
     link->handlers->on_lost(link->data, err, reason);
 }
 
+static void rpc_link_on_error(void *data, int status)
+{
+    struct rpc_link *link = data;
+    rpc_link_lost(link, TG_CLOSED, stream_strerror(&link->stream, status));
+}
+
 static void rpc_link_on_timeout(void *data)
 {
-    rpc_link_lost(data, TG_TIMEOUT, "handshake timed out");
+    struct rpc_link *link = data;
+    rpc_link_lost(link, TG_TIMEOUT, rpc_hello_timeout_reason(&link->hello));
 }
 
 /* ---- sending ---- */
@@ -133,18 +139,12 @@ static void rpc_link_written(struct rpc_link *link)
     link->writing_bytes = 0;
 }
 
-static void rpc_link_on_write(uv_write_t *write, int status)
+static void rpc_link_on_write(void *data, int status)
 {
-    struct rpc_link *link = write->data;
-    link->write_busy = false;
-    if (link->closing) {
-        rpc_link_free_segments(link->writing);
-        link->writing = NULL;
-        return;
-    }
+    struct rpc_link *link = data;
     rpc_link_written(link);
     if (status != 0) {
-        rpc_link_lost(link, TG_CLOSED, uv_strerror(status));
+        rpc_link_on_error(link, status);
         return;
     }
     if (link->queue != NULL)
@@ -177,52 +177,25 @@ static void rpc_link_flush(struct loop_turn_hook *hook)
     struct rpc_link *link = hook->data;
     uv_buf_t bufs[RPC_LINK_SEGMENTS_MAX];
     bool any = false;
-    while (!link->closing && !link->write_busy && link->queue != NULL) {
+    while (!link->closing && !link->stream.writing && link->queue != NULL) {
         unsigned count = rpc_link_gather(link, bufs);
-        int rc = uv_try_write((uv_stream_t *)&link->tcp, bufs, count);
-        size_t done = rc > 0 ? (size_t)rc : 0;
-        if (rc < 0 && rc != UV_EAGAIN) {
-            rpc_link_written(link);
-            rpc_link_lost(link, TG_CLOSED, uv_strerror(rc));
-            return;
-        }
+        int rc = stream_write_now(&link->stream, bufs, count);
         any = true;
-        if (done == link->writing_bytes) {
+        if (rc != STREAM_PENDING)
             rpc_link_written(link);
-            continue;
-        }
-        unsigned first = 0;
-        while (done >= bufs[first].len)
-            done -= bufs[first++].len;
-        bufs[first].base += done;
-        bufs[first].len -= done;
-        link->write.data = link;
-        rc = uv_write(&link->write, (uv_stream_t *)&link->tcp, bufs + first, count - first,
-                      rpc_link_on_write);
-        if (rc != 0) {
-            rpc_link_written(link);
-            rpc_link_lost(link, TG_CLOSED, uv_strerror(rc));
-            return;
-        }
-        link->write_busy = true;
+        if (rc < 0)
+            rpc_link_on_error(link, rc);
     }
-    if (any && !link->closing && !link->write_busy)
+    if (any && !link->closing && !link->stream.writing)
         link->handlers->on_written(link->data);
 }
 
 /* ---- receiving ---- */
 
-static void rpc_link_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static uint8_t *rpc_link_space(void *data, size_t *len)
 {
-    (void)suggested;
-    struct rpc_link *link = handle->data;
-    size_t len = 0;
-    uint8_t *space = link->up ? rpc_reader_space(&link->reader, &len) : NULL;
-    if (space == NULL) {
-        space = loop_scratch(link->loop);
-        len = LOOP_SCRATCH_BYTES;
-    }
-    *buf = uv_buf_init((char *)space, (unsigned)len);
+    struct rpc_link *link = data;
+    return link->up ? rpc_reader_space(&link->reader, len) : NULL;
 }
 
 static bool rpc_link_frame(void *data, const struct rpc_frame *frame, uint8_t *body)
@@ -232,8 +205,9 @@ static bool rpc_link_frame(void *data, const struct rpc_frame *frame, uint8_t *b
     return !link->closing;
 }
 
-static void rpc_link_on_bytes(struct rpc_link *link, const uint8_t *bytes, size_t len)
+static void rpc_link_on_read(void *data, const uint8_t *bytes, size_t len)
 {
+    struct rpc_link *link = data;
     if (!link->up) {
         struct buf out = BUF_INIT;
         size_t used;
@@ -260,35 +234,41 @@ static void rpc_link_on_bytes(struct rpc_link *link, const uint8_t *bytes, size_
         rpc_link_lost(link, err, link->reader.reason);
 }
 
-static void rpc_link_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
-{
-    struct rpc_link *link = stream->data;
-    if (link->closing || nread == 0)
-        return;
-    if (nread == UV_EOF)
-        rpc_link_lost(link, TG_CLOSED, "connection closed by peer");
-    else if (nread < 0)
-        rpc_link_lost(link, TG_CLOSED, uv_strerror((int)nread));
-    else
-        rpc_link_on_bytes(link, (const uint8_t *)buf->base, (size_t)nread);
-}
-
 void rpc_link_pause(struct rpc_link *link)
 {
-    if (!link->reading)
-        return;
-    link->reading = false;
-    uv_read_stop((uv_stream_t *)&link->tcp);
+    stream_set_reading(&link->stream, false);
 }
 
 void rpc_link_resume(struct rpc_link *link)
 {
-    if (link->reading || link->closing || !link->started)
-        return;
-    link->reading = uv_read_start((uv_stream_t *)&link->tcp, rpc_link_alloc, rpc_link_on_read) == 0;
+    if (link->started)
+        stream_set_reading(&link->stream, true);
 }
 
 /* ---- lifecycle ---- */
+
+static void rpc_link_on_ready(void *data, int err, const char *reason)
+{
+    struct rpc_link *link = data;
+    if (err != 0) {
+        rpc_link_lost(link, err, reason);
+        return;
+    }
+    tcp_prepare_peer(&link->stream.tcp);
+    link->started = true;
+    loop_timer_start(link->timeout, RPC_HELLO_MS_MAX, 0);
+    if (link->queue != NULL)
+        loop_turn_hook_arm(link->loop, &link->hook);
+    if (stream_set_reading(&link->stream, true) != 0)
+        rpc_link_lost(link, TG_IO, "could not start reading from the connection");
+}
+
+static const struct stream_handlers rpc_link_stream_handlers = {.on_ready = rpc_link_on_ready,
+                                                                .space = rpc_link_space,
+                                                                .on_read = rpc_link_on_read,
+                                                                .on_end = rpc_link_on_error,
+                                                                .on_written = rpc_link_on_write,
+                                                                .on_closed = rpc_link_on_close};
 
 int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service, const char *secret,
                   bool accepting, const struct rpc_link_handlers *handlers, void *data)
@@ -304,11 +284,7 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
     link->timeout = loop_timer_open(loop, rpc_link_on_timeout, link);
     if (link->timeout == NULL)
         return TG_NOMEM;
-    if (uv_tcp_init(loop_uv(loop), &link->tcp) != 0) {
-        loop_timer_close(link->timeout);
-        return TG_IO;
-    }
-    link->tcp.data = link;
+    stream_init(&link->stream, loop, &rpc_link_stream_handlers, link);
     link->hook = (struct loop_turn_hook){.run = rpc_link_flush, .data = link};
     loop_turn_hook_add(loop, &link->hook);
     rpc_reader_init(&link->reader);
@@ -322,28 +298,14 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
 
 void rpc_link_start(struct rpc_link *link)
 {
-    tcp_prepare_peer(&link->tcp);
-    tcp_peer(&link->tcp, link->peer, sizeof link->peer);
-    link->started = true;
-    loop_timer_start(link->timeout, RPC_HELLO_MS_MAX, 0);
-    if (link->queue != NULL)
-        loop_turn_hook_arm(link->loop, &link->hook);
-    rpc_link_resume(link);
-    if (!link->reading)
-        rpc_link_lost(link, TG_IO, "could not start reading from the connection");
-}
-
-static void rpc_link_on_connect(void *data, int err, const char *reason)
-{
-    struct rpc_link *link = data;
-    link->dial = NULL;
-    if (err != 0)
-        rpc_link_lost(link, err, reason);
+    tcp_peer(&link->stream.tcp, link->peer, sizeof link->peer);
+    if (loop_tls(link->loop) != NULL)
+        stream_accept_tls(&link->stream, TLS_ACCEPT_NODE, slice_of(NULL, 0));
     else
-        rpc_link_start(link);
+        rpc_link_on_ready(link, 0, "");
 }
 
 void rpc_link_connect(struct rpc_link *link, const char *address)
 {
-    link->dial = tcp_dial(&link->tcp, address, RPC_HELLO_MS_MAX, rpc_link_on_connect, link);
+    stream_connect(&link->stream, address, RPC_HELLO_MS_MAX);
 }

@@ -9,7 +9,7 @@
 #include <uv.h>
 
 #include "common/base/buf.h"
-#include "common/net/loop.h"
+#include "common/net/stream.h"
 #include "common/rpc/rpc_frame.h"
 #include "common/rpc/rpc_hello.h"
 
@@ -34,9 +34,7 @@ struct rpc_segment;
 
 struct rpc_link {
     struct loop *loop;
-    uv_tcp_t tcp;
-    struct tcp_dial *dial; /* while connecting */
-    uv_write_t write;
+    struct stream stream;
     struct loop_timer *timeout; /* for the handshake */
     struct loop_turn_hook hook;
     struct rpc_hello hello;
@@ -49,8 +47,6 @@ struct rpc_link {
     size_t queued_bytes; /* not yet written to the socket */
     bool started;
     bool up;
-    bool reading;
-    bool write_busy;
     bool closing;
     char peer[64];
 };
@@ -58,7 +54,7 @@ struct rpc_link {
 /* See rpc_hello_init for service and secret. After TG_NOMEM or TG_IO there is nothing to close. */
 int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service, const char *secret,
                   bool accepting, const struct rpc_link_handlers *handlers, void *data);
-/* Starts the handshake once link->tcp has been accepted. */
+/* Starts the handshake once link->stream has been accepted. */
 void rpc_link_start(struct rpc_link *link);
 /* Connects to "host:port" and starts the handshake. Fails asynchronously, through on_lost. */
 void rpc_link_connect(struct rpc_link *link, const char *address);

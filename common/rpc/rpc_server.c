@@ -290,7 +290,7 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
         connection->next->previous = connection;
     server->connections = connection;
     server->connection_count++;
-    if (uv_accept(listener, (uv_stream_t *)&connection->link.tcp) != 0) {
+    if (uv_accept(listener, (uv_stream_t *)&connection->link.stream.tcp) != 0) {
         rpc_link_close(&connection->link);
         return;
     }

@@ -228,6 +228,21 @@ void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http
                          on_node_admin);
 }
 
+/* Clients of the plain port cannot use the participants' TLS ports. They are sent back to the address
+ * that they used, which relays. */
+static void substitute_plain_port(const struct api_request *request, struct backend *backend)
+{
+    const struct http_request *http = http_exchange_request(request->exchange);
+    const char *authority = http_request_header(http, "host");
+    char host[HOST_BYTES];
+    uint16_t port = 80;
+
+    if (http->on_plain_port && authority != NULL &&
+        (address_split(authority, host, &port, NULL) == 0 ||
+         address_parse_host(authority, strlen(authority), host, NULL) == 0))
+        address_format(backend->public_http, host, port);
+}
+
 static void on_backends(struct api_request *request, const struct rpc_reply *response)
 {
     struct msg_backends_reply reply;
@@ -242,6 +257,8 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
     json_writer_array(&out);
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
+
+        substitute_plain_port(request, backend);
         /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
         char *colon = strrchr(backend->public_http, ':');
 

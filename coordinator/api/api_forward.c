@@ -37,7 +37,7 @@ static bool needs_redirect(const struct http_request *http)
 
     if (http->framing == HTTP_BODY_BOTH)
         return true;
-    if (!is_load(http))
+    if (!is_load(http) || http->on_plain_port) /* its clients cannot follow to an https URL */
         return false;
     if (http->framing == HTTP_BODY_NONE) /* Doris's test client asks where to send its load */
         return true;

@@ -9,7 +9,7 @@
 #include "common/base/endian.h"
 #include "common/base/err.h"
 #include "common/net/auth.h"
-#include "common/net/tcp.h"
+#include "coordinator/consensus/raft_bridge.h"
 
 enum {
     RAFT_LINK_IDENTITY_MAGIC = 0x49524754, /* "TGRI" */
@@ -34,36 +34,17 @@ static void raft_link_end(struct raft_link *link, struct uv_stream_s *stream)
     uv_close((uv_handle_t *)&link->timer, raft_link_free);
 }
 
-static void raft_link_on_tcp_closed(uv_handle_t *handle)
+static void raft_link_on_closed(void *data)
 {
-    struct raft_link *link = handle->data;
-    raft_free(link->tcp);
-    link->tcp = NULL;
+    struct raft_link *link = data;
+    raft_free(link->stream);
+    link->stream = NULL;
     raft_link_end(link, NULL);
-}
-
-struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting)
-{
-    struct raft_link *link = calloc(1, sizeof *link);
-    uv_tcp_t *tcp = raft_malloc(sizeof *tcp);
-    if (link == NULL || tcp == NULL || uv_tcp_init(loop_uv(loop), tcp) != 0) {
-        raft_free(tcp);
-        free(link);
-        return NULL;
-    }
-    link->loop = loop;
-    link->secret = secret;
-    link->accepting = accepting;
-    link->tcp = tcp;
-    tcp->data = link;
-    uv_timer_init(loop_uv(loop), &link->timer);
-    link->timer.data = link;
-    return link;
 }
 
 uv_stream_t *raft_link_stream(struct raft_link *link)
 {
-    return (uv_stream_t *)link->tcp;
+    return (uv_stream_t *)&link->stream->tcp;
 }
 
 void raft_link_abort(struct raft_link *link, int err, const char *reason)
@@ -74,25 +55,35 @@ void raft_link_abort(struct raft_link *link, int err, const char *reason)
     link->err = err;
     snprintf(link->reason, sizeof link->reason, "%s", reason);
     uv_timer_stop(&link->timer);
-    tcp_dial_cancel(link->dial);
-    uv_close((uv_handle_t *)link->tcp, raft_link_on_tcp_closed);
+    stream_close(link->stream);
+}
+
+static void raft_link_on_error(void *data, int status)
+{
+    struct raft_link *link = data;
+    raft_link_abort(link, TG_CLOSED, stream_strerror(link->stream, status));
 }
 
 static void raft_link_hand_over(struct raft_link *link)
 {
-    uv_stream_t *stream = (uv_stream_t *)link->tcp;
+    uv_stream_t *stream = raft_link_stream(link);
+    int rc = link->stream->tls != NULL ? raft_bridge_open(link->stream, &stream)
+                                       : stream_set_reading(link->stream, false);
+    if (rc != 0) {
+        raft_link_abort(link, TG_IO, uv_strerror(rc));
+        return;
+    }
     link->ending = true;
     uv_timer_stop(&link->timer);
-    uv_read_stop(stream);
     stream->data = NULL;
-    link->tcp = NULL;
+    link->stream = NULL;
     raft_link_end(link, stream);
 }
 
 static void raft_link_on_timeout(uv_timer_t *timer)
 {
     struct raft_link *link = timer->data;
-    raft_link_abort(link, TG_TIMEOUT, "handshake timed out");
+    raft_link_abort(link, TG_TIMEOUT, rpc_hello_timeout_reason(&link->hello));
 }
 
 /* ---- handshake ---- */
@@ -103,10 +94,10 @@ static void raft_link_send(struct raft_link *link, struct buf *out)
     if (out->len == 0 || link->ending)
         return;
     uv_buf_t bytes = uv_buf_init((char *)out->data, (unsigned)out->len);
-    int rc = uv_try_write((uv_stream_t *)link->tcp, &bytes, 1);
+    int rc = stream_write_now(link->stream, &bytes, 1);
     if (rc < 0)
-        raft_link_abort(link, TG_CLOSED, uv_strerror(rc));
-    else if ((size_t)rc != out->len)
+        raft_link_on_error(link, rc);
+    else if (rc == STREAM_PENDING)
         raft_link_abort(link, TG_CLOSED, "short write during handshake");
 }
 
@@ -207,8 +198,9 @@ static void raft_link_receive_message(struct raft_link *link, const uint8_t *byt
         raft_link_handle_ack(link);
 }
 
-static void raft_link_receive(struct raft_link *link, const uint8_t *bytes, size_t len)
+static void raft_link_receive(void *data, const uint8_t *bytes, size_t len)
 {
+    struct raft_link *link = data;
     size_t used = 0;
     if (!link->hello.done) {
         struct buf out = BUF_INIT;
@@ -226,30 +218,13 @@ static void raft_link_receive(struct raft_link *link, const uint8_t *bytes, size
         raft_link_receive_message(link, bytes + used, len - used);
 }
 
-static void raft_link_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
-{
-    struct raft_link *link = handle->data;
-    (void)suggested;
-    *buf = uv_buf_init((char *)link->in, sizeof link->in);
-}
-
-static void raft_link_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
-{
-    struct raft_link *link = stream->data;
-    if (n > 0)
-        raft_link_receive(link, (const uint8_t *)buf->base, (size_t)n);
-    else if (n < 0)
-        raft_link_abort(link, TG_CLOSED,
-                        n == UV_EOF ? "connection closed by peer" : uv_strerror((int)n));
-}
-
 /* ---- connecting and accepting ---- */
 
 static void raft_link_begin(struct raft_link *link)
 {
     unsigned char nonce[AUTH_NONCE_BYTES];
     uv_timer_start(&link->timer, raft_link_on_timeout, link->timeout_ms, 0);
-    tcp_prepare_peer(link->tcp);
+    tcp_prepare_peer(&link->stream->tcp);
     if (rpc_hello_nonce(nonce) != 0) {
         raft_link_abort(link, TG_IO, "could not generate a nonce");
         return;
@@ -260,22 +235,24 @@ static void raft_link_begin(struct raft_link *link)
     buf_close(&out);
     if (link->ending)
         return;
-    int rc = uv_read_start((uv_stream_t *)link->tcp, raft_link_alloc, raft_link_on_read);
+    int rc = stream_set_reading(link->stream, true);
     if (rc != 0)
         raft_link_abort(link, TG_IO, uv_strerror(rc));
 }
 
 void raft_link_accepted(struct raft_link *link, uint64_t timeout_ms)
 {
-    tcp_peer(link->tcp, link->peer, sizeof link->peer);
+    tcp_peer(&link->stream->tcp, link->peer, sizeof link->peer);
     link->timeout_ms = timeout_ms;
-    raft_link_begin(link);
+    if (loop_tls(link->loop) != NULL)
+        stream_accept_tls(link->stream, TLS_ACCEPT_NODE, slice_of(NULL, 0));
+    else
+        raft_link_begin(link);
 }
 
 static void raft_link_on_connected(void *data, int err, const char *reason)
 {
     struct raft_link *link = data;
-    link->dial = NULL;
     if (err != 0)
         raft_link_abort(link, err, reason);
     else
@@ -286,5 +263,28 @@ void raft_link_connect(struct raft_link *link, const char *address, uint64_t tim
 {
     snprintf(link->peer, sizeof link->peer, "%s", address);
     link->timeout_ms = timeout_ms;
-    link->dial = tcp_dial(link->tcp, address, timeout_ms, raft_link_on_connected, link);
+    stream_connect(link->stream, address, timeout_ms);
+}
+
+struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting)
+{
+    static const struct stream_handlers handlers = {.on_ready = raft_link_on_connected,
+                                                    .on_read = raft_link_receive,
+                                                    .on_end = raft_link_on_error,
+                                                    .on_closed = raft_link_on_closed};
+    struct raft_link *link = calloc(1, sizeof *link);
+    struct stream *stream = raft_malloc(sizeof *stream);
+    if (link == NULL || stream == NULL) {
+        raft_free(stream);
+        free(link);
+        return NULL;
+    }
+    link->loop = loop;
+    link->secret = secret;
+    link->accepting = accepting;
+    link->stream = stream;
+    stream_init(stream, loop, &handlers, link);
+    uv_timer_init(loop_uv(loop), &link->timer);
+    link->timer.data = link;
+    return link;
 }

@@ -9,14 +9,13 @@
 
 #include "common/base/buf.h"
 #include "common/model/ids.h"
-#include "common/net/loop.h"
+#include "common/net/stream.h"
 #include "common/rpc/rpc_hello.h"
 
 enum {
     RAFT_LINK_IDENTITY_BYTES = 24 + ADDRESS_BYTES + AUTH_PROOF_BYTES,
     RAFT_LINK_ACK_BYTES = 8,
-    RAFT_LINK_REASON_BYTES = 160,
-    RAFT_LINK_IN_BYTES = 512 /* read buffer; larger than any handshake message */
+    RAFT_LINK_REASON_BYTES = 160
 };
 
 struct raft_link {
@@ -40,14 +39,12 @@ struct raft_link {
     const char *secret;
     bool accepting;
     bool ending;
-    uv_tcp_t *tcp;
+    struct stream *stream; /* from raft_malloc, because libraft takes over a plain one */
     uv_timer_t timer;
-    uint64_t timeout_ms;   /* for the handshake */
-    struct tcp_dial *dial; /* while connecting */
+    uint64_t timeout_ms; /* for the handshake */
     struct rpc_hello hello;
     uint8_t message[RAFT_LINK_IDENTITY_BYTES]; /* partial identity or acknowledgement */
     size_t message_len;
-    uint8_t in[RAFT_LINK_IN_BYTES];
 };
 
 /* NULL on TG_NOMEM. secret must outlive the link. */

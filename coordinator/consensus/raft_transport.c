@@ -170,6 +170,7 @@ static void raft_transport_record_failure(struct raft_transport *transport,
     switch (link->err) {
     case TG_CANCELED:
     case TG_CLOSED:
+    case TG_UNREACHABLE: /* the TLS handshake, which has its own log line and metric */
         return;
     case TG_DENIED:
         stats->refused_auth++;

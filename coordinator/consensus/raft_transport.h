@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The TCP transport for libraft. A connection is handed to libraft only after both sides have
- * authenticated with the cluster secret and the connecting side has identified itself.
+ * authenticated with the cluster secret and the connecting side has identified itself. If the loop
+ * has TLS, all of this runs inside mutual TLS (raft_bridge.h).
  *
  *   connecting side                         accepting side
  *     ◀──── handshake (common/rpc/rpc_hello.h, service "raft") ────▶

@@ -33,7 +33,8 @@
     X(SP_DOES_NOT_EXIST, 1305, "42000")                                                       \
     X(QUERY_INTERRUPTED, 1317, "70100")                                                       \
     X(TRUNCATED_WRONG_VALUE_FOR_FIELD, 1366, "22007")                                         \
-    X(CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, 1792, "25006")
+    X(CANT_EXECUTE_IN_READ_ONLY_TRANSACTION, 1792, "25006")                                   \
+    X(SECURE_TRANSPORT_REQUIRED, 3159, "HY000")
 
 enum mysql_error {
 #define MYSQL_ERROR_ENUM(name, number, state) ER_##name = number,

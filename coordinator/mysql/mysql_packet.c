@@ -83,6 +83,14 @@ int mysql_packet_take(struct slice *input, uint8_t sequence, size_t max, struct 
     return 0;
 }
 
+bool mysql_is_tls_request(struct slice payload)
+{
+    struct cursor in;
+
+    cursor_init(&in, payload.data, payload.len);
+    return (cursor_u32le(&in) & CLIENT_SSL) != 0;
+}
+
 int mysql_login_decode(struct slice payload, struct mysql_login *login, struct tg_errmsg *msg)
 {
     struct cursor in;
@@ -91,8 +99,6 @@ int mysql_login_decode(struct slice payload, struct mysql_login *login, struct t
     uint32_t flags = cursor_u32le(&in);
     if ((flags & CAPABILITIES_REQUIRED) != CAPABILITIES_REQUIRED)
         return tg_fail(msg, TG_UNSUPPORTED, "Bad handshake: the client must use protocol 4.1");
-    if (flags & CLIENT_SSL)
-        return tg_fail(msg, TG_UNSUPPORTED, "Bad handshake: TLS is not supported; turn it off");
     cursor_bytes(&in, 4 + 1 + 23); /* maximum packet size, collation, reserved */
     login->user = read_string(&in);
     uint8_t first = cursor_u8(&in);
@@ -162,7 +168,7 @@ void mysql_write_buf(struct mysql_writer *out, struct buf *payload)
 }
 
 void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_t connection,
-                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES])
+                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES], bool offer_tls)
 {
     enum { NONCE_FIRST_PART = 8 };
     static const uint8_t reserved[10] = {0};
@@ -173,7 +179,7 @@ void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_
     buf_append_u32le(&payload, connection);
     buf_append(&payload, nonce, NONCE_FIRST_PART);
     buf_append_u8(&payload, 0);
-    buf_append_u16le(&payload, CAPABILITIES & 0xffff);
+    buf_append_u16le(&payload, (uint16_t)((CAPABILITIES & 0xffff) | (offer_tls ? CLIENT_SSL : 0)));
     buf_append_u8(&payload, COLLATION_UTF8MB4_BIN);
     buf_append_u16le(&payload, MYSQL_STATUS_AUTOCOMMIT);
     buf_append_u16le(&payload, CAPABILITIES >> 16);

@@ -40,6 +40,8 @@ struct mysql_login {
     const char *plugin;
     struct slice response; /* to the nonce */
 };
+/* True for an SSLRequest, after which the client starts TLS and then logs in. */
+bool mysql_is_tls_request(struct slice payload);
 /* Decodes a HandshakeResponse41. Returns 0, TG_CORRUPT or TG_UNSUPPORTED. */
 int mysql_login_decode(struct slice payload, struct mysql_login *login, struct tg_errmsg *msg);
 /* Reads one cell of a text row. Returns false for NULL. */
@@ -63,7 +65,7 @@ void mysql_write_packet(struct mysql_writer *out, struct slice payload);
 void mysql_write_buf(struct mysql_writer *out, struct buf *payload);
 /* The nonce must not contain a zero byte. */
 void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_t connection,
-                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES]);
+                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES], bool offer_tls);
 void mysql_write_auth_switch(struct mysql_writer *out, const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES]);
 void mysql_write_ok(struct mysql_writer *out, struct mysql_status status, uint64_t affected_rows,
                     const char *info);

@@ -3,13 +3,12 @@
 #include "coordinator/mysql/mysql_server.h"
 
 #include <stdlib.h>
-#include <sys/socket.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
-#include "common/net/tcp.h"
+#include "common/net/stream.h"
 #include "coordinator/mysql/mysql_session.h"
 #include "coordinator/sql/variables.h"
 
@@ -21,11 +20,10 @@ enum {
 };
 
 struct connection {
-    uv_tcp_t socket;
+    struct stream stream;
     struct mysql_server *server;
     struct mysql_session session;
     struct sql_call *call;
-    uv_write_t write;
     struct buf sending; /* empty unless a write is in flight */
     uint64_t since_ms;  /* when the last write started or ended */
     uint64_t accepted_ms;
@@ -68,9 +66,9 @@ static void forget_call(struct connection *c)
     metric_gauge_add(c->server->running, -1);
 }
 
-static void on_socket_closed(uv_handle_t *handle)
+static void on_socket_closed(void *data)
 {
-    struct connection *c = handle->data;
+    struct connection *c = data;
     struct mysql_server *server = c->server;
 
     if (c->call != NULL) {
@@ -87,19 +85,16 @@ static void on_socket_closed(uv_handle_t *handle)
 
 static bool is_closing(const struct connection *c)
 {
-    return uv_is_closing((const uv_handle_t *)&c->socket);
+    return c->stream.closing;
 }
 
 /* The connection stays valid until the end of the loop's turn. */
 static void disconnect(struct connection *c)
 {
-    if (!is_closing(c))
-        uv_close((uv_handle_t *)&c->socket, on_socket_closed);
+    stream_close(&c->stream);
 }
 
 /* ---- Input and output ---- */
-
-static void on_written(uv_write_t *write, int status);
 
 static void send_output(struct connection *c)
 {
@@ -107,8 +102,7 @@ static void send_output(struct connection *c)
     buf_init(&c->session.out.bytes);
     c->since_ms = loop_now_ms(c->server->loop);
     uv_buf_t bytes = {.base = (char *)c->sending.data, .len = c->sending.len};
-    if (c->sending.err != 0 ||
-        uv_write(&c->write, (uv_stream_t *)&c->socket, &bytes, 1, on_written) != 0)
+    if (c->sending.err != 0 || stream_write(&c->stream, &bytes, 1) < 0)
         disconnect(c);
 }
 
@@ -116,7 +110,6 @@ static void send_output(struct connection *c)
 static void advance(struct connection *c)
 {
     const struct buf *output = &c->session.out.bytes;
-    uv_os_fd_t fd;
 
     if (!is_closing(c) && !c->server->closing)
         mysql_session_advance(&c->session);
@@ -126,13 +119,13 @@ static void advance(struct connection *c)
         send_output(c);
     else if (c->server->closing && c->call == NULL)
         disconnect(c);
-    else if (c->session.phase == MYSQL_ENDED && uv_fileno((uv_handle_t *)&c->socket, &fd) == 0)
-        shutdown(fd, SHUT_WR);
+    else if (c->session.phase == MYSQL_ENDED)
+        stream_shutdown(&c->stream);
 }
 
-static void on_written(uv_write_t *write, int status)
+static void on_written(void *data, int status)
 {
-    struct connection *c = write->handle->data;
+    struct connection *c = data;
 
     buf_close(&c->sending);
     c->since_ms = loop_now_ms(c->server->loop);
@@ -145,25 +138,31 @@ static void on_written(uv_write_t *write, int status)
         sql_call_resume(c->call);
 }
 
-static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *bytes)
+static void on_end(void *data, int status)
 {
-    struct connection *c = handle->data;
-
-    (void)suggested;
-    *bytes = uv_buf_init((char *)loop_scratch(c->server->loop), LOOP_SCRATCH_BYTES);
+    (void)status;
+    disconnect(data);
 }
 
-static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes)
+static void on_read(void *data, const uint8_t *bytes, size_t len)
 {
-    struct connection *c = stream->data;
+    struct connection *c = data;
 
-    if (len < 0) {
-        disconnect(c);
-    } else if (!c->server->closing) {
-        buf_append(&c->session.in, bytes->base, (size_t)len);
+    if (!c->server->closing) {
+        buf_append(&c->session.in, bytes, len);
         advance(c);
     }
 }
+
+static void start_tls(void *data, struct slice received)
+{
+    struct connection *c = data;
+
+    stream_accept_tls(&c->stream, TLS_ACCEPT_CLIENT, received);
+}
+
+static const struct stream_handlers stream_handlers = {
+    .on_read = on_read, .on_end = on_end, .on_written = on_written, .on_closed = on_socket_closed};
 
 /* ---- Statements ---- */
 
@@ -245,12 +244,11 @@ static void on_connection(uv_stream_t *listener, int status)
     TG_CHECK_MEMORY(c != NULL);
     c->server = server;
     c->accepted_ms = loop_now_ms(server->loop);
-    uv_tcp_init(loop_uv(server->loop), &c->socket);
-    c->socket.data = c;
+    stream_init(&c->stream, server->loop, &stream_handlers, c);
     DL_APPEND(server->connections, c);
     metric_set(server->connected, ++server->connection_count);
-    if (uv_accept(listener, (uv_stream_t *)&c->socket) != 0 ||
-        uv_read_start((uv_stream_t *)&c->socket, on_allocate, on_read) != 0) {
+    if (uv_accept(listener, (uv_stream_t *)&c->stream.tcp) != 0 ||
+        stream_set_reading(&c->stream, true) != 0) {
         disconnect(c);
         return;
     }
@@ -262,11 +260,13 @@ static void on_connection(uv_stream_t *listener, int status)
         disconnect(c);
         return;
     }
-    tcp_prepare(&c->socket);
-    uv_tcp_keepalive(&c->socket, 1, KEEPALIVE_S);
-    tcp_peer(&c->socket, c->peer, sizeof c->peer);
+    tcp_prepare(&c->stream.tcp);
+    uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
+    tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
     struct mysql_host host = {.start = start_statement,
                               .kill = kill_connection,
+                              .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
+                              .allow_plain = server->options.allow_plain,
                               .data = c,
                               .root_password = server->options.root_password,
                               .peer = c->peer};

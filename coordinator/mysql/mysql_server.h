@@ -11,6 +11,7 @@ struct mysql_server_options {
     uint16_t port;
     unsigned connections_max;
     uint64_t login_timeout_ms;
+    bool allow_plain; /* although the loop has TLS */
     const char *root_password;
 };
 

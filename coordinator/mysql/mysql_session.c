@@ -435,12 +435,29 @@ static void authenticate(struct mysql_session *s, struct slice response)
         finish_use(s);
 }
 
+/* Whatever followed the request goes to TLS. Otherwise, packets injected in plain text would pass for
+ * protected ones. */
+static void handle_tls_request(struct mysql_session *s, struct slice *input)
+{
+    if (s->host.start_tls == NULL) {
+        respond_error(s, ER_HANDSHAKE_ERROR,
+                      "Bad handshake: TLS is not configured; turn it off, or set tls_cert_file");
+        return;
+    }
+    s->secure = true;
+    s->host.start_tls(s->host.data, *input);
+    input->len = 0;
+}
+
 static void handle_login(struct mysql_session *s, struct slice payload)
 {
     struct mysql_login login;
     struct tg_errmsg msg;
 
-    if (mysql_login_decode(payload, &login, &msg) != 0) {
+    if (s->host.start_tls != NULL && !s->secure && !s->host.allow_plain) {
+        respond_error(s, ER_SECURE_TRANSPORT_REQUIRED,
+                      "this port requires TLS; turn it on in the client, or set allow_plain_mysql");
+    } else if (mysql_login_decode(payload, &login, &msg) != 0) {
         respond_error(s, ER_HANDSHAKE_ERROR, "%s", msg.text);
     } else if (!copy_name(s->sql.user, slice_str(login.user)) ||
                !copy_name(s->statement.db, slice_str(login.db))) {
@@ -521,6 +538,8 @@ static bool handle_packet(struct mysql_session *s, struct slice *input)
         respond_error(s, ER_NET_PACKETS_OUT_OF_ORDER, "Got packets out of order");
     else if (ready)
         handle_command(s, payload);
+    else if (s->phase == MYSQL_GREETED && !s->secure && mysql_is_tls_request(payload))
+        handle_tls_request(s, input);
     else if (s->phase == MYSQL_GREETED)
         handle_login(s, payload);
     else
@@ -558,7 +577,7 @@ void mysql_session_init(struct mysql_session *s, uint32_t id, const struct mysql
     random_fill(random, s->nonce, sizeof s->nonce);
     for (size_t i = 0; i < sizeof s->nonce; i++)
         s->nonce[i] = (uint8_t)('0' + s->nonce[i] % 64);
-    mysql_write_greeting(&s->out, VARIABLES_MYSQL_VERSION, id, s->nonce);
+    mysql_write_greeting(&s->out, VARIABLES_MYSQL_VERSION, id, s->nonce, host->start_tls != NULL);
 }
 
 void mysql_session_close(struct mysql_session *s)

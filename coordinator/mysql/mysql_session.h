@@ -23,6 +23,9 @@ struct mysql_host {
     void (*start)(void *data, const struct sql_session *session, struct slice text);
     /* Returns false if there is no such connection. */
     bool (*kill)(void *data, uint64_t connection, bool query_only);
+    /* Switches to TLS, of which `received` is the start. NULL if the server has no certificate. */
+    void (*start_tls)(void *data, struct slice received);
+    bool allow_plain; /* accept a login without TLS although it is offered */
     void *data;
     const char *root_password;
     const char *peer; /* the client's IP address */
@@ -47,6 +50,7 @@ struct mysql_session {
     /* Private. */
     struct mysql_host host;
     size_t in_used;
+    bool secure;
     uint8_t nonce[AUTH_MYSQL_NONCE_BYTES];
     struct session_statement statement;
     struct buf values;   /* the row that the SELECT of a SET returned */

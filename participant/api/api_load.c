@@ -131,6 +131,8 @@ static void choose_base_url(const struct api_load *api, const struct http_reques
         snprintf(url, LOAD_BASE_URL_BYTES, "%s://%s/api/nodes/%u",
                  header_equals(request, "x-forwarded-proto", "https") ? "https" : "http", host,
                  atomic_load(&api->options.identity->node));
+    else if (valid && request->on_plain_port)
+        snprintf(url, LOAD_BASE_URL_BYTES, "http://%s/api", host);
     else
         snprintf(url, LOAD_BASE_URL_BYTES, "%s://%s/api", api->https ? "https" : "http",
                  valid && api->address[0] == 0 ? host : api->address);

@@ -295,6 +295,7 @@ def arguments():
     parser.add_argument("--kinds", help="fault kinds to use: " + ",".join(KINDS))
     parser.add_argument("--always", default="", help="kinds to include in every round, or 'all'")
     parser.add_argument("--slow", type=float, default=1, help="multiplier for all deadlines")
+    parser.add_argument("--tls", action="store_true", help="use TLS on all connections")
     parser.add_argument("--no-net", action="store_true", help="run on loopback, without root")
     parser.add_argument(
         "--keep", action="store_true", help="keep histories and logs after success too"
@@ -356,7 +357,12 @@ def main():
     bad = number = 0
     network = None if options.no_net else net.Net()
     with Cluster(
-        network, options.seed, options.option, options.coordinators, options.participants
+        network,
+        options.seed,
+        options.option,
+        options.coordinators,
+        options.participants,
+        options.tls,
     ) as cluster:
         kinds = kinds_for(options, cluster)
         always = kinds if options.always == "all" else options.always.split(",")

@@ -42,6 +42,11 @@ class Node(tide.Node):
         super().__init__(cluster, role, {"id": number, **addresses})
         cluster.by_name[self.name] = self
         self.options = {**DEFAULTS[role], **cluster.options[role]}  # written at every start
+        if cluster.tls:
+            cluster.cert("create-node", "--name", self.name, "--overwrite", self.host)
+            self.options["tls_ca_file"] = cluster.certs / "ca.crt"
+            self.options["tls_cert_file"] = cluster.certs / f"{self.name}.crt"
+            self.options["tls_key_file"] = cluster.certs / f"{self.name}.key"
         self.up = False  # the node is supposed to be running
         self.frozen = False
         self.may_exit = None  # why an exit would not be a violation right now
@@ -139,9 +144,12 @@ class Node(tide.Node):
 class Cluster(tide.Cluster):
     """Other threads iterate over the node lists, so the lists are replaced, never modified."""
 
-    def __init__(self, net, seed, options, coordinators, participants):
+    def __init__(self, net, seed, options, coordinators, participants, tls=False):
         """`net` may be None. `options` are strings of the form "role:name=value"."""
-        super().__init__(start=False)
+        super().__init__(start=False, tls=tls)
+        if tls:
+            os.makedirs(self.certs)
+            self.cert("create-ca")
         self.net = net
         self.source_ip = ADMIN_ADDRESS if net else None
         self.secret = secrets.token_hex(16)
@@ -164,6 +172,9 @@ class Cluster(tide.Cluster):
         for node in self.nodes():
             node.start()
         self.wait_ready()
+
+    def cert(self, *args):
+        tide.run("tidegate", "cert", "--dir", self.certs, *args)
 
     def take_port(self):
         if not self.port_blocks[-1].spare:

@@ -52,7 +52,11 @@ static void finish(struct mysql_session *session, struct slice text)
 static struct buf converse(struct slice input, size_t step)
 {
     struct msg_query statement = {.kind = QUERY_STATEMENT};
-    struct mysql_host host = {start, kill_connection, &statement, "", "::1"};
+    struct mysql_host host = {.start = start,
+                              .kill = kill_connection,
+                              .data = &statement,
+                              .root_password = "",
+                              .peer = "::1"};
     struct mysql_session session;
     struct random_seeded random;
     struct buf output = BUF_INIT;

@@ -289,3 +289,15 @@ def test_abandoned_reads_expire(cluster):
         gauges = ("tidegate_thrift_scanners", "tidegate_thrift_connections", "tidegate_read_pins")
         tide.wait_until("the scanner expires", lambda: not any(map(node.metric, gauges)))
     tide.wait_until("the holds expire", lambda: not call(c, "GET", "_hold")["holds"])
+
+
+def test_a_tls_cluster_opens_the_port_only_on_request(cluster):
+    c = start(cluster, tls=True)
+    rows = load(c, "1")
+    assert "set thrift_port" in str(make_plan(c))
+    participant = c.participants[0]
+    participant.set_option("thrift_port", c.ports.spare[0])
+    participant.stop()
+    participant.start()
+    tide.wait_until("the port is known", lambda: make_plan(c)["status"] == 200)
+    assert len(read(make_plan(c))) == len(rows)

@@ -36,7 +36,7 @@ def relocate(command, c):
     command = command.replace("-P 9030", f"-P {9000 + offset}")
     command = re.sub(r"cluster start", rf"\g<0> --port-offset {offset}", command)
     command = re.sub(
-        r"\btidegate (?!cluster)\w+", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
+        r"\btidegate (?!cluster|cert)\w+", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
     )
     return re.sub(r"\bcurl ", "curl -sS --fail-with-body ", command)
 
@@ -68,6 +68,10 @@ def test_readme_and_http_api(cluster):
     readme = commands("README.md")
     stop = max(i for i, command in enumerate(readme) if "cluster stop" in command)
     run_commands(readme[:stop] + commands("docs/http-api.md") + readme[stop:], cluster(start=False))
+
+
+def test_tls(cluster):
+    run_commands(commands("docs/tls.md"), cluster(start=False))
 
 
 def test_operations(cluster):

@@ -15,6 +15,7 @@ Environment:
     TIDEGATE_KEEP        keep cluster directories
     TIDEGATE_TEST_SHORT  fewer iterations, for sanitizer builds
     TIDEGATE_TEST_FULL   many more iterations
+    TIDEGATE_TEST_TLS    tls=True by default; tests with clients of their own then fail
     SEED                 seed for seeded_random()
 """
 
@@ -28,6 +29,7 @@ import re
 import shutil
 import signal
 import socket
+import ssl
 import subprocess
 import tempfile
 import time
@@ -37,6 +39,7 @@ SOURCE = Path(__file__).resolve().parents[2]
 BIN = os.path.abspath(os.environ.get("TIDEGATE_BIN", SOURCE / "build/bin"))
 SHORT = bool(os.environ.get("TIDEGATE_TEST_SHORT"))
 FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
+TLS = bool(os.environ.get("TIDEGATE_TEST_TLS"))
 DEADLINE_S = 120  # detects hangs; a passing test never waits this long
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 BUG_REPORT = re.compile("Sanitizer|runtime error:|check failed:")
@@ -175,6 +178,7 @@ def basic_auth(user, password):
 
 
 AUTH = basic_auth("root", "")
+TLS_CONTEXTS = {}  # by HTTP address, for the nodes of open clusters that use TLS
 
 
 class Response:
@@ -214,12 +218,15 @@ def request(
     """Sends one request, following 307. Raises one of NETWORK_ERRORS without a full response."""
     headers = {**({"Authorization": auth} if auth else {}), **(headers or {})}
     for _ in range(3):
-        connection = http.client.HTTPConnection(
-            address, timeout=timeout, source_address=source and (source, 0)
-        )
+        options = {"timeout": timeout, "source_address": source and (source, 0)}
+        if context := TLS_CONTEXTS.get(address):
+            connection = http.client.HTTPSConnection(address, context=context, **options)
+        else:
+            connection = http.client.HTTPConnection(address, **options)
         with contextlib.closing(connection):
+            connection.connect()
             # A server may respond and close before it has read the whole body.
-            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                 connection.request(method, path, body, headers)
             response = Response(connection.getresponse())
         if response.status != 307 or not follow:
@@ -233,6 +240,8 @@ def connect(address, timeout=DEADLINE_S):
     """A raw socket, for use with request_header() and read_response()."""
     sock = socket.create_connection(split_address(address), timeout=timeout)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    if context := TLS_CONTEXTS.get(address):
+        return context.wrap_socket(sock, server_hostname=split_address(address)[0])
     return sock
 
 
@@ -277,6 +286,9 @@ class Node:
         self.conf = os.path.join(self.folder, f"{role}.conf")
         self.data = os.path.join(self.folder, "data")
         self.log_path = Path(self.folder, "log")
+        if cluster.tls:
+            cluster.tls.load_verify_locations(cluster.certs / "ca.crt")
+            TLS_CONTEXTS[self.http] = cluster.tls
 
     def __repr__(self):
         return self.name
@@ -393,17 +405,27 @@ class Cluster:
     """A cluster on reserved ports in a temporary directory (`top`), ready when constructed.
 
     `coordinator` and `participant` are lists of "option=value"; `env` is added to the environment
-    of every node. File systems mounted in `top`/mounts are unmounted on close."""
+    of every node. File systems mounted in `top`/mounts are unmounted on close. With `tls`,
+    request() and connect() use TLS for the nodes' HTTP addresses."""
 
     source_ip = None  # local address for the harness's own status requests
 
     def __init__(
-        self, coordinators=1, participants=1, coordinator=(), participant=(), start=True, env=None
+        self,
+        coordinators=1,
+        participants=1,
+        coordinator=(),
+        participant=(),
+        start=True,
+        env=None,
+        tls=TLS,
     ):
         self.top = os.path.realpath(tempfile.mkdtemp(prefix="tidegate-test-"))
         self.folder = os.path.join(self.top, "c")
         self.manifest = Path(self.folder, "cluster.json")
         self.env = env or {}
+        self.certs = Path(self.folder, "certs")
+        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if tls else None
         self.ports = Ports()
         self.cleanup = subprocess.Popen(
             ["sh", "-c", CLEANUP],
@@ -414,6 +436,9 @@ class Cluster:
             env={**os.environ, "DIR": self.top},
         )
         self.flags = ["--coordinators", coordinators, "--participants", participants]
+        if tls:
+            self.flags.append("--tls")
+            self.tls.verify_flags |= ssl.VERIFY_X509_STRICT
         for role, options in (("coordinator", coordinator), ("participant", participant)):
             merged = dict(option.split("=", 1) for option in ("disk_reserve_bytes=1m", *options))
             self.flags += [f"--{role}-option={name}={value}" for name, value in merged.items()]
@@ -438,6 +463,8 @@ class Cluster:
         assert not reports, "\n".join(reports)
 
     def close(self):
+        for node in self.by_name.values():
+            TLS_CONTEXTS.pop(node.http, None)
         self.cleanup.stdin.close()
         self.cleanup.wait(DEADLINE_S)
         self.ports.close()

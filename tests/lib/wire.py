@@ -3,9 +3,8 @@
 exposes 100 Continue, and distinguishes "never sent" from "outcome unknown"."""
 
 import json
-import socket
 
-from tide import request_header, split_address
+from tide import connect, request_header
 
 CONNECT_S = 3
 RESPONSE_S = 10
@@ -37,9 +36,8 @@ class Connection:
 
     def __init__(self, node, timeout):
         try:
-            self.sock = socket.create_connection(split_address(node), min(timeout, CONNECT_S))
+            self.sock = connect(node, min(timeout, CONNECT_S))
             self.sock.settimeout(timeout)
-            self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except OSError as error:
             raise NotSent(f"connect: {error}") from error
         self.buffer = b""

@@ -114,6 +114,28 @@ static void test_a_client_that_does_not_read_is_bounded(void **state)
     mysql_session_close(&s);
 }
 
+static void start_tls(void *data, struct slice received)
+{
+    *(size_t *)data = received.len;
+}
+
+static void test_input_after_a_tls_request_is_not_plain_text(void **state)
+{
+    static const uint8_t request[4 + 32] = {32, 0, 0, 1, 0x00, 0x8a};
+    size_t handed_over = 0;
+    struct mysql_host host = {.start_tls = start_tls, .data = &handed_over};
+    struct mysql_session s;
+
+    (void)state;
+    mysql_session_init(&s, 1, &host, random_system());
+    assert_int_equal(response(&s), 0);
+    buf_append(&s.in, request, sizeof request);
+    receive(&s, 2, slice_str("injected"));
+    assert_int_equal(handed_over, 4 + 8);
+    assert_int_equal(s.in.len + s.out.bytes.len, 0);
+    mysql_session_close(&s);
+}
+
 static void test_length_boundaries(void **state)
 {
     static const size_t cells[][2] = {{0, 1},     {250, 1},      {251, 3},      {65535, 3},
@@ -149,6 +171,7 @@ int main(void)
         cmocka_unit_test(test_rollback_fails_if_rows_may_be_stored),
         cmocka_unit_test(test_an_error_after_rows_is_not_an_end),
         cmocka_unit_test(test_a_client_that_does_not_read_is_bounded),
+        cmocka_unit_test(test_input_after_a_tls_request_is_not_plain_text),
         cmocka_unit_test(test_length_boundaries),
     };
 
