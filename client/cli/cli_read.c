@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tidegate scan, get, range and changes. */
 #include <stdio.h>
+#include <string.h>
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
@@ -41,7 +42,13 @@ struct read_flags {
         {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},         \
         {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},       \
         {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
-        {"format", 'f', CLI_TEXT, &(read).format, 0, "json|csv", "output format (default json)"}, \
+        {"format",                                                                                \
+         'f',                                                                                     \
+         CLI_TEXT,                                                                                \
+         &(read).format,                                                                          \
+         0,                                                                                       \
+         "FORMAT",                                                                                \
+         "json (default), csv, csv_with_names or arrow"},                                         \
     {                                                                                             \
         "deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted" \
     }
@@ -103,6 +110,13 @@ static int print_page(struct client *client, const struct read_flags *read, cons
     return cli_download(client, &target, NULL, NULL, reply);
 }
 
+/* Pages that each start with a header cannot be concatenated: pyarrow would read only the first. */
+static bool has_header(const char *format)
+{
+    return format != NULL &&
+           (strcmp(format, "arrow") == 0 || strcmp(format, "csv_with_names") == 0);
+}
+
 /* Follows the tokens of a feed to its end, unless there is a limit. */
 static int run(const struct read_flags *flags, const char *route, const char *from_name)
 {
@@ -124,11 +138,11 @@ static int run(const struct read_flags *flags, const char *route, const char *fr
         http_reply_close(&reply);
         read.after = read.wait_ms = NULL;
         read.token = token;
-    } while (more && read.limit == NULL);
+    } while (more && read.limit == NULL && !has_header(read.format));
     if (more && fflush(stdout) == 0)
         fprintf(stderr, "tidegate: more may follow; continue with --token %s\n", token);
     client_close(client);
-    return rc;
+    return more && read.limit == NULL ? CLI_FAILED : rc;
 }
 
 static int parse(const struct cli_usage *usage, int argc, char **argv,

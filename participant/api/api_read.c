@@ -13,6 +13,13 @@
 
 enum { PARAMETER_SHOWN_BYTES = 64 };
 
+static const char *const CONTENT_TYPES[] = {
+    [RESULT_JSON] = "application/x-ndjson",
+    [RESULT_CSV] = "text/csv; charset=utf-8",
+    [RESULT_CSV_WITH_NAMES] = "text/csv; charset=utf-8",
+    [RESULT_ARROW] = "application/vnd.apache.arrow.stream",
+};
+
 struct http_read {
     struct read_request request;
     struct read_stream *stream;
@@ -70,7 +77,6 @@ static int check_parameters(const struct http_request *request, enum read_kind k
 static void set_headers(void *data, const struct msg_read_point_reply *point, const char *token)
 {
     struct http_read *read = data;
-    bool json = read->request.format == RESULT_JSON;
     char headers[384 + FEED_TOKEN_BYTES];
     int len =
         read->request.of_database
@@ -82,15 +88,21 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
     if (token != NULL)
         snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,
                  point->more ? "X-Tidegate-More: true\r\n" : "");
-    read_stream_headers(read->stream, json ? "application/x-ndjson" : "text/csv; charset=utf-8",
-                        headers);
+    read_stream_headers(read->stream, CONTENT_TYPES[read->request.format], headers);
 }
 
+/* Arrow's readers accept a stream that ends between messages, and do not see the HTTP error behind a
+ * pipe or a file. So the last byte of a message waits for the next one, or for the end marker. */
 static int write_chunk(void *data, struct buf *text)
 {
     struct http_read *read = data;
+    bool holds_back = read->request.format == RESULT_ARROW;
+    uint8_t last = holds_back ? text->data[--text->len] : 0;
+    int err = read_stream_write(read->stream, text, READ_AHEAD_BYTES, READ_STALL_MS);
 
-    return read_stream_write(read->stream, text, READ_AHEAD_BYTES, READ_STALL_MS);
+    if (holds_back)
+        buf_append_u8(text, last);
+    return err;
 }
 
 static bool on_blocked(void *job, bool blocked)

@@ -10,6 +10,10 @@
     .compress_type = type, .compression = kind
 #define OTHER(name) \
     .error = "the body is in " name " format, which is not supported; send CSV or JSON"
+#define COLUMNAR(name)                                                                           \
+    .error =                                                                                     \
+        "the body is in " name " format, which is not supported; convert it to an Arrow stream " \
+        "(pyarrow.ipc.new_stream) and send it with format: arrow"
 
 /* In a pattern, '_' stands for NUL and '?' for any other byte. */
 static const struct {
@@ -25,11 +29,11 @@ static const struct {
     {"\xFD\x37zXZ", OTHER("xz")},
     {"\x89LZO", PACKED("lzop", "lzop", LOAD_LZOP)},
     {"PK\x03\x04", OTHER("ZIP")},
-    {"PAR1\x15", OTHER("Parquet")},
+    {"PAR1\x15", COLUMNAR("Parquet")},
     {"Obj\x01?\x14\x61vro.", OTHER("Avro")},
     {"Obj\x01?\x16\x61vro.", OTHER("Avro")},
-    {"ARROW1__", OTHER("Arrow")},
-    {"\xFF\xFF\xFF\xFF", OTHER("Arrow")},
+    {"ARROW1__", COLUMNAR("Arrow file (Feather)")},
+    {"\xFF\xFF\xFF\xFF", .error = "the body is an Arrow stream; send it with format: arrow"},
     {"PGCOPY\n\xFF", OTHER("PostgreSQL binary")},
     {"\xFF\xFE", WIDE},
     {"\xFE\xFF", WIDE},

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A batch of rows as field text, passed from the CSV and JSON readers to the row converter. */
+/* A batch of rows as field text, passed from the reader of a format to the row converter. */
 #ifndef TG_PARTICIPANT_FORMAT_FIELD_ROWS_H
 #define TG_PARTICIPANT_FORMAT_FIELD_ROWS_H
 

@@ -154,6 +154,7 @@ static int read_format(const struct reader *r)
                    {"csv_with_names_and_types", LOAD_CSV, 2, CSV_DORIS},
                    {"mysql_text", LOAD_CSV, 0, CSV_MYSQL},
                    {"postgres_text", LOAD_CSV, 0, CSV_POSTGRES},
+                   {"arrow", LOAD_ARROW, 0, CSV_DORIS},
                    {"json", LOAD_JSON, 0, CSV_DORIS}};
     struct load_options *o = r->options;
     const char *value = header(r, "format");
@@ -169,7 +170,10 @@ static int read_format(const struct reader *r)
             return 0;
         }
     }
-    return tg_fail(r->msg, TG_INVALID, "[INTERNAL_ERROR]unknown data format, format=%.64s", value);
+    bool columnar = strcasecmp(value, "parquet") == 0 || strcasecmp(value, "orc") == 0;
+    return tg_fail(r->msg, TG_INVALID, "[INTERNAL_ERROR]unknown data format, format=%.64s%s", value,
+                   columnar ? "; convert the file with pyarrow and send it with format: arrow"
+                            : "");
 }
 
 static int read_compression(const struct reader *r)

@@ -16,7 +16,7 @@
 #include "participant/format/csv_format.h"
 #include "participant/format/load_text.h"
 
-enum load_format { LOAD_CSV = 1, LOAD_JSON = 2 };
+enum load_format { LOAD_CSV = 1, LOAD_JSON = 2, LOAD_ARROW = 3 };
 enum load_compression {
     LOAD_PLAIN = 0,
     LOAD_GZ = 1,

@@ -207,10 +207,11 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
                        ANALYSIS
                        "Only unique key merge on write support partial update; partial_columns "
                        "requires a table with enable_unique_key_merge_on_write");
-    if (options->partial && options->format == LOAD_JSON && options->columns.count == 0)
+    if (options->partial && options->format != LOAD_CSV && options->columns.count == 0)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS
-                       "a partial update from JSON must list its columns in the header 'columns'");
+                       "a partial update from %s must list its columns in the header 'columns'",
+                       options->format == LOAD_JSON ? "JSON" : "Arrow");
     for (uint32_t i = 0; i < schema->column_count; i++) {
         struct row_target *target = &mapping->targets[i];
 

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "participant/format/arrow_rows.h"
 #include "participant/format/csv_splitter.h"
 #include "participant/format/decompressor.h"
 #include "participant/format/json_parser.h"
@@ -19,6 +20,7 @@ enum { CHUNK_SLACK = 64 /* lets a small body reach end of input within its first
 struct reader {
     struct csv_splitter *csv;
     struct json_parser *json;
+    struct arrow_rows *arrow;
     uint64_t bytes; /* input so far, after decompression */
 };
 
@@ -35,6 +37,9 @@ static int reader_open(struct load_run *run, struct reader *reader)
         chunk = (size_t)hint + CHUNK_SLACK;
     if (o->format == LOAD_JSON)
         return json_parser_open(&run->mapping, o, chunk, &reader->json);
+    if (o->format == LOAD_ARROW)
+        return arrow_rows_open(&run->mapping, o, chunk, run->context->body_bytes_max,
+                               &reader->arrow);
     struct csv_format format = row_mapping_csv_format(&run->mapping, o);
     return csv_splitter_open(&format, chunk, &reader->csv);
 }
@@ -43,18 +48,21 @@ static void reader_close(struct reader *reader)
 {
     csv_splitter_close(reader->csv);
     json_parser_close(reader->json);
+    arrow_rows_close(reader->arrow);
 }
 
 static int reader_buffer(struct reader *reader, uint8_t **at, size_t *len)
 {
-    return reader->csv != NULL ? csv_splitter_buffer(reader->csv, at, len)
-                               : json_parser_buffer(reader->json, at, len);
+    return reader->csv != NULL     ? csv_splitter_buffer(reader->csv, at, len)
+           : reader->arrow != NULL ? arrow_rows_buffer(reader->arrow, at, len)
+                                   : json_parser_buffer(reader->json, at, len);
 }
 
 static size_t reader_memory(const struct reader *reader)
 {
-    return reader->csv != NULL ? csv_splitter_memory(reader->csv)
-                               : json_parser_memory(reader->json);
+    return reader->csv != NULL     ? csv_splitter_memory(reader->csv)
+           : reader->arrow != NULL ? arrow_rows_memory(reader->arrow)
+                                   : json_parser_memory(reader->json);
 }
 
 static void reader_filled(struct reader *reader, size_t n)
@@ -62,14 +70,17 @@ static void reader_filled(struct reader *reader, size_t n)
     reader->bytes += n;
     if (reader->csv != NULL)
         csv_splitter_filled(reader->csv, n);
+    else if (reader->arrow != NULL)
+        arrow_rows_filled(reader->arrow, n);
     else
         json_parser_filled(reader->json, n);
 }
 
 static int reader_split(struct reader *reader, bool final, struct field_rows *rows)
 {
-    return reader->csv != NULL ? csv_splitter_split(reader->csv, final, rows)
-                               : json_parser_split(reader->json, final, rows);
+    return reader->csv != NULL     ? csv_splitter_split(reader->csv, final, rows)
+           : reader->arrow != NULL ? arrow_rows_split(reader->arrow, final, rows)
+                                   : json_parser_split(reader->json, final, rows);
 }
 
 int load_run_check(struct load_run *run, struct tg_errmsg *msg)

@@ -3,14 +3,36 @@
 #include "participant/read/feed_text.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "common/base/json.h"
 #include "common/model/partition_key.h"
 #include "common/model/rowset.h"
 
+/* One row of the feed. The fields that do not apply are zero. */
+struct change {
+    const struct read_point_version *version;
+    const char *op;
+    const char *action;
+    struct slice omitted; /* formatted */
+    struct slice partition, values;
+    const struct vector *columns; /* NULL for an event */
+    uint32_t row;
+};
+
+static const struct type_node NAMES[] = {{.type.kind = TYPE_ARRAY, .size = 2},
+                                         {.type.kind = TYPE_STRING, .size = 1}};
+static const struct result_column ARROW_METADATA[] = {
+    {"_version", {.kind = TYPE_BIGINT}, NULL}, {"_time_us", {.kind = TYPE_BIGINT}, NULL},
+    {"_op", {.kind = TYPE_STRING}, NULL},      {"_action", {.kind = TYPE_STRING}, NULL},
+    {"_omitted", {.kind = TYPE_ARRAY}, NAMES}, {"_partition", {.kind = TYPE_STRING}, NULL},
+    {"_values", {.kind = TYPE_STRING}, NULL},
+};
+enum { ARROW_METADATA_COUNT = sizeof ARROW_METADATA / sizeof ARROW_METADATA[0] };
+
 static bool is_json(const struct feed_text *t)
 {
-    return t->writer.format == RESULT_JSON;
+    return t->format == RESULT_JSON;
 }
 
 static void add_field(struct feed_text *t, const char *name, struct slice value)
@@ -44,35 +66,101 @@ static void begin_line(struct feed_text *t, const struct read_point_version *v, 
                v->version, v->time_us, op);
 }
 
-static void end_line(struct feed_text *t, const struct vector *columns, uint32_t row)
+/* Under a header, an event must have the fields of a row, so its details go into the operation. */
+static void write_padded_event(struct feed_text *t, const struct change *c)
 {
+    struct buf op = BUF_INIT;
+
+    buf_append_str(&op, c->op);
+    if (c->partition.len > 0) {
+        buf_printf(&op, ":%.*s:", (int)c->partition.len, c->partition.data);
+        buf_append(&op, c->values.data, c->values.len);
+    }
+    buf_clear(&t->prefix);
+    buf_printf(&t->prefix, "%" PRIu64 ",%" PRIu64, c->version->version, c->version->time_us);
+    add_field(t, "_op", buf_slice(&op));
+    buf_append(t->out, t->prefix.data, t->prefix.len);
+    for (uint32_t i = 0; i < t->terms->output_count; i++)
+        buf_append_str(t->out, ",\\N");
+    buf_append_u8(t->out, '\n');
+    if (op.err != 0)
+        t->out->err = op.err;
+    buf_close(&op);
+}
+
+static void write_line(struct feed_text *t, const struct change *c)
+{
+    begin_line(t, c->version, c->op);
+    if (c->action != NULL)
+        buf_printf(&t->prefix, is_json(t) ? ",\"_action\":\"%s\"" : ":%s", c->action);
+    if (c->omitted.len > 0) {
+        buf_append_str(&t->prefix, is_json(t) ? ",\"_omitted\":" : "");
+        buf_append(&t->prefix, c->omitted.data, c->omitted.len);
+    }
+    if (c->partition.len > 0) {
+        add_field(t, "_partition", c->partition);
+        add_field(t, "_values", c->values);
+    }
+    if (c->columns == NULL) {
+        buf_append_str(t->out, is_json(t) ? "{" : "");
+        buf_append(t->out, t->prefix.data, t->prefix.len);
+        buf_append_str(t->out, is_json(t) ? "}\n" : "\n");
+        return;
+    }
     buf_append_u8(&t->prefix, ',');
     const char *prefix = buf_cstr(&t->prefix);
-
-    if (prefix == NULL)
-        t->out->err = TG_NOMEM;
-    else
-        result_writer_row(&t->writer, columns, row, &(struct result_prefix){prefix, prefix},
+    if (prefix != NULL)
+        result_writer_row(&t->writer, c->columns, c->row, &(struct result_prefix){prefix, prefix},
                           t->out);
+}
+
+static void write_arrow(struct feed_text *t, const struct change *c)
+{
+    const struct slice texts[] = {slice_str(c->op), slice_str(c->action != NULL ? c->action : ""),
+                                  c->omitted, c->partition, c->values};
+    struct vector *to = t->arrow.pending;
+    int err = vector_append_fixed(to++, &c->version->version);
+
+    if (err == 0)
+        err = vector_append_fixed(to++, &c->version->time_us);
+    for (size_t i = 0; err == 0 && i < sizeof texts / sizeof texts[0]; i++, to++)
+        err = texts[i].len > 0 ? vector_append_bytes(to, texts[i].data, texts[i].len)
+                               : vector_append_null(to);
+    for (uint32_t i = 0; err == 0 && i < t->terms->output_count; i++, to++)
+        err = c->columns != NULL ? vector_append_row(to, &c->columns[i], c->row)
+                                 : vector_append_null(to);
+    if (err != 0)
+        t->out->err = err;
+    arrow_result_appended(&t->arrow);
+}
+
+static void write_change(struct feed_text *t, const struct change *c)
+{
+    if (t->format == RESULT_ARROW)
+        write_arrow(t, c);
+    else if (t->format == RESULT_CSV_WITH_NAMES && c->columns == NULL)
+        write_padded_event(t, c);
+    else
+        write_line(t, c);
+    if (t->prefix.err != 0 || t->omitted.err != 0)
+        t->out->err = TG_NOMEM;
 }
 
 /* Reports that a partition, or the table if that is NULL, has lost all its rows. */
 static void write_event(struct feed_text *t, const struct read_point_version *v, const char *op,
                         const struct partition *partition)
 {
+    struct change event = {.version = v, .op = op};
     struct buf values = BUF_INIT;
 
-    begin_line(t, v, op);
     if (partition != NULL) {
         partition_print_values(&t->point->partitions, &t->point->schema, partition, &values);
-        add_field(t, "_partition", slice_str(partition->name));
-        add_field(t, "_values", buf_slice(&values));
+        event.partition = slice_str(partition->name);
+        event.values = buf_slice(&values);
     }
-    if (t->prefix.err != 0 || values.err != 0)
-        t->out->err = TG_NOMEM;
-    buf_append_str(t->out, is_json(t) ? "{" : "");
-    buf_append(t->out, t->prefix.data, t->prefix.len);
-    buf_append_str(t->out, is_json(t) ? "}\n" : "\n");
+    if (values.err != 0)
+        t->out->err = values.err;
+    write_change(t, &event);
     buf_close(&values);
 }
 
@@ -102,25 +190,27 @@ static bool has_rule(const struct feed_text *t, struct slice rules, enum column_
     return false;
 }
 
-/* Lists the output columns that a partial update omitted: by name in JSON, by position in CSV. */
-static void add_omitted(struct feed_text *t, struct slice rules)
+/* Lists the output columns that a partial update omitted: by position in CSV, else by name. */
+static struct slice list_omitted(struct feed_text *t, struct slice rules)
 {
     uint32_t listed = 0;
 
+    buf_clear(&t->omitted);
     for (uint32_t i = 0; i < t->terms->output_count; i++) {
         enum column_rule rule = rowset_rule(rules, t->terms->ids[i]);
 
         if (rule != RULE_KEEP && rule != RULE_KEEP_SEQUENCE)
             continue;
-        if (is_json(t)) {
-            buf_append_str(&t->prefix, listed++ == 0 ? ",\"_omitted\":[" : ",");
-            json_append_cstr(&t->prefix, t->terms->output[i].name);
+        if (is_json(t) || t->format == RESULT_ARROW) {
+            buf_append_u8(&t->omitted, listed++ == 0 ? '[' : ',');
+            json_append_cstr(&t->omitted, t->terms->output[i].name);
         } else {
-            buf_printf(&t->prefix, ":%u", i + 1);
+            buf_printf(&t->omitted, ":%u", i + 1);
         }
     }
     if (listed > 0)
-        buf_append_u8(&t->prefix, ']');
+        buf_append_u8(&t->omitted, ']');
+    return buf_slice(&t->omitted);
 }
 
 void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
@@ -139,23 +229,57 @@ void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
         op = has_rule(t, rules, RULE_SUBTRACT) ? "subtract" : "aggregate";
     else if (terms->delete_sign >= 0)
         op = deleted ? "delete" : partial ? "update" : "upsert";
-    begin_line(t, v, op);
+    struct change change = {.version = v, .op = op, .columns = columns, .row = row};
     if (partial)
-        add_omitted(t, rules);
-    end_line(t, columns, row);
+        change.omitted = list_omitted(t, rules);
+    write_change(t, &change);
 }
 
 void feed_text_image(struct feed_text *t, const struct read_point_version *v, const char *op,
                      const char *action, const struct vector *columns, uint32_t row)
 {
-    begin_line(t, v, op);
-    if (action != NULL)
-        buf_printf(&t->prefix, is_json(t) ? ",\"_action\":\"%s\"" : ":%s", action);
-    end_line(t, columns, row);
+    struct change change = {
+        .version = v, .op = op, .action = action, .columns = columns, .row = row};
+
+    write_change(t, &change);
+}
+
+static int open_arrow(struct feed_text *t)
+{
+    uint32_t count = ARROW_METADATA_COUNT + t->terms->output_count;
+    struct result_column *columns = calloc(count, sizeof *columns);
+
+    if (columns == NULL)
+        return TG_NOMEM;
+    for (uint32_t i = 0; i < count; i++)
+        columns[i] = i < ARROW_METADATA_COUNT ? ARROW_METADATA[i]
+                                              : t->terms->output[i - ARROW_METADATA_COUNT];
+    int err = arrow_result_open(&t->arrow, columns, count, t->out);
+    free(columns);
+    return err;
+}
+
+int feed_text_open(struct feed_text *t, enum result_format format)
+{
+    t->format = format;
+    if (format == RESULT_ARROW)
+        return open_arrow(t);
+    int err = result_writer_open(&t->writer, format, t->terms->output, t->terms->output_count);
+    if (err == 0)
+        result_writer_header(&t->writer, "_version,_time_us,_op,", t->out);
+    return err;
+}
+
+void feed_text_finish(struct feed_text *t)
+{
+    if (t->format == RESULT_ARROW)
+        arrow_result_finish(&t->arrow);
 }
 
 void feed_text_close(struct feed_text *t)
 {
     result_writer_close(&t->writer);
+    arrow_result_close(&t->arrow);
+    buf_close(&t->omitted);
     buf_close(&t->prefix);
 }

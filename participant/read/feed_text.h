@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats the lines of a change feed (docs/change-feed.md). Errors are sticky in `out`. No I/O. */
+/* Formats the rows of a change feed (docs/change-feed.md). Errors are sticky in `out`. No I/O. */
 #ifndef TG_PARTICIPANT_READ_FEED_TEXT_H
 #define TG_PARTICIPANT_READ_FEED_TEXT_H
 
+#include "participant/read/arrow_result.h"
 #include "participant/read/read_request.h"
 
 struct feed_text {
@@ -10,10 +11,17 @@ struct feed_text {
     const struct read_terms *terms;
     const char *table; /* starts each line, unless NULL */
     struct buf *out;
+    enum result_format format;
     struct result_writer writer;
-    struct buf prefix; /* of the current line */
+    struct arrow_result arrow; /* replaces the writer for RESULT_ARROW */
+    struct buf prefix;         /* of the current line */
+    struct buf omitted;        /* of the current row */
 };
 
+/* Starts the output; the fields up to `out` must be set. Returns 0 or TG_NOMEM. */
+int feed_text_open(struct feed_text *text, enum result_format format);
+/* Ends the output of a table's feed that has succeeded. */
+void feed_text_finish(struct feed_text *text);
 void feed_text_close(struct feed_text *text);
 /* A row of the changelog, with the columns of text->terms. */
 void feed_text_loaded(struct feed_text *text, const struct read_point_version *version,

@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "participant/read/arrow_result.h"
+
 enum { SMALL_READ_ROWS = 65536 };
 
 struct output {
@@ -11,6 +13,7 @@ struct output {
     const struct msg_read_point_reply *point;
     const struct read_terms *terms;
     struct result_writer writer;
+    struct arrow_result arrow; /* replaces the writer for RESULT_ARROW */
     const struct read_sink *sink;
     struct buf text;
 
@@ -42,6 +45,10 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
     (void)versions;
     if (out->sink->rows != NULL)
         return out->sink->rows(out->sink->data, columns, rows);
+    if (out->request->format == RESULT_ARROW) {
+        arrow_result_add(&out->arrow, columns, rows);
+        return flush(out);
+    }
     out->rows_written += rows;
     for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain; row++) {
         struct result_prefix prefix = {"", ""};
@@ -96,7 +103,21 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         *out->overflow = true;
     if (err == 0 && request->explain)
         write_stats(out);
+    if (err == 0 && request->format == RESULT_ARROW)
+        arrow_result_finish(&out->arrow);
+    return err;
+}
 
+static int open_writer(struct output *out)
+{
+    const struct read_terms *terms = out->terms;
+    enum result_format format = out->request->format;
+
+    if (format == RESULT_ARROW)
+        return arrow_result_open(&out->arrow, terms->output, terms->column_count, &out->text);
+    int err = result_writer_open(&out->writer, format, terms->output, terms->output_count);
+    if (err == 0)
+        result_writer_header(&out->writer, terms->delete_sign >= 0 ? "_deleted," : "", &out->text);
     return err;
 }
 
@@ -114,13 +135,14 @@ int read_output_run(const struct table_reader_context *context, const struct rea
 
     int err = read_terms_resolve(request, point, &terms, msg);
     if (err == 0)
-        err = result_writer_open(&out->writer, request->format, terms.output, terms.output_count);
+        err = open_writer(out);
     if (err == 0) {
         if (sink->rows == NULL)
             sink->describe(sink->data, point, NULL);
         err = run_rows(out, context, msg);
     }
     result_writer_close(&out->writer);
+    arrow_result_close(&out->arrow);
     read_terms_close(&terms);
     if (err == 0)
         err = out->text.err;

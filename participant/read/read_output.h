@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Executes a read at a resolved read point and writes its rows, as text, to a sink. */
+/* Executes a read at a resolved read point and writes its formatted rows to a sink. */
 #ifndef TG_PARTICIPANT_READ_READ_OUTPUT_H
 #define TG_PARTICIPANT_READ_READ_OUTPUT_H
 
@@ -17,7 +17,7 @@ struct read_sink {
     /* Describes the result. May be called repeatedly, but only before the first write; the last
      * call counts. token resumes a change feed, and is NULL for other reads. */
     void (*describe)(void *data, const struct msg_read_point_reply *point, const char *token);
-    /* Consumes and empties text. May block. An error ends the read. */
+    /* Consumes text, but may leave its end for the next call. May block. An error ends the read. */
     int (*write)(void *data, struct buf *text);
     /* If set, a scan passes its batches here and uses neither callback above. An error ends it. */
     int (*rows)(void *data, const struct vector *columns, uint32_t count);

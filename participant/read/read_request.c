@@ -317,9 +317,27 @@ static int get_partitions(struct parser *p, struct read_request *request)
     return request->partitions != NULL ? 0 : TG_NOMEM;
 }
 
+static int get_format(struct parser *p, struct read_request *request)
+{
+    static const char *const names[] = {"json", "csv", "csv_with_names", "arrow"};
+    int last = request->of_database ? RESULT_CSV : RESULT_ARROW;
+    int err = get(p, "format");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    for (int format = RESULT_JSON; format <= last; format++)
+        if (strcmp(p->text, names[format]) == 0) {
+            request->format = (enum result_format)format;
+            return 0;
+        }
+    return tg_fail(p->msg, TG_INVALID, "parameter format must be %s",
+                   request->of_database
+                       ? "json or csv for a database, whose tables differ in columns"
+                       : "json, csv, csv_with_names or arrow");
+}
+
 static int get_all(struct parser *p, struct read_request *request)
 {
-    bool csv = false;
     int err = get_version(p, "version", &request->bound);
 
     if (err == 0)
@@ -329,8 +347,7 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_choice(p, "consistency", "strong", "local", &request->local);
     if (err == 0)
-        err = get_choice(p, "format", "json", "csv", &csv);
-    request->format = csv ? RESULT_CSV : RESULT_JSON;
+        err = get_format(p, request);
     if (err == 0)
         err = get_choice(p, "order", "none", "key", &request->in_key_order);
     if (err == 0)

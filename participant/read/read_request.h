@@ -77,7 +77,7 @@ struct read_terms {
     uint32_t column_count;
     uint32_t *ids; /* the output columns, then the delete sign; space for all columns; owned */
     uint32_t output_count;
-    struct result_column *output;    /* names point into the schema: owned */
+    struct result_column *output;    /* parallel to ids up to the delete sign; owned */
     int delete_sign;                 /* index in ids, -1 if not read */
     int rules;                       /* likewise */
     struct buf from, to;             /* encoded keys: owned */

@@ -255,11 +255,14 @@ static int select_keys(const struct read_request *request, const struct msg_read
 static bool is_metadata_field(const struct read_request *request, const struct read_terms *terms,
                               const char *name)
 {
+    bool arrow = request->format == RESULT_ARROW;
+
     if (request->kind == READ_CHANGES)
         return strcasecmp(name, "_version") == 0 || strcasecmp(name, "_time_us") == 0 ||
                strcasecmp(name, "_op") == 0 || strcasecmp(name, "_action") == 0 ||
                (request->of_database && strcasecmp(name, "_table") == 0) ||
-               (terms->rules >= 0 && strcasecmp(name, "_omitted") == 0);
+               ((arrow || terms->rules >= 0) && strcasecmp(name, "_omitted") == 0) ||
+               (arrow && (strcasecmp(name, "_partition") == 0 || strcasecmp(name, "_values") == 0));
     return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
 }
 
@@ -278,6 +281,8 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
     if (schema->key_model == KEY_UNIQUE &&
         (request->kind == READ_CHANGES || request->include_deleted)) {
         terms->delete_sign = (int)terms->column_count;
+        terms->output[terms->delete_sign] =
+            (struct result_column){.name = "_deleted", .type.kind = TYPE_BOOLEAN};
         terms->ids[terms->column_count++] = COLUMN_ID_DELETE_SIGN;
     }
     if (request->kind == READ_CHANGES &&
@@ -285,7 +290,7 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         terms->rules = (int)terms->column_count;
         terms->ids[terms->column_count++] = COLUMN_ID_RULES;
     }
-    for (uint32_t i = 0; request->format == RESULT_JSON && i < terms->output_count; i++)
+    for (uint32_t i = 0; request->format != RESULT_CSV && i < terms->output_count; i++)
         if (is_metadata_field(request, terms, terms->output[i].name))
             return tg_fail(msg, TG_INVALID,
                            "column '%s' conflicts with a metadata field of this response; "

@@ -50,6 +50,7 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
 {
     memset(writer, 0, sizeof *writer);
     writer->format = format;
+    writer->columns = columns;
     writer->slots = calloc((size_t)column_count + 1, sizeof *writer->slots);
     if (writer->slots == NULL)
         return TG_NOMEM;
@@ -276,6 +277,21 @@ static size_t max_row_bytes(const struct result_writer *writer, const struct vec
         if (writer->slots[i].print == NULL && !vector_is_null(&vectors[i], row))
             needed += vector_bytes(&vectors[i], row).len * growth;
     return needed;
+}
+
+void result_writer_header(const struct result_writer *writer, const char *prefix, struct buf *out)
+{
+    if (writer->format != RESULT_CSV_WITH_NAMES)
+        return;
+    buf_append_str(out, prefix);
+    for (uint32_t i = 0; i < writer->column_count; i++) {
+        uint8_t name[NAME_BYTES + COPY_BYTES] = {0}, field[CSV_GROWTH_MAX * sizeof name];
+        size_t len = strnlen(writer->columns[i].name, NAME_BYTES);
+
+        memcpy(name, writer->columns[i].name, len);
+        buf_append(out, field, (size_t)(csv_bytes(field, slice_of(name, len)) - field));
+        buf_append_u8(out, i + 1 < writer->column_count ? ',' : '\n');
+    }
 }
 
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,

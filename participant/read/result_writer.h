@@ -11,7 +11,9 @@
 
 enum result_format {
     RESULT_JSON, /* one object per line */
-    RESULT_CSV   /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
+    RESULT_CSV,  /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
+    RESULT_CSV_WITH_NAMES,
+    RESULT_ARROW /* written by arrow_result.h instead */
 };
 
 /* Text written before a row's first column. */
@@ -34,6 +36,8 @@ struct result_writer {
 int result_writer_open(struct result_writer *writer, enum result_format format,
                        const struct result_column *columns, uint32_t column_count);
 void result_writer_close(struct result_writer *writer);
+/* Appends the header line, if the format has one. `prefix` names the fields of the rows' prefix. */
+void result_writer_header(const struct result_writer *writer, const char *prefix, struct buf *out);
 /* Appends one row and a newline. prefix may be NULL. Relies on the 16 bytes of readable padding
  * that vector.h guarantees. */
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,

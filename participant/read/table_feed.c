@@ -351,13 +351,11 @@ static int write_net(struct table_feed *f)
     return err;
 }
 
-int table_feed_write(struct table_feed *f)
+static int write_versions(struct table_feed *f)
 {
     const struct msg_read_point_reply *point = f->point;
     int err = 0;
 
-    if (f->request->mode == FEED_NET || f->request->mode == FEED_KEYS)
-        return write_net(f);
     for (uint32_t i = 0; i < point->version_count && err == 0 && !f->page->full;) {
         if (!is_logged(f, &point->versions[i])) {
             err = table_feed_write_version(f, i++);
@@ -368,6 +366,16 @@ int table_feed_write(struct table_feed *f)
             i++;
         err = write_loaded(f, point->versions[i - 1].version, false);
     }
+    return err;
+}
+
+int table_feed_write(struct table_feed *f)
+{
+    enum feed_mode mode = f->request->mode;
+    int err = mode == FEED_NET || mode == FEED_KEYS ? write_net(f) : write_versions(f);
+
+    if (err == 0)
+        feed_text_finish(&f->text);
     return err;
 }
 
@@ -423,9 +431,7 @@ int table_feed_open(struct feed_context *context, const struct msg_read_point_re
     int err = view_open(f, &f->loaded);
     if (err == 0)
         err = view_open(f, &f->images);
-    return err != 0 ? err
-                    : result_writer_open(&f->text.writer, f->request->format,
-                                         f->loaded.terms.output, f->loaded.terms.output_count);
+    return err != 0 ? err : feed_text_open(&f->text, f->request->format);
 }
 
 void table_feed_close(struct table_feed *f)

@@ -83,7 +83,8 @@ static void test_choices_and_numbers(void **state)
     refused(READ_SCAN, "limit=4294967296", TG_INVALID, "up to 4294967295");
     refused(READ_SCAN, "limit=", TG_INVALID, "limit");
     refused(READ_SCAN, "order=descending", TG_INVALID, "order must be none or key");
-    refused(READ_SCAN, "format=xml", TG_INVALID, "format must be json or csv");
+    refused(READ_SCAN, "format=xml", TG_INVALID,
+            "format must be json, csv, csv_with_names or arrow");
     refused(READ_SCAN, "include_deleted=maybe", TG_INVALID, "true or false");
     refused(READ_GET, "key=1&timezone=Nowhere", TG_INVALID, "timezone");
     refused(READ_SCAN, "columns=%zz", TG_INVALID, "malformed percent escape");

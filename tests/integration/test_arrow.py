@@ -1,0 +1,223 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Arrow in reads, the feed and loads, checked with pyarrow; and csv_with_names in reads."""
+
+import csv
+import gzip
+import io
+import json
+from datetime import date, datetime
+from decimal import Decimal
+
+import pyarrow as pa
+import pytest
+
+import tide
+from arrow_streams import ARROW, interrupted_read, stream
+
+MOMENT = datetime(1969, 12, 31, 23, 59, 58, 123456)
+# Column type, Arrow type, a value as CSV, the same in Python.
+TYPES = [
+    ("BOOLEAN", pa.bool_(), "1", True),
+    ("TINYINT", pa.int8(), "-128", -128),
+    ("SMALLINT", pa.int16(), "-32768", -32768),
+    ("INT", pa.int32(), "2147483647", 2**31 - 1),
+    ("BIGINT", pa.int64(), str(-(2**63)), -(2**63)),
+    ("LARGEINT", pa.utf8(), str(-(2**127)), str(-(2**127))),
+    ("FLOAT", pa.float32(), "-inf", float("-inf")),
+    ("DOUBLE", pa.float64(), "0.30000000000000004", 0.1 + 0.2),
+    ("DECIMAL(9,2)", pa.decimal128(9, 2), "-0.05", Decimal("-0.05")),
+    ("DECIMAL(38,38)", pa.decimal128(38, 38), "-0." + "9" * 38, Decimal("-0." + "9" * 38)),
+    ("DATE", pa.date32(), "9999-12-31", date(9999, 12, 31)),
+    ("DATETIME(6)", pa.timestamp("us"), str(MOMENT), MOMENT),
+    ("CHAR(3)", pa.utf8(), "", ""),
+    ("VARCHAR(9)", pa.utf8(), "日本", "日本"),
+    ("STRING", pa.utf8(), 'a,"b', 'a,"b'),
+    ("JSON", pa.utf8(), '{"a":1}', '{"a":1}'),
+    ("VARIANT", pa.utf8(), "[true]", "[true]"),
+    ("IPV4", pa.utf8(), "10.0.0.1", "10.0.0.1"),
+    ("IPV6", pa.utf8(), "::1", "::1"),
+    ("ARRAY<ARRAY<BOOLEAN>>", pa.list_(pa.list_(pa.bool_())), "[[0],null,[]]", [[False], None, []]),
+    ("ARRAY<STRING>", pa.list_(pa.utf8()), r'["null","\\N","\n\""]', ["null", "\\N", '\n"']),
+    (
+        "MAP<INT,DOUBLE>",
+        pa.map_(pa.int32(), pa.float64()),
+        "{1:inf,2:null}",
+        [(1, 1e999), (2, None)],
+    ),
+    (
+        "STRUCT<a:ARRAY<DATE>,t:DATETIME(6)>",
+        pa.struct({"a": pa.list_(pa.date32()), "t": pa.timestamp("us")}),
+        f'{{"a":[],"t":"{MOMENT}"}}',
+        {"a": [], "t": MOMENT},
+    ),
+]
+
+
+@pytest.fixture
+def c(cluster):
+    started = cluster()
+    started.sql("CREATE DATABASE d")
+    return started
+
+
+def get(c, path, status=200):
+    response = c.coordinators[0].get("/api/d/" + path)
+    assert response.status == status, response.text()
+    return response
+
+
+def read(c, path):
+    response = get(c, path + "&format=arrow")
+    assert response.headers["content-type"] == "application/vnd.apache.arrow.stream"
+    assert response.body.endswith(b"\xff\xff\xff\xff\0\0\0\0")
+    table = pa.ipc.open_stream(response.body).read_all()
+    table.validate(full=True)
+    return table
+
+
+def json_rows(c, path):
+    return [json.loads(line) for line in get(c, path).body.splitlines()]
+
+
+def test_every_type_in_both_directions(c):
+    columns = "k INT, " + ", ".join(f"c{i} {t[0]}" for i, t in enumerate(TYPES))
+    c.create_table("t", columns, buckets=3)
+    c.create_table("copy", columns)
+    keys = range(3000)
+    expected = pa.table(
+        {"k": pa.array(keys, pa.int32())}
+        | {
+            f"c{i}": pa.array([t[3] if (k + i) % 3 else None for k in keys], t[1])
+            for i, t in enumerate(TYPES)
+        }
+    )
+    assert read(c, "t/_scan?order=key") == expected[:0]
+    lines = ([str(k), *(t[2] if (k + i) % 3 else "\\N" for i, t in enumerate(TYPES))] for k in keys)
+    c.load_ok("t", "\n".join(map("\t".join, lines)).encode(), {"strict_mode": "true"})
+    assert read(c, "t/_scan?order=none").sort_by("k") == expected
+    assert read(c, "t/_range?from=5&limit=9") == expected[5:14]
+    assert read(c, "t/_get?key=7&columns=c22,k") == expected[7:8].select(["c22", "k"])
+    assert read(c, "t/_changes?after=0").select(expected.column_names).sort_by("k") == expected
+
+    extremes = b"-1\tnan\t-0\t0000-01-01\t0000-01-01\n-2\t1e10\t5e-324\t2000-02-29\t2100-03-01"
+    c.load_ok("t", extremes, {"columns": "k,c6,c7,c10,c11", "strict_mode": "true"})
+    c.load_ok("copy", get(c, "t/_scan?format=arrow").body, {**ARROW, "strict_mode": "true"})
+    assert c.scan("copy") == c.scan("t")
+
+
+def test_feed_and_deleted_rows(c):
+    c.sql(
+        "CREATE TABLE d.t (k INT NOT NULL, `a b` STRING, v ARRAY<INT>) UNIQUE KEY(k) PARTITION BY "
+        "LIST(k) (PARTITION p VALUES IN (1, 2), PARTITION q VALUES IN (3)) "
+        'PROPERTIES ("replication_num" = "1", "enable_unique_key_merge_on_write" = "true")'
+    )
+    c.load_ok("t", stream({"k": [1, 2, 3], "a b": list("xyz"), "v": [[1], [], None]}), ARROW)
+    partial = {**ARROW, "partial_columns": "true"}
+    tide.assert_load_failed(c.load("t", stream({"k": [1]}), partial), "must list its columns")
+    c.load_ok("t", stream({"k": [1], "v": [[5]]}), {**partial, "columns": "k,v"})
+    sign = "__DORIS_DELETE_SIGN__"
+    c.load_ok("t", stream({"k": [2], sign: [True]}), {**ARROW, "hidden_columns": sign})
+    path = "t/_scan?order=key&include_deleted=true"
+    assert read(c, path).to_pylist() == json_rows(c, path)
+    names = get(c, path + "&format=csv_with_names").text()
+    assert names == "_deleted,k,a b,v\n0,1,x,[5]\n1,2,\\N,\\N\n0,3,z,\\N\n"
+    c.sql("ALTER TABLE d.t DROP PARTITION p")
+    c.sql("TRUNCATE TABLE d.t")
+    assert get(c, "t/_scan?format=csv_with_names").text() == "k,a b,v\n"
+
+    queries = ("after=0", "after=0&mode=cdc", "after=1&mode=net", "after=0&limit=2", "after=5")
+    for path in ("t/_history?key=1", *(f"t/_changes?{query}" for query in queries)):
+        table, rows = read(c, path), json_rows(c, path)
+        assert table.to_pylist() == [dict.fromkeys(table.column_names) | row for row in rows]
+        header, *lines = csv.reader(io.StringIO(get(c, path + "&format=csv_with_names").text()))
+        assert header == ["_version", "_time_us", "_op", "k", "a b", "v"]
+        assert [(len(x), x[2].split(":")[0]) for x in lines] == [(6, row["_op"]) for row in rows]
+    assert "json or csv for a database" in get(c, "_changes?format=arrow", 400).text()
+
+
+def test_an_interrupted_read_is_not_a_valid_stream(c):
+    batches = pa.ipc.open_stream(interrupted_read(c))
+    with pytest.raises(OSError, match="message body"):
+        batches.read_all()
+
+
+def test_values_of_other_arrow_types(c):
+    long = "longer than twelve bytes"
+    texts = (pa.large_utf8(), pa.string_view(), pa.binary_view(), pa.binary(), pa.binary(len(long)))
+    cases = [
+        *((t, long, long) for t in texts),
+        (pa.string_view(), "\\N", "\\N"),
+        (pa.dictionary(pa.uint8(), pa.utf8()), "a", "a"),
+        (pa.dictionary(pa.int64(), pa.int16()), -7, "-7"),
+        (pa.null(), None, None),
+        (pa.uint8(), 255, "255"),
+        (pa.uint64(), 2**64 - 1, str(2**64 - 1)),
+        (pa.float64(), 1e17, str(10**17)),
+        (pa.decimal32(5, 2), Decimal("-1.50"), "-1.50"),
+        (pa.decimal128(5, -2), Decimal("-12e2"), "-1200"),
+        (pa.decimal256(76, 1), Decimal(f"-{2**192}.0"), f"-{2**192}.0"),
+        (pa.decimal256(76, 50), Decimal("1e-50"), "0." + "0" * 49 + "1"),
+        (pa.date64(), -86400000, "1969-12-31"),
+        (pa.date32(), 2**31 - 1, "out of range (2147483647)"),
+        (pa.time32("s"), 61, "00:01:01"),
+        (pa.time64("us"), 5, "00:00:00.000005"),
+        (pa.timestamp("ns"), -1, "1969-12-31 23:59:59.999999999"),
+        (pa.timestamp("ms", "Asia/Tokyo"), 1, "1970-01-01 00:00:00.001Z"),
+        (pa.large_list(pa.string_view()), [long, None], f'["{long}",null]'),
+        (pa.list_(pa.bool_(), 2), [True, False], "[true,false]"),
+    ]
+    c.create_table("t", "k INT, v STRING")
+    body = b"".join(
+        stream({"V": pa.array([None, value], t), "k": [None, k]})
+        for k, (t, value, _) in enumerate(cases)
+    )
+    c.load_ok("t", gzip.compress(body), {**ARROW, "compress_type": "gz"})
+    values = [row["v"] for row in json_rows(c, "t/_scan?order=key")]
+    assert values == [None] * len(cases) + [text for _, _, text in cases]
+
+    c.create_table("u", "k INT, v STRING")
+    parts = (  # a dictionary, a delta and a replacement
+        {"k": [k], "v": pa.DictionaryArray.from_arrays([len(words) - 1], list(words))}
+        for k, words in enumerate(("a", "ab", "c"))
+    )
+    c.load_ok("u", stream(*parts, emit_dictionary_deltas=True), ARROW)
+    assert c.scan("u") == [["0", "a"], ["1", "b"], ["2", "c"]]
+
+
+def test_conversion_filters_and_expressions(c):
+    c.create_table("t", 'k TINYINT, s STRING, t DATETIME, n INT DEFAULT "7"', key="UNIQUE")
+    times = pa.array([0] * 5, pa.timestamp("s", "UTC"))
+    body = stream({"k": [1, 2, 300, 4.5, 5], "x": [b"\xff", b"a", b"b", b"c", b"d"], "t": times})
+    headers = {**ARROW, "columns": "k,t,x,s=upper(x)", "where": "k < 5", "timezone": "+01:00"}
+    tide.assert_load_failed(c.load("t", body, headers), "too many filtered rows")
+    response = c.load_ok("t", body, {**headers, "max_filter_ratio": "0.8"})
+    assert (response["NumberFilteredRows"], response["NumberUnselectedRows"]) == (3, 1)
+    c.load_ok("t", stream({"k": [9]}), ARROW)
+    c.load_ok("t", b"", ARROW)
+    assert c.scan("t") == [["2", "A", "1970-01-01 01:00:00", "7"], ["9", "\\N", "\\N", "7"]]
+
+
+def test_refusals_name_the_cause(c):
+    c.create_table("t", "k INT, v STRING", key="UNIQUE")
+    row = {"k": [1], "v": ["a"]}
+    bad_index = pa.DictionaryArray.from_arrays([1], ["a"], safe=False)
+    for body, headers, message in (
+        (stream(row)[:-8], {}, "end-of-stream marker"),
+        (stream(row) + b"1,a\n2,b\n", {}, "IPC streaming format"),
+        (stream(row, compression="zstd"), {}, "compressed buffers"),
+        (gzip.compress(stream(row)), {}, "compress_type: gz"),
+        (b"ARROW1\0\0" + stream(row), {}, "Feather"),
+        (b"PAR1\x15\x04\x15\x10", {}, "Parquet"),
+        (stream(row), {"format": "parquet"}, "format: arrow"),
+        (stream(row), {"format": "csv"}, "format: arrow"),
+        (stream(row | {"v": pa.array([1], pa.duration("s"))}), {}, "column 'v': type duration"),
+        (stream(row | {"v": bad_index}), {}, "out of range"),
+        (stream(row | {"K": [2]}), {}, "two columns named 'K'"),
+        (stream(row | {"__op": [1]}), {}, "delete sign"),
+        (stream({"k": [1], "w": ["a"]}), {}, "the table has no column 'w'"),
+        (stream({"v": ["a"]}), {}, "no column 'k'"),
+        (stream({"k": [1]}), {"columns": "k,v"}, "no column 'v'"),
+    ):
+        response = c.load("t", body, {**ARROW, "max_filter_ratio": "1", **headers})
+        tide.assert_load_failed(response, message)
+    assert c.scan("t") == []
