@@ -30,6 +30,7 @@ tidegate_module(common/expr  USES common/model FOREIGN dep_pcre2 dep_crypto dep_
 tidegate_grammar(common/expr sql_grammar)
 tidegate_module(common/arrow USES common/model FOREIGN dep_nanoarrow)
 tidegate_module(common/proto USES common/model)
+tidegate_module(common/access USES common/proto FOREIGN dep_crypto)
 tidegate_module(common/dml   USES common/expr common/proto)
 # At -O2, gcc vectorizes only loops of known length.
 set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
@@ -39,11 +40,12 @@ tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto 
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
 tidegate_module(common/leader USES common/proto common/rpc)
-set(COMMON common/leader common/proto common/http common/rpc)
+tidegate_module(common/login USES common/access common/leader common/http FOREIGN dep_sodium)
+set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/sql        USES common/expr common/proto)
-tidegate_module(coordinator/state      USES common/proto)
+tidegate_module(coordinator/sql        USES common/expr common/access)
+tidegate_module(coordinator/state      USES common/access)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)
 tidegate_module(coordinator/consensus/libraft_compat USES common/base FOREIGN dep_raft dep_uv)

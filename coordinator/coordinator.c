@@ -140,7 +140,7 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
 static int open_api(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct api_options options = {
-        .root_password = c->options->root_password,
+        .login = {c->guard, c->options->trusted_proxies},
         .strict_expect = c->options->strict_expect,
         .call_timeout_ms = 10000,
         .txn_timeout_ms = 30000,
@@ -179,7 +179,7 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
                                            .connections_max = c->connections.mysql,
                                            .allow_plain = c->options->allow_plain_mysql,
                                            .login_timeout_ms = 10000,
-                                           .root_password = c->options->root_password};
+                                           .guard = c->guard};
     int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->api, &options, &c->mysql, msg)
                                  : tg_fail(msg, TG_INVALID, "%" PRIu64 " is not a port", port);
 
@@ -201,6 +201,7 @@ static int start_timers(struct coordinator *c)
         return TG_NOMEM;
     loop_timer_start(c->tick, COORDINATOR_TICK_MS, COORDINATOR_TICK_MS);
     loop_timer_start(c->sweep, SWEEP_MS, SWEEP_MS);
+    user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->dispatch.self);
     return 0;
 }
 
@@ -332,12 +333,14 @@ int coordinator_run(const struct coordinator_options *options)
                   log_quote(msg.text));
         return 1;
     }
+    c.guard = guard_open(options->root_password, clock_system());
     err = start(&c, &msg);
     if (err != 0)
         fail_start(&c, err, msg.text);
     loop_run(c.loop);
     loop_close(c.loop);
     tls_close(c.tls);
+    guard_close(c.guard);
     if (c.lock >= 0)
         close(c.lock);
     return c.status;

@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
 #include "common/base/clock_watch.h"
+#include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
 #include "coordinator/archive/txn_archiver.h"
@@ -74,6 +75,8 @@ struct coordinator {
     struct clean_daemon *cleaner;
     struct leader_link link;
     struct api *api;
+    struct guard *guard;
+    struct user_sync user_sync;
     struct http_server *http;
     struct mysql_server *mysql;
     struct loop_timer *tick;

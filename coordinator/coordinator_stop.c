@@ -43,6 +43,7 @@ static void close_raft(struct coordinator *c)
         loop_timer_close(c->sweep);
     if (c->transfer_timer != NULL)
         loop_timer_close(c->transfer_timer);
+    user_sync_stop(&c->user_sync);
     /* A retried call would be dispatched locally, to the components freed below. */
     if (c->link.client != NULL)
         leader_client_shutdown(c->link.client);

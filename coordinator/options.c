@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/login/http_login.h"
 #include "common/net/auth.h"
 
 #define FIELD(name) offsetof(struct coordinator_options, name)
@@ -66,11 +67,23 @@ const struct config_option coordinator_option_table[] = {
          "If the data directory is empty, wait to be added to an existing cluster (tidegate "
          "coordinator add). Requires a coordinator_id that has never been used.",
          NULL),
-    TEXT(cluster_secret, AUTH_DEFAULT_SECRET,
-         "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL),
-    TEXT(root_password, "", "Password of the root user; must be the same on all nodes.", NULL),
+    {"cluster_secret", CONFIG_SECRET, FIELD(cluster_secret), OPTION_TEXT_BYTES, 0, 0,
+     AUTH_DEFAULT_SECRET,
+     "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL},
+    {"cluster_secret_file", CONFIG_PATH, FIELD(cluster_secret_file), OPTION_PATH_BYTES, 0, 0, "",
+     "File that holds cluster_secret, or - to prompt. Alternatively, set TIDEGATE_CLUSTER_SECRET.",
+     NULL},
+    {"root_password", CONFIG_SECRET, FIELD(root_password), OPTION_TEXT_BYTES, 0, 0, "",
+     "Password of the root user, or its hash; must be the same on all nodes.", NULL},
+    {"root_password_file", CONFIG_PATH, FIELD(root_password_file), OPTION_PATH_BYTES, 0, 0, "",
+     "File that holds root_password, or - to prompt. Alternatively, set TIDEGATE_ROOT_PASSWORD.",
+     NULL},
     FLAG(allow_empty_password, "false",
          "Allow an empty root_password when host is not a loopback address.", NULL),
+    TEXT(trusted_proxies, "",
+         "Comma-separated IP addresses of proxies whose X-Forwarded-For names the client of a "
+         "login.",
+         NULL),
 
     TLS_OPTION_TABLE(struct coordinator_options),
     NUMBER(plain_http_port, 0, 65535, "0",
@@ -261,6 +274,8 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",
             (unsigned long)options->heartbeat_ms, (unsigned long)options->election_timeout_ms);
+    if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
+        return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,
                            msg) != 0)

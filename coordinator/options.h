@@ -31,6 +31,9 @@ struct coordinator_options {
     bool join;
     char cluster_secret[OPTION_TEXT_BYTES];
     char root_password[OPTION_TEXT_BYTES];
+    char root_password_file[OPTION_PATH_BYTES];
+    char cluster_secret_file[OPTION_PATH_BYTES];
+    char trusted_proxies[OPTION_LIST_BYTES];
     bool allow_empty_password;
 
     struct tls_options tls;

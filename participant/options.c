@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/login/http_login.h"
 #include "common/model/ids.h"
 #include "common/net/auth.h"
 
@@ -58,11 +59,23 @@ const struct config_option participant_option_table[] = {
 
     TEXT(coordinators, "127.0.0.1:9020", "Comma-separated RPC addresses of the coordinators.",
          "Cluster"),
-    TEXT(cluster_secret, AUTH_DEFAULT_SECRET,
-         "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL),
-    TEXT(root_password, "", "Password of the root user; must be the same on all nodes.", NULL),
+    {"cluster_secret", CONFIG_SECRET, FIELD(cluster_secret), OPTION_TEXT_BYTES, 0, 0,
+     AUTH_DEFAULT_SECRET,
+     "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL},
+    {"cluster_secret_file", CONFIG_PATH, FIELD(cluster_secret_file), OPTION_PATH_BYTES, 0, 0, "",
+     "File that holds cluster_secret, or - to prompt. Alternatively, set TIDEGATE_CLUSTER_SECRET.",
+     NULL},
+    {"root_password", CONFIG_SECRET, FIELD(root_password), OPTION_TEXT_BYTES, 0, 0, "",
+     "Password of the root user, or its hash; must be the same on all nodes.", NULL},
+    {"root_password_file", CONFIG_PATH, FIELD(root_password_file), OPTION_PATH_BYTES, 0, 0, "",
+     "File that holds root_password, or - to prompt. Alternatively, set TIDEGATE_ROOT_PASSWORD.",
+     NULL},
     FLAG(allow_empty_password, "false",
          "Allow an empty root_password when host is not a loopback address.", NULL),
+    TEXT(trusted_proxies, "",
+         "Comma-separated IP addresses of proxies whose X-Forwarded-For names the client of a "
+         "login.",
+         NULL),
     NUMBER(heartbeat_ms, 50, 60000, "500", "Milliseconds between heartbeats to the coordinator.",
            NULL),
 
@@ -166,6 +179,8 @@ int participant_options_check(struct participant_options *options, struct tg_err
         return tg_fail(msg, TG_INVALID, "data_dir is required");
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
+    if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
+        return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,
                            msg) != 0)

@@ -34,6 +34,9 @@ struct participant_options {
     char coordinators[OPTION_LIST_BYTES];
     char cluster_secret[OPTION_TEXT_BYTES];
     char root_password[OPTION_TEXT_BYTES];
+    char root_password_file[OPTION_PATH_BYTES];
+    char cluster_secret_file[OPTION_PATH_BYTES];
+    char trusted_proxies[OPTION_LIST_BYTES];
     bool allow_empty_password;
     uint64_t heartbeat_ms;
 

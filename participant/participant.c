@@ -18,6 +18,7 @@
 #include "common/base/metrics.h"
 #include "common/base/private_dir.h"
 #include "common/base/random.h"
+#include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
 #include "participant/api/rebucketer.h"
@@ -66,6 +67,7 @@ struct participant {
     struct rpc_server *rpc;
     struct http_server *http;
     struct api api;
+    struct user_sync user_sync;
     struct clock_watch clock_watch;
     struct loop_timer *clock_timer;
     uint32_t staged; /* transactions in the last heartbeat's list */
@@ -106,6 +108,8 @@ static void joined(void *data)
     if (p->stopping)
         return;
     p->api.joined = true;
+    user_sync_start(&p->user_sync, p->loop, p->coordinators, p->api.login.guard, false,
+                    atomic_load(&p->identity.node));
     log_info("participant", "serving node=%u http=%s rpc=%s", atomic_load(&p->identity.node),
              address_format(http, p->options->advertise_host, http_server_port(p->http)),
              address_format(rpc, p->options->advertise_host, rpc_server_port(p->rpc)));
@@ -332,7 +336,6 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
         .store = p->store,
         .requests = p->requests,
         .identity = &p->identity,
-        .root_password = p->options->root_password,
         .error_log_dir = dir,
         .loads_max = p->options->loads_max,
         .load_memory_bytes = p->options->load_memory_bytes,
@@ -350,6 +353,7 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
 static int open_sql(struct participant *p, struct tg_errmsg *msg)
 {
     const struct sql_resources resources = {.loop = p->loop,
+                                            .guard = p->api.login.guard,
                                             .reads = p->api.read,
                                             .reader = {.store = p->store,
                                                        .tablets = p->tablets,
@@ -505,8 +509,7 @@ static int open_thrift(struct participant *p, unsigned connections_max, struct t
     struct thrift_server_options options = {.host = p->options->host,
                                             .port = USUAL_THRIFT_PORT,
                                             .connections_max = connections_max,
-                                            .idle_ms = p->options->thrift_idle_s * 1000,
-                                            .root_password = p->options->root_password};
+                                            .idle_ms = p->options->thrift_idle_s * 1000};
 
     /* Connectors cannot use TLS on this port, so a TLS cluster opens it only on request. */
     if (connections_max == 0 || (p->tls != NULL && p->options->thrift_port == 0))
@@ -666,6 +669,7 @@ static void http_closed(void *data)
     p->handlers.cloner = NULL;
     p->handlers.source = NULL;
     p->handlers.gc = NULL;
+    user_sync_stop(&p->user_sync);
     leader_client_shutdown(p->coordinators); /* wakes threads that are waiting for a leader */
     p->closing = (struct loop_work){.work = close_workers, .done = workers_closed, .data = p};
     loop_work_start(p->loop, &p->closing);
@@ -703,6 +707,7 @@ static void close_rest(struct participant *p)
     tls_close(p->tls);
     live_requests_close(p->requests);
     tablet_set_close(p->tablets);
+    guard_close(p->api.login.guard);
 }
 
 int participant_run(const struct participant_options *options)
@@ -716,7 +721,8 @@ int participant_run(const struct participant_options *options)
     mallopt(M_TRIM_THRESHOLD, 128 << 20);
     p.options = options;
     p.pins = READ_PINS_INIT;
-    p.api.root_password = options->root_password;
+    p.api.login = (struct http_login){guard_open(options->root_password, clock_system()),
+                                      options->trusted_proxies};
     err = loop_open(&p.loop, &msg);
     if (err == 0)
         err = tls_open(p.loop, &options->tls, options->advertise_host, &p.tls, &msg);

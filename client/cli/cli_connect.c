@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Helpers for subcommands that connect to a cluster. */
 #include "client/cli/cli_connect.h"
+#include "common/base/secret.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -13,18 +14,39 @@ int cli_failed(const struct tg_errmsg *msg)
     return CLI_FAILED;
 }
 
+static const char *getenv_or(const char *name, const char *fallback)
+{
+    const char *value = getenv(name);
+
+    return value != NULL ? value : fallback;
+}
+
+static int set_credentials(const struct cli_connect *connect, struct client_options *options,
+                           struct tg_errmsg *msg)
+{
+    static char entered[CLI_PASSWORD_BYTES]; /* a command may connect repeatedly */
+    const char *path = connect->ask_password ? "-" : connect->password_file;
+
+    options->user = connect->user != NULL ? connect->user : getenv_or("TIDEGATE_USER", "root");
+    options->password = path != NULL                   ? entered
+                        : connect->password[0] != '\0' ? connect->password
+                                                       : getenv_or("TIDEGATE_PASSWORD", "");
+    return path != NULL && entered[0] == '\0'
+               ? secret_read(path, "the password", entered, sizeof entered, msg)
+               : 0;
+}
+
 int cli_client_options(const struct cli_connect *connect, struct client_options *options)
 {
     const char *url = connect->url != NULL ? connect->url : getenv("TIDEGATE_URL");
 
     *options = (struct client_options){
         .url = url != NULL ? url : "127.0.0.1:8030",
-        .user = connect->user,
-        .password = connect->password,
         .timeout_ms = connect->timeout_s * 1000,
         .ca_file = connect->ca_file != NULL ? connect->ca_file : getenv("TIDEGATE_CA_FILE"),
     };
-    return CLI_OK;
+    struct tg_errmsg msg;
+    return set_credentials(connect, options, &msg) == 0 ? CLI_OK : cli_failed(&msg);
 }
 
 int cli_connect(const struct cli_connect *connect, struct client **client)

@@ -6,45 +6,43 @@
 #include "client/cli/cli_flags.h"
 #include "client/client.h"
 
-enum { CLI_TIMEOUT_S_MAX = 259200 };
+enum { CLI_TIMEOUT_S_MAX = 259200, CLI_PASSWORD_BYTES = 256 };
 
 struct cli_connect {
     const char *url;
     const char *db;
-    const char *user;
-    const char *password;
+    const char *user; /* NULL for the default */
+    char password[CLI_PASSWORD_BYTES];
+    const char *password_file;
+    bool ask_password;
     uint64_t timeout_s;
     const char *ca_file;
 };
 
-#define CLI_CONNECT_INIT                                          \
-    {                                                             \
-        .db = "", .user = "root", .password = "", .timeout_s = 60 \
+#define CLI_CONNECT_INIT          \
+    {                             \
+        .db = "", .timeout_s = 60 \
     }
 
 /* The connection flags, for inclusion in a subcommand's flag table. */
-#define CLI_CONNECT_TABLE(connect)                                                              \
-    {"url",                                                                                     \
-     0,                                                                                         \
-     CLI_TEXT,                                                                                  \
-     &(connect).url,                                                                            \
-     0,                                                                                         \
-     "HOST:PORT",                                                                               \
-     "coordinators, comma-separated (default $TIDEGATE_URL or 127.0.0.1:8030)"},                \
-        {"ca-file",                                                                             \
-         0,                                                                                     \
-         CLI_TEXT,                                                                              \
-         &(connect).ca_file,                                                                    \
-         0,                                                                                     \
-         "FILE",                                                                                \
-         "use TLS and trust this CA (default $TIDEGATE_CA_FILE)"},                              \
-        {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                            \
-        {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME", "user (default root)"},             \
-        {"password", 'p', CLI_TEXT, &(connect).password, 0, "TEXT", "password (default none)"}, \
-    {                                                                                           \
-        "wait", 0, CLI_UINT, &(connect).timeout_s, CLI_TIMEOUT_S_MAX, "SECONDS",                \
-            "idle timeout (default 60; 3600 for load)"                                          \
-    }
+/* clang-format off */
+#define CLI_CONNECT_TABLE(connect)                                                               \
+    {"url", 0, CLI_TEXT, &(connect).url, 0, "HOST:PORT",                                         \
+     "coordinators, comma-separated (default $TIDEGATE_URL or 127.0.0.1:8030)"},                 \
+    {"ca-file", 0, CLI_TEXT, &(connect).ca_file, 0, "FILE",                                      \
+     "use TLS and trust this CA (default $TIDEGATE_CA_FILE)"},                                   \
+    {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                                 \
+    {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME",                                          \
+     "user (default $TIDEGATE_USER, or root)"},                                                  \
+    {"password", 'p', CLI_SECRET, (connect).password, CLI_PASSWORD_BYTES, "TEXT",                \
+     "password, briefly visible in ps (default $TIDEGATE_PASSWORD)"},                            \
+    {"password-file", 0, CLI_TEXT, &(connect).password_file, 0, "FILE",                          \
+     "read the password from a file"},                                                           \
+    {"ask-password", 'W', CLI_BOOL, &(connect).ask_password, 0, NULL,                            \
+     "prompt for the password"},                                                                 \
+    {"wait", 0, CLI_UINT, &(connect).timeout_s, CLI_TIMEOUT_S_MAX, "SECONDS",                    \
+     "idle timeout (default 60; 3600 for load)"}
+/* clang-format on */
 
 struct cli_condition {
     const char *version, *since;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Flag parsing for the subcommands. */
 #include "client/cli/cli_flags.h"
+#include "common/base/secret.h"
 
 #include <inttypes.h>
 #include <stdarg.h>
@@ -65,6 +66,12 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
     switch (flag->kind) {
     case CLI_TEXT:
         *(const char **)flag->into = value;
+        return CLI_OK;
+    case CLI_SECRET:
+        if (strlen(value) >= flag->max)
+            return cli_usage_error(usage, "--%s is too long", flag->name);
+        strcpy(flag->into, value);
+        secret_hide(value);
         return CLI_OK;
     case CLI_UINT: {
         unsigned long long number = strtoull(value, &end, 10);

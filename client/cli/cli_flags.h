@@ -10,10 +10,11 @@
 #include "client/string_list.h"
 
 enum cli_flag_kind {
-    CLI_TEXT, /* const char ** */
-    CLI_UINT, /* uint64_t *, up to max */
-    CLI_BOOL, /* bool *, takes no value */
-    CLI_LIST  /* struct string_list *, may be repeated */
+    CLI_TEXT,   /* const char ** */
+    CLI_SECRET, /* char[max]; the value is overwritten in argv */
+    CLI_UINT,   /* uint64_t *, up to max */
+    CLI_BOOL,   /* bool *, takes no value */
+    CLI_LIST    /* struct string_list *, may be repeated */
 };
 
 enum { CLI_ARGS_MAX = 1025 /* a table and the loads of one transaction */, CLI_FLAG_NAME_MAX = 64 };
@@ -23,7 +24,7 @@ struct cli_flag {
     char letter;      /* short form, 0 = none */
     enum cli_flag_kind kind;
     void *into;
-    uint64_t max;      /* CLI_UINT */
+    uint64_t max;      /* CLI_UINT, CLI_SECRET */
     const char *value; /* placeholder in --help; NULL for CLI_BOOL */
     const char *help;
 };

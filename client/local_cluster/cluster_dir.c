@@ -22,6 +22,7 @@
 #include "client/local_cluster/cluster_json.h"
 #include "common/base/buf.h"
 #include "common/base/random.h"
+#include "common/base/secret.h"
 
 enum { LOCK_WAIT_MS = 30000, LOCK_STEP_MS = 20, SECRET_BYTES = 24 };
 
@@ -204,6 +205,24 @@ const char *cluster_dir_ca_file(const struct cluster *cluster, const struct clus
     else
         snprintf(out, CLUSTER_CA_PATH_BYTES, "%s/%s/%s", cluster->dir, node->name, value);
     return value[0] != '\0' ? out : NULL;
+}
+
+void cluster_dir_password(const struct cluster *cluster, const struct cluster_node *node,
+                          char out[CLUSTER_OPTION_BYTES])
+{
+    const char *inherited = getenv("TIDEGATE_ROOT_PASSWORD");
+    char file[CLUSTER_OPTION_BYTES], path[CLUSTER_PATH_BYTES + CLUSTER_OPTION_BYTES];
+
+    cluster_dir_option(cluster, node, "root_password", out);
+    cluster_dir_option(cluster, node, "root_password_file", file);
+    if (file[0] != '\0') {
+        cluster_dir_conf_path(cluster, node, path);
+        strcpy(file[0] == '/' ? path : strrchr(path, '/') + 1, file);
+        if (secret_read(path, "root_password", out, CLUSTER_OPTION_BYTES, NULL) != 0)
+            out[0] = '\0';
+    } else if (out[0] == '\0' && inherited != NULL) {
+        snprintf(out, CLUSTER_OPTION_BYTES, "%s", inherited);
+    }
 }
 
 /* ---- ports ---- */

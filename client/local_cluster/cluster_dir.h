@@ -109,6 +109,9 @@ void cluster_dir_formed(const struct cluster *cluster);
 /* Reads an option from the node's configuration file; "" if it is not set. */
 void cluster_dir_option(const struct cluster *cluster, const struct cluster_node *node,
                         const char *key, char out[CLUSTER_OPTION_BYTES]);
+/* The node's root password, from wherever the node takes it; "" if it cannot be read. */
+void cluster_dir_password(const struct cluster *cluster, const struct cluster_node *node,
+                          char out[CLUSTER_OPTION_BYTES]);
 /* Returns the absolute path of the node's tls_ca_file in out, or NULL if it does not use TLS. */
 const char *cluster_dir_ca_file(const struct cluster *cluster, const struct cluster_node *node,
                                 char out[CLUSTER_CA_PATH_BYTES]);

@@ -30,7 +30,7 @@ static int open_client(const struct cluster *cluster, const struct cluster_node 
         if (&cluster->nodes[i] == except || !node->is_coordinator ||
             !cluster_node_is_running(cluster, node))
             continue;
-        cluster_dir_option(cluster, node, "root_password", password);
+        cluster_dir_password(cluster, node, password);
         snprintf(url, sizeof url, "127.0.0.1:%u", node->http_port);
         options.ca_file = cluster_dir_ca_file(cluster, node, ca_file);
         return client_open(&options, client, msg);

@@ -24,7 +24,7 @@ static int http_get(const struct cluster *cluster, const struct cluster_node *no
 
     memset(reply, 0, sizeof *reply);
     snprintf(address, sizeof address, "127.0.0.1:%u", node->http_port);
-    cluster_dir_option(cluster, node, "root_password", password);
+    cluster_dir_password(cluster, node, password);
     struct client_options options = {.url = address,
                                      .user = "root",
                                      .password = password,

@@ -14,6 +14,7 @@
 enum config_kind {
     CONFIG_STRING, /* char[size] at offset */
     CONFIG_PATH,   /* like CONFIG_STRING; in a file, relative to that file */
+    CONFIG_SECRET, /* like CONFIG_STRING; the next row must be its CONFIG_PATH, NAME_file */
     CONFIG_UINT,   /* uint64_t at offset, min..max */
     CONFIG_BYTES,  /* uint64_t at offset; accepts binary suffixes k, m, g */
     CONFIG_BOOL    /* bool at offset; true/false/1/0 */
@@ -49,7 +50,10 @@ int config_read_file(const struct config_option *options, size_t count, const ch
 int config_read_text(const struct config_option *options, size_t count, struct slice text,
                      const char *path, void *into, struct tg_errmsg *msg);
 /* Parses --name value, --name=value and, for booleans, --name. Flags override `--config FILE`
- * regardless of order. `--help` and `--version` set *help and *version. */
+ * regardless of order. `--help` and `--version` set *help and *version.
+ *
+ * A CONFIG_SECRET defaults to $TIDEGATE_NAME, is replaced by the content of NAME_file, and is
+ * overwritten in argv. */
 int config_read_flags(const struct config_option *options, size_t count, int argc, char **argv,
                       void *into, bool *help, bool *version, struct tg_errmsg *msg);
 void config_print_help(const struct config_option *options, size_t count, const char *program,

@@ -84,7 +84,7 @@ static int set_pair(struct file_reader *reader, const char *section, const char 
     char resolved[CONFIG_LINE_MAX];
     const char *slash = strrchr(reader->path, '/');
     if (reader->options[index].kind == CONFIG_PATH && slash != NULL && *value != '/' &&
-        *value != '\0') {
+        strcmp(value, "-") != 0 && *value != '\0') {
         if (snprintf(resolved, sizeof resolved, "%.*s/%s", (int)(slash - reader->path),
                      reader->path, value) >= (int)sizeof resolved)
             return tg_fail(reader->msg, TG_INVALID, "%s: the path is too long", name);

@@ -1,9 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Options from the command line. */
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/config.h"
 #include "common/base/config_table.h"
+#include "common/base/secret.h"
 
 struct flag_reader {
     const struct config_option *options;
@@ -16,6 +21,7 @@ struct flag_reader {
     const char *file; /* value of --config, or NULL */
     bool help;
     bool version;
+    bool is_last_pass;
 };
 
 /* --name or --name=value. */
@@ -66,7 +72,11 @@ static int parse_option(struct flag_reader *reader, const struct flag *flag)
     const char *value = "true";
     if (!alone)
         err = flag_value(reader, flag, &value);
-    return err != 0 ? err : config_set(option, value, reader->into, reader->msg);
+    if (err == 0)
+        err = config_set(option, value, reader->into, reader->msg);
+    if (err == 0 && option->kind == CONFIG_SECRET && reader->is_last_pass)
+        secret_hide(value);
+    return err;
 }
 
 /* Sets every option that has a flag, up to --help or --version. */
@@ -91,6 +101,28 @@ static int parse_flags(struct flag_reader *reader)
     return err;
 }
 
+static int read_secret_variable(const struct config_option *option, void *into,
+                                struct tg_errmsg *msg)
+{
+    char name[128];
+
+    snprintf(name, sizeof name, "TIDEGATE_%s", option->name);
+    for (char *c = name; *c != '\0'; c++)
+        *c = (char)toupper((unsigned char)*c);
+    const char *value = getenv(name);
+    return value != NULL ? config_set(option, value, into, msg) : 0;
+}
+
+static int read_secret_file(const struct config_option *option, char *into, struct tg_errmsg *msg)
+{
+    const char *path = into + option[1].offset;
+
+    TG_CHECK(option[1].kind == CONFIG_PATH);
+    return path[0] != '\0'
+               ? secret_read(path, option->name, into + option->offset, option->size, msg)
+               : 0;
+}
+
 int config_read_flags(const struct config_option *options, size_t count, int argc, char **argv,
                       void *into, bool *help, bool *version, struct tg_errmsg *msg)
 {
@@ -99,9 +131,19 @@ int config_read_flags(const struct config_option *options, size_t count, int arg
     int err = parse_flags(&reader);
     *help = reader.help;
     *version = reader.version;
-    if (err != 0 || *help || *version || reader.file == NULL)
+    if (err != 0 || *help || *version)
         return err;
-    err = config_read_file(options, count, reader.file, into, msg);
+    for (size_t i = 0; i < count && err == 0; i++)
+        if (options[i].kind == CONFIG_SECRET)
+            err = read_secret_variable(&options[i], into, msg);
+    if (err == 0 && reader.file != NULL)
+        err = config_read_file(options, count, reader.file, into, msg);
     /* Apply the flags again so that they override the file. */
-    return err != 0 ? err : parse_flags(&reader);
+    reader.is_last_pass = true;
+    if (err == 0)
+        err = parse_flags(&reader);
+    for (size_t i = 0; i < count && err == 0; i++)
+        if (options[i].kind == CONFIG_SECRET)
+            err = read_secret_file(&options[i], into, msg);
+    return err;
 }

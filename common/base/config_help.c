@@ -9,6 +9,7 @@ static const char *value_placeholder(enum config_kind kind)
 {
     switch (kind) {
     case CONFIG_PATH:
+    case CONFIG_SECRET:
     case CONFIG_STRING:
         return " TEXT";
     case CONFIG_UINT:

@@ -132,6 +132,7 @@ int config_set(const struct config_option *option, const char *text, void *into,
 {
     char *at = (char *)into + option->offset;
     switch (option->kind) {
+    case CONFIG_SECRET:
     case CONFIG_PATH:
     case CONFIG_STRING: {
         size_t len = strlen(text);

@@ -45,6 +45,8 @@ int sql_lexer_fail(struct sql_lexer *lexer, const char *what)
     if (token->kind == SQL_END)
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found the end of the statement",
                                  what);
+    if (lexer->has_secret)
+        return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s", what);
     int shown = token->raw_len < 40 ? (int)token->raw_len : 40;
     return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found '%.*s'", what, shown, token->at);
 }

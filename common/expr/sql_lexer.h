@@ -29,6 +29,7 @@ struct sql_lexer {
     struct sql_token token;
     char *scratch;     /* len + 1 bytes */
     size_t quoted_max; /* bytes of quoted text; at first SQL_TOKEN_BYTES */
+    bool has_secret;   /* sql_lexer_fail does not quote the token */
     int err;
     struct tg_errmsg *msg;
 };

@@ -15,6 +15,8 @@ static enum http_match match_path(const char *pattern, const char *path, struct 
 {
     enum http_match found = HTTP_MATCH_YES;
     params->count = 0;
+    params->pattern = pattern;
+    params->user[0] = '\0';
     for (;;) {
         size_t pattern_len = strcspn(pattern, "/");
         size_t path_len = strcspn(path, "/");
@@ -35,6 +37,18 @@ static enum http_match match_path(const char *pattern, const char *path, struct 
         pattern++;
         path++;
     }
+}
+
+const char *http_param(const struct http_params *params, const char *placeholder)
+{
+    const char *at = strstr(params->pattern, placeholder);
+    size_t index = 0;
+
+    if (at == NULL)
+        return "";
+    for (const char *c = params->pattern; c < at; c++)
+        index += *c == '{';
+    return params->value[index];
 }
 
 /* GET routes also serve HEAD; the server omits the body. */
@@ -94,7 +108,7 @@ static void start_timing(struct http_exchange *exchange, const char *pattern, si
     exchange->routed_us = clock_monotonic_us(clock_system());
 }
 
-void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
+void http_router_dispatch(const struct http_route *routes, size_t count, http_gate *gate, void *ctx,
                           struct http_exchange *exchange)
 {
     const struct http_request *request = http_exchange_request(exchange);
@@ -115,12 +129,12 @@ void http_router_dispatch(const struct http_route *routes, size_t count, void *c
         if (route->body == HTTP_NO_BODY && has_body(request))
             respond_text(exchange, 400, NULL,
                          "This route takes no request body; put the parameters in the URL\n");
-        else if (match == HTTP_MATCH_YES)
-            route->handle(ctx, exchange, &params);
         else if (match == HTTP_MATCH_BAD_ESCAPE)
             respond_text(exchange, 400, NULL, "Bad percent escape in the path\n");
-        else
+        else if (match == HTTP_MATCH_TOO_LONG)
             respond_text(exchange, 414, NULL, "Path segment is too long\n");
+        else if (gate == NULL || gate(ctx, exchange, route, &params))
+            route->handle(ctx, exchange, &params);
         buf_close(&allow);
         return;
     }

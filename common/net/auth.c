@@ -5,7 +5,6 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
-#include <openssl/sha.h>
 #include <sodium.h>
 #include <string.h>
 #include <strings.h>
@@ -20,7 +19,7 @@ enum {
 
 static int auth_no_basic(struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_DENIED, "no valid Basic authorization");
+    return tg_fail(msg, TG_DENIED, AUTH_NO_BASIC);
 }
 
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg)
@@ -60,23 +59,6 @@ bool auth_equal(const void *a, size_t a_len, const void *b, size_t b_len)
 {
     /* Timing may reveal the length, but not the contents. */
     return a_len == b_len && CRYPTO_memcmp(a, b, a_len) == 0;
-}
-
-bool auth_mysql_matches(const char *password, const unsigned char nonce[AUTH_MYSQL_NONCE_BYTES],
-                        const void *response, size_t len)
-{
-    unsigned char hash[SHA_DIGEST_LENGTH], expected[SHA_DIGEST_LENGTH];
-    unsigned char salted[AUTH_MYSQL_NONCE_BYTES + SHA_DIGEST_LENGTH];
-
-    if (password[0] == '\0')
-        return len == 0;
-    memcpy(salted, nonce, AUTH_MYSQL_NONCE_BYTES);
-    TG_CHECK(SHA1((const unsigned char *)password, strlen(password), hash) != NULL);
-    TG_CHECK(SHA1(hash, sizeof hash, salted + AUTH_MYSQL_NONCE_BYTES) != NULL);
-    TG_CHECK(SHA1(salted, sizeof salted, expected) != NULL);
-    for (size_t i = 0; i < sizeof expected; i++)
-        expected[i] ^= hash[i];
-    return auth_equal(expected, sizeof expected, response, len);
 }
 
 void auth_prove(const char *secret, const char *role, const void *nonces, size_t len,

@@ -16,13 +16,9 @@ struct auth_basic {
 };
 
 /* Parses an Authorization value, which may be NULL. On failure returns TG_DENIED with Doris's
- * message "no valid Basic authorization". */
+ * message, AUTH_NO_BASIC. */
+#define AUTH_NO_BASIC "no valid Basic authorization"
 int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_errmsg *msg);
-/* Checks a mysql_native_password response: SHA1(password) XOR SHA1(nonce, SHA1(SHA1(password))), or
- * nothing for an empty password. */
-enum { AUTH_MYSQL_NONCE_BYTES = 20 };
-bool auth_mysql_matches(const char *password, const unsigned char nonce[AUTH_MYSQL_NONCE_BYTES],
-                        const void *response, size_t len);
 /* Constant-time comparison. */
 bool auth_equal(const void *a, size_t a_len, const void *b, size_t b_len);
 

@@ -144,6 +144,7 @@ MESSAGE_DEFINE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
 
 /* ---- msg_sql.h ---- */
 
+PART_DEFINE(users_poll, USERS_POLL_FIELDS);
 PART_DEFINE(sql_variable, SQL_VARIABLE_FIELDS);
 PART_DEFINE(sql_session, SQL_SESSION_FIELDS);
 PART_DEFINE(sql_column, SQL_COLUMN_FIELDS);

@@ -30,9 +30,22 @@ enum query_kind {
     QUERY_RESTORE = 19,
     QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_CLUSTER_TABLE,
+    QUERY_USERS, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };
+
+enum {
+    USERS_POLL_MS = 500,  /* how long the leader holds a poll */
+    USERS_LEASE_MS = 4000 /* from sending a poll, how long a node may rely on the response */
+};
+
+#define USERS_POLL_FIELDS(F)                            \
+    F(BOOL, is_coordinator)                             \
+    F(UINT(uint64_t), id)                               \
+    F(UINT(uint64_t), version) /* of the node's copy */ \
+    F(BOOL, wait)              /* for another version */
+RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
 
 #define MSG_QUERY_FIELDS(F)                                   \
     F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)    \
@@ -43,7 +56,8 @@ enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };
     F(BUF(QUERY_TEXT_MAX), text)                              \
     /* A statement's random 128-bit idempotency key, or 0. */ \
     F(UINT(uint64_t), request_hi)                             \
-    F(UINT(uint64_t), request_lo)
+    F(UINT(uint64_t), request_lo)                             \
+    F(ADDED(RECORD(users_poll)), poll)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
 /* JSON for the "data" member of the response envelope (docs/http-api.md). */

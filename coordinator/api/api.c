@@ -89,8 +89,6 @@ static void get_schema(void *ctx, struct http_exchange *exchange, const struct h
     struct api_request *request = api_request_accept(ctx, exchange);
     size_t db = params->count - 2;
 
-    if (request == NULL)
-        return;
     if (db > 0)
         check_catalog(request, params->value[0]);
     api_request_query(request, QUERY_SCHEMA, params->value[db], params->value[db + 1], "",
@@ -101,9 +99,8 @@ static void get_count(void *ctx, struct http_exchange *exchange, const struct ht
 {
     struct api_request *request = api_request_accept(ctx, exchange);
 
-    if (request != NULL)
-        api_request_query(request, QUERY_COUNT, params->value[0], params->value[1], "",
-                          slice_of(NULL, 0));
+    api_request_query(request, QUERY_COUNT, params->value[0], params->value[1], "",
+                      slice_of(NULL, 0));
 }
 
 static void get_timeline(void *ctx, struct http_exchange *exchange,
@@ -111,8 +108,6 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
 {
     struct api_request *request = api_request_accept(ctx, exchange);
 
-    if (request == NULL)
-        return;
     /* The leader parses the filter, because participants forward this route too. */
     struct slice filter = slice_str(request->query.text);
     request->query.text = "";
@@ -126,8 +121,6 @@ static void query_label(void *ctx, struct http_exchange *exchange, const struct 
     struct api_request *request = api_request_accept(ctx, exchange);
     char label[HTTP_PARAM_BYTES] = "";
 
-    if (request == NULL)
-        return;
     if (!http_query_text(&request->query, "label", label, sizeof label) || label[0] == '\0')
         http_query_fail(&request->query, "No label selected");
     api_request_query(request, kind, params->value[0], "", label, slice_of(NULL, 0));
@@ -155,8 +148,7 @@ static void get_cluster(void *ctx, struct http_exchange *exchange, const struct 
     struct api_request *request = api_request_accept(ctx, exchange);
 
     (void)params;
-    if (request != NULL)
-        api_cluster(request);
+    api_cluster(request);
 }
 
 static void get_replicas(void *ctx, struct http_exchange *exchange,
@@ -167,8 +159,6 @@ static void get_replicas(void *ctx, struct http_exchange *exchange,
     char table[NAME_BYTES] = "";
 
     (void)params;
-    if (request == NULL)
-        return;
     http_query_text(&request->query, "db", db, sizeof db);
     http_query_text(&request->query, "table", table, sizeof table);
     api_request_query(request, QUERY_REPLICAS, db, table, "", slice_of(NULL, 0));
@@ -179,8 +169,7 @@ static void get_nodes(void *ctx, struct http_exchange *exchange, const struct ht
     struct api_request *request = api_request_accept(ctx, exchange);
 
     (void)params;
-    if (request != NULL)
-        api_request_query(request, QUERY_NODES, "", "", "", slice_of(NULL, 0));
+    api_request_query(request, QUERY_NODES, "", "", "", slice_of(NULL, 0));
 }
 
 /* ---- statements ---- */
@@ -189,8 +178,6 @@ static void post_query(void *ctx, struct http_exchange *exchange, const struct h
 {
     struct api_request *request = api_request_accept(ctx, exchange);
 
-    if (request == NULL)
-        return;
     check_catalog(request, params->value[0]);
     if (params->count > 1)
         memcpy(request->db, params->value[1], sizeof request->db);
@@ -206,7 +193,7 @@ static void get_state(void *ctx, struct http_exchange *exchange, const struct ht
     struct buf json = BUF_INIT;
 
     (void)params;
-    if (request == NULL || !api_request_check_params(request))
+    if (!api_request_check_params(request))
         return;
     const struct consensus *consensus = request->api->link->dispatch->consensus;
     buf_printf(&json, "{\"applied_index\":%" PRIu64 ",\"state_hash\":\"%016" PRIx64 "\"}",
@@ -254,58 +241,86 @@ static void get_metrics(void *ctx, struct http_exchange *exchange, const struct 
     buf_close(&out);
 }
 
+/* Added to the need of a route whose clients expect Doris's denial, which has HTTP status 200. */
+enum { DORIS = 1 << 30 };
+
+static bool admit(void *ctx, struct http_exchange *exchange, const struct http_route *route,
+                  struct http_params *params)
+{
+    struct api *api = ctx;
+    const struct http_request *http = http_exchange_request(exchange);
+    struct tg_errmsg msg;
+    int err =
+        http_login_check(&api->options.login, http, route->need & ~(uint32_t)DORIS, params, &msg);
+
+    if (err == 0)
+        return true;
+    if (http_request_header(http, "authorization") == NULL)
+        tg_fail(&msg, err, "Need auth information.");
+    if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))
+        http_login_refuse(exchange, err, msg.text);
+    else if (strcmp(route->method, "PUT") == 0)
+        api_respond_load_error(api_request_open(api, exchange), msg.text);
+    else
+        api_respond_error(api_request_open(api, exchange), 401, msg.text);
+    return false;
+}
+
 /* The first match wins. A database may be named "nodes", "coordinators" or "query". */
 static const struct http_route routes[] = {
-    {"GET", "/", get_root, HTTP_ANY_BODY},
-    {"GET", "/metrics", get_metrics, HTTP_ANY_BODY},
-    {"GET", "/api/bootstrap", get_bootstrap, HTTP_ANY_BODY},
-    {"GET", "/api/health", get_health, HTTP_ANY_BODY},
-    {"GET", "/api/backends", api_backends, HTTP_ANY_BODY},
-    {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY},
-    {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY},
-    {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY},
-    {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},
-    {"DELETE", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY},
-    {"DELETE", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY},
-    {"POST", "/api/{db}/_cancel", post_cancel, HTTP_ANY_BODY},
-    {"GET", "/api/coordinators", api_coordinators, HTTP_NO_BODY},
-    {"GET", "/api/state", get_state, HTTP_NO_BODY},
-    {"POST", "/api/coordinators/{action}", api_coordinators, HTTP_NO_BODY},
-    {"GET", "/api/nodes", get_nodes, HTTP_NO_BODY},
-    {"GET", "/api/nodes/{id}/_load_error_log", api_forward_error_log, HTTP_NO_BODY},
-    {"POST", "/api/nodes/{id}/{action}", api_node_admin, HTTP_NO_BODY},
-    {"POST", "/api/query/{catalog}/{db}", post_query, HTTP_ANY_BODY},
-    {"POST", "/api/query/{catalog}", post_query, HTTP_ANY_BODY},
-    {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY},
-    {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY},
-    {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY},
-    {"GET", "/api/{db}/get_load_state", get_load_state, HTTP_ANY_BODY},
-    {"GET", "/api/{db}/_timeline", get_timeline, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY},
-    {"GET", "/api/{catalog}/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY},
-    {"GET", "/api/{db}/{table}/_count", get_count, HTTP_ANY_BODY},
-    {"GET", "/api/{db}/{table}/_scan", get_read, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_get", get_read, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_range", get_read, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_changes", get_read, HTTP_NO_BODY},
-    {"GET", "/api/{db}/_changes", get_read, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_history", get_read, HTTP_NO_BODY},
+    {"GET", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/metrics", get_metrics, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/bootstrap", get_bootstrap, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/health", get_health, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/backends", api_backends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
+    {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
+    {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY, PRIV_ADMIN},
+    {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY,
+     PRIV_SELECT | VERSIONED | DORIS},
+    {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY, PRIV_ADMIN},
+    {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY, PRIV_ALTER},
+    {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY, PRIV_ALTER},
+    {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY, PRIV_ALTER},
+    {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY, PRIV_LOAD | PRIV_ALTER},
+    {"POST", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, PRIV_ALTER},
+    {"DELETE", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, PRIV_ALTER},
+    {"GET", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, NEED_ANY},
+    {"POST", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, PRIV_SELECT},
+    {"DELETE", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, NEED_ANY},
+    {"POST", "/api/{db}/_cancel", post_cancel, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
+    {"GET", "/api/coordinators", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/state", get_state, HTTP_NO_BODY, PRIV_ADMIN},
+    {"POST", "/api/coordinators/{action}", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/nodes", get_nodes, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/nodes/{id}/_load_error_log", api_forward_error_log, HTTP_NO_BODY, NEED_NOTHING},
+    {"POST", "/api/nodes/{id}/{action}", api_node_admin, HTTP_NO_BODY, PRIV_ADMIN},
+    {"POST", "/api/query/{catalog}/{db}", post_query, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
+    {"POST", "/api/query/{catalog}", post_query, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
+    {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
+    {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
+    {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
+    {"GET", "/api/{db}/get_load_state", get_load_state, HTTP_ANY_BODY, NEED_ANY | DORIS},
+    {"GET", "/api/{db}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
+    {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
+    {"GET", "/api/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY, NEED_ANY | VERSIONED | DORIS},
+    {"GET", "/api/{catalog}/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY,
+     NEED_ANY | VERSIONED | DORIS},
+    {"GET", "/api/{db}/{table}/_count", get_count, HTTP_ANY_BODY, PRIV_SELECT | DORIS},
+    {"GET", "/api/{db}/{table}/_scan", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_get", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_range", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_changes", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/_changes", get_read, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_history", get_read, HTTP_NO_BODY, PRIV_SELECT},
     /* Flink skips its ALTER TABLE unless this succeeds, so it does for any column of an existing table.
      * The statement reports what cannot be done. */
-    {"GET", "/api/enable_light_schema_change/{db}/{table}", get_schema, HTTP_ANY_BODY},
+    {"GET", "/api/enable_light_schema_change/{db}/{table}", get_schema, HTTP_ANY_BODY,
+     NEED_ANY | VERSIONED | DORIS},
 };
 
 void api_handle(void *ctx, struct http_exchange *exchange)
 {
-    http_router_dispatch(routes, sizeof routes / sizeof routes[0], ctx, exchange);
+    http_router_dispatch(routes, sizeof routes / sizeof routes[0], admit, ctx, exchange);
 }

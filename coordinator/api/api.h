@@ -9,10 +9,11 @@
 
 #include "common/base/random.h"
 #include "common/http/http_server.h"
+#include "common/login/http_login.h"
 #include "coordinator/api/leader_link.h"
 
 struct api_options {
-    const char *root_password;
+    struct http_login login;
     bool strict_expect;              /* reject _stream_load without an Expect header */
     uint64_t call_timeout_ms;        /* deadline for a request to the leader */
     uint64_t txn_timeout_ms;         /* the same for _stream_load_2pc */

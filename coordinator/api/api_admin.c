@@ -118,8 +118,6 @@ void api_coordinators(void *ctx, struct http_exchange *exchange, const struct ht
     struct api_request *request = api_request_accept(ctx, exchange);
     struct msg_coordinator message = {.action = COORDINATOR_ADMIN_LIST};
 
-    if (request == NULL)
-        return;
     if (params->count > 0)
         parse_coordinator_action(&request->query, params->value[0], &message);
     if (api_request_check_params(request))
@@ -177,9 +175,9 @@ void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_
     struct api_request *request = api_request_accept(ctx, exchange);
     struct msg_query message = {.kind = QUERY_STATEMENT};
 
-    (void)params;
-    if (request == NULL || !api_request_check_params(request))
+    if (!api_request_check_params(request))
         return;
+    memcpy(message.user, params->user, sizeof message.user);
     buf_append_str(&message.text, "SHOW FRONTENDS");
     api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
                      on_frontends);
@@ -210,8 +208,6 @@ void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http
     const char *action = params->value[1];
     struct msg_node_admin message = {0};
 
-    if (request == NULL)
-        return;
     if (strcmp(action, "decommission") == 0)
         message.action = NODE_DECOMMISSION;
     else if (strcmp(action, "recommission") == 0)
@@ -281,8 +277,6 @@ void api_backends(void *ctx, struct http_exchange *exchange, const struct http_p
     struct api_request *request = api_request_accept(ctx, exchange);
 
     (void)params;
-    if (request == NULL)
-        return;
     request->alive_only = http_query_bool(&request->query, "is_alive", false);
     if (api_request_check_params(request))
         api_request_call(request, MSG_BACKENDS, NULL, request->api->options.call_timeout_ms,
@@ -341,8 +335,6 @@ void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct ht
     struct api_request *request = api_request_accept(ctx, exchange);
     struct msg_declare_lost message = {0};
 
-    if (request == NULL)
-        return;
     message.tablet = http_query_uint(&request->query, "tablet", 0, UINT64_MAX, 0);
     message.force = http_query_bool(&request->query, "force", false);
     if (api_request_check_params(request) &&

@@ -131,12 +131,8 @@ static void start(struct api_request *request)
 
 void api_forward_load(struct api_request *request)
 {
-    struct tg_errmsg msg;
-
-    if (api_request_check_user(request, &msg) != 0)
-        api_respond_load_error(request, msg.text);
-    else if (request->api->options.strict_expect &&
-             !http_exchange_request(request->exchange)->has_expect)
+    if (request->api->options.strict_expect &&
+        !http_exchange_request(request->exchange)->has_expect)
         api_respond_load_error(request, "There is no 100-continue header");
     else
         start(request);
@@ -144,12 +140,7 @@ void api_forward_load(struct api_request *request)
 
 void api_forward_read(struct api_request *request)
 {
-    struct tg_errmsg msg;
-
-    if (api_request_check_user(request, &msg) != 0)
-        api_respond_status(request, 401, msg.text);
-    else
-        start(request);
+    start(request);
 }
 
 void api_forward_error_log(void *ctx, struct http_exchange *exchange,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Request lifetime, authentication, calls to the leader and response envelopes. */
+/* Request lifetime, calls to the leader and response envelopes. */
 #include "coordinator/api/api_request.h"
 
 #include <stdio.h>
@@ -42,7 +42,17 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
     request->query.text = "";
     request->exchange = exchange;
     request->refcount = 1; /* held by the exchange */
+    auth_parse_basic(http_request_header(http_exchange_request(exchange), "authorization"),
+                     &request->user, NULL);
     http_exchange_on_close(exchange, api_request_closed, request);
+    return request;
+}
+
+struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange)
+{
+    struct api_request *request = api_request_open(api, exchange);
+
+    request->query.text = http_exchange_request(exchange)->query;
     return request;
 }
 
@@ -165,40 +175,6 @@ void api_request_read(struct api_request *request, size_t max,
     http_exchange_read_body(request->exchange, &sink);
 }
 
-/* ---- Authentication ---- */
-
-/* The only user is root. */
-int api_request_check_user(struct api_request *request, struct tg_errmsg *msg)
-{
-    const struct http_request *http = http_exchange_request(request->exchange);
-    const char *header = http_request_header(http, "authorization");
-    const char *password = request->api->options.root_password;
-    struct auth_basic *user = &request->user;
-
-    if (header == NULL)
-        return tg_fail(msg, TG_DENIED, "Need auth information.");
-    int err = auth_parse_basic(header, user, msg);
-    if (err != 0)
-        return err;
-    bool matches = auth_equal(user->password, strlen(user->password), password, strlen(password));
-    if (strcmp(user->user, "root") != 0 || !matches)
-        return tg_fail(msg, TG_DENIED, "Access denied for user '%s@%s' (using password: %s)",
-                       user->user, http->peer, user->password[0] != '\0' ? "YES" : "NO");
-    return 0;
-}
-
-struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange)
-{
-    struct api_request *request = api_request_open(api, exchange);
-    struct tg_errmsg msg;
-
-    request->query.text = http_exchange_request(exchange)->query;
-    if (api_request_check_user(request, &msg) == 0)
-        return request;
-    api_respond_error(request, 401, msg.text);
-    return NULL;
-}
-
 /* ---- Responses ---- */
 
 static void respond_envelope(struct api_request *request, int status, const char *text, int code,
@@ -265,7 +241,7 @@ void api_respond_call_error(struct api_request *request, int err, const char *er
 {
     struct tg_errmsg text;
 
-    if (tg_err_retry_at_leader(err) || err == TG_QUORUM) {
+    if (tg_err_retry_at_leader(err) || err == TG_QUORUM || err == TG_STALE) {
         respond_error(request, 503, 500, error);
     } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);

@@ -33,7 +33,7 @@ struct api_request {
     struct api *api;
     struct http_exchange *exchange; /* NULL once it is closed */
     unsigned refcount;
-    struct auth_basic user;
+    struct auth_basic user; /* not verified on a route with NEED_NOTHING */
     struct http_query query;
     char db[HTTP_PARAM_BYTES];
     struct buf body;
@@ -67,9 +67,7 @@ void api_request_query(struct api_request *request, enum query_kind kind, const 
 void api_request_read(struct api_request *request, size_t max,
                       void (*done)(struct api_request *request));
 
-/* Authenticates the request and sets request->user. Returns 0 or TG_DENIED. */
-int api_request_check_user(struct api_request *request, struct tg_errmsg *msg);
-/* Opens and authenticates a request. On failure, responds and returns NULL. */
+/* Like api_request_open, for a route that reads its parameters from request->query. */
 struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange);
 /* Call after reading request->query. On an invalid parameter, responds and returns false. */
 bool api_request_check_params(struct api_request *request);

@@ -25,16 +25,13 @@ static void forward(struct api *api, struct http_exchange *exchange,
 {
     struct api_request *request = api_request_open(api, exchange);
     struct msg_query message = {.kind = kind};
-    struct tg_errmsg msg;
-    int err = api_request_check_user(request, &msg);
 
-    if (err == 0 && (snprintf(message.db, NAME_BYTES, "%s", params->value[0]) >= NAME_BYTES ||
-                     snprintf(message.table, NAME_BYTES, "%s", params->value[1]) >= NAME_BYTES))
-        err = tg_fail(&msg, TG_INVALID, "database or table name is too long");
-    if (err != 0) {
-        api_respond_failure(request, err, msg.text);
+    if (snprintf(message.db, NAME_BYTES, "%s", params->value[0]) >= NAME_BYTES ||
+        snprintf(message.table, NAME_BYTES, "%s", params->value[1]) >= NAME_BYTES) {
+        api_respond_failure(request, TG_INVALID, "database or table name is too long");
         return;
     }
+    memcpy(message.user, params->user, sizeof message.user);
     buf_append_str(&message.text, http_exchange_request(exchange)->query);
     TG_CHECK_MEMORY(message.text.err == 0);
     api_request_key(request, &message.request_hi, &message.request_lo);

@@ -40,12 +40,6 @@ void api_txn_2pc(struct api_request *request, const char *db)
     const struct api_options *options = &request->api->options;
     struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal;
-    struct tg_errmsg msg;
-
-    if (api_request_check_user(request, &msg) != 0) {
-        api_respond_load_error(request, msg.text);
-        return;
-    }
     struct msg_txn_2pc *message = &request->two_phase;
     http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,
                               &headers.error);

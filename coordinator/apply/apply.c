@@ -4,7 +4,9 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/users.h"
 #include "coordinator/state/archive_table.h"
+#include <string.h>
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
 #define TIMESTAMP_MAX        (UINT64_C(1) << 52)
@@ -57,7 +59,13 @@ void state_apply(struct state *state, const struct command *command, struct appl
         return;
     uint64_t next_us = state->batch_next_us;
     rowset_id next_rowset = state->next_rowset;
-    result->err = dispatch(state, command, result);
+    txn_id txn = command_client_txn(command);
+    memcpy(state->acting_user, command->user, sizeof state->acting_user);
+    if (txn != 0)
+        result->err =
+            command_authorize(state, command, txn_table_find(&state->txns, txn), &result->msg);
+    if (result->err == 0)
+        result->err = dispatch(state, command, result);
     /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));

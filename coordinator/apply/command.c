@@ -79,6 +79,10 @@ static const struct command_info *info_of(const struct command *command)
 
 void command_encode(const struct command *command, struct buf *out)
 {
+    if (command->user[0] != '\0') {
+        mp_nil(out);
+        mp_str(out, command->user);
+    }
     mp_uint(out, command->type);
     record_encode(info_of(command)->record, (const char *)command + BODY_OFFSET, out);
 }
@@ -86,6 +90,8 @@ void command_encode(const struct command *command, struct buf *out)
 int command_decode(struct cursor *cursor, struct command *command)
 {
     memset(command, 0, sizeof *command);
+    if (mp_read_nil(cursor))
+        mp_read_cstr(cursor, command->user, sizeof command->user);
     command->type = (enum command_type)mp_read_uint_max(cursor, UINT16_MAX);
     if (is_known(command->type))
         record_read(info_of(command)->record, cursor, (char *)command + BODY_OFFSET);

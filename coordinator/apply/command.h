@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/access/user_change.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/codec/record.h"
@@ -134,6 +135,10 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */ \
     F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */         \
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
+
+#define COMMAND_USER_CHANGE_FIELDS(F) \
+    F(INLINE(request_key), key)       \
+    F(RECORD(user_change), change)
 
 /* ---- Retention (see coordinator/state/table_retention.h) ---- */
 
@@ -358,6 +363,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
     BODY(create_table, COMMAND_CREATE_TABLE_FIELDS, )                                              \
         X(CREATE_TABLE, 12, create_table, apply_create_table, 1, STATEMENT(create_table), NEW_WORK)\
+    BODY(user_change, COMMAND_USER_CHANGE_FIELDS, )                                              \
+    X(USER_CHANGE, 140, user_change, apply_user_change, 1, STATEMENT(user_change))               \
     BODY(archive_create, COMMAND_ARCHIVE_CREATE_FIELDS, )                                          \
         X(ARCHIVE_CREATE, 90, archive_create, apply_archive_create, 1)                             \
     BODY(timeline_evict, COMMAND_TIMELINE_EVICT_FIELDS, )                                          \
@@ -443,6 +450,7 @@ struct command {
     union {
         COMMANDS(COMMAND_UNION_MEMBER, COMMAND_IGNORE)
     };
+    char user[NAME_BYTES]; /* on whose behalf; "" if the cluster acts by itself */
 };
 
 /* Appends the command to out. Errors are sticky in out->err. */

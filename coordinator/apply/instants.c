@@ -3,6 +3,7 @@
 #include "coordinator/apply/instants.h"
 
 #include "coordinator/apply/handlers.h"
+#include <string.h>
 
 static const struct table *find_live_table(const struct state *state, table_id id)
 {
@@ -47,6 +48,7 @@ struct instant *instant_request(struct state *state, const struct table *table,
     instant->action = (uint8_t)action;
     instant->state = INSTANT_REQUESTED;
     instant->requested_us = state_take_time(state);
+    memcpy(instant->user, state->acting_user, sizeof instant->user);
     instant->table_count = 1;
     instant->tables[0] = (struct instant_table){.table = table->id, .version = version};
     return instant;

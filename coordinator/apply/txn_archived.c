@@ -6,6 +6,7 @@
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_precheck.h"
+#include "coordinator/apply/users.h"
 
 int apply_txn_evict(struct state *state, const struct command_evict *command,
                     struct apply_result *result)
@@ -88,7 +89,9 @@ bool state_archived_result(const struct state *state, const struct command *comm
                            const struct txn *txn, struct apply_result *result)
 {
     *result = (struct apply_result){0};
-    result->err = dispatch(state, command, txn, result);
+    result->err = command_authorize(state, command, txn, &result->msg);
+    if (result->err == 0)
+        result->err = dispatch(state, command, txn, result);
     bool decided = result->err != 0 || result->repeated;
     TG_CHECK(decided || command->type == COMMAND_TXN_BEGIN);
     return decided;

@@ -11,6 +11,7 @@
 #include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
+#include "coordinator/apply/users.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 
@@ -181,6 +182,8 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load_tablet *tablets = NULL;
     err = check_request(state, load, message, msg);
+    if (err == 0)
+        err = txn_authorize_load(state, txn, msg);
     if (err == 0)
         err = check_finish(txn, message->finish, msg);
     if (err == 0)

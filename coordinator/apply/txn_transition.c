@@ -132,8 +132,8 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 {
     char label[LABEL_BYTES];
     statement_label(state, table->db, statement, label);
-    struct txn *txn =
-        txn_create(state, catalog_database_by_id(&state->catalog, table->db), label, "");
+    struct txn *txn = txn_create(state, catalog_database_by_id(&state->catalog, table->db), label,
+                                 state->acting_user);
     txn->state = TXN_COMMITTED;
     txn->commit_us = txn->begin_us;
     txn->commit_elapsed_ms = state->elapsed_ms;

@@ -20,6 +20,7 @@
     X(EMPTY_QUERY, 1065, "42000")                                                             \
     X(NO_SUCH_THREAD, 1094, "HY000")                                                          \
     X(UNKNOWN_ERROR, 1105, "HY000")                                                           \
+    X(HOST_IS_BLOCKED, 1129, "HY000")                                                         \
     X(NO_SUCH_TABLE, 1146, "42S02")                                                           \
     X(NET_PACKET_TOO_LARGE, 1153, "08S01")                                                    \
     X(NET_PACKETS_OUT_OF_ORDER, 1156, "08S01")                                                \
@@ -27,6 +28,7 @@
     X(UNKNOWN_SYSTEM_VARIABLE, 1193, "HY000")                                                 \
     X(WARNING_NOT_COMPLETE_ROLLBACK, 1196, "HY000")                                           \
     X(LOCK_DEADLOCK, 1213, "40001") /* "serialization failure": safe to retry */              \
+    X(SPECIFIC_ACCESS_DENIED_ERROR, 1227, "42000")                                            \
     X(WRONG_VALUE_FOR_VAR, 1231, "42000")                                                     \
     X(NOT_SUPPORTED_YET, 1235, "42000")                                                       \
     X(UNSUPPORTED_PS, 1295, "HY000")                                                          \

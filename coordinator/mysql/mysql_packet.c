@@ -168,7 +168,7 @@ void mysql_write_buf(struct mysql_writer *out, struct buf *payload)
 }
 
 void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_t connection,
-                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES], bool offer_tls)
+                          const uint8_t nonce[PASSWORD_NONCE_BYTES], bool offer_tls)
 {
     enum { NONCE_FIRST_PART = 8 };
     static const uint8_t reserved[10] = {0};
@@ -183,21 +183,21 @@ void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_
     buf_append_u8(&payload, COLLATION_UTF8MB4_BIN);
     buf_append_u16le(&payload, MYSQL_STATUS_AUTOCOMMIT);
     buf_append_u16le(&payload, CAPABILITIES >> 16);
-    buf_append_u8(&payload, AUTH_MYSQL_NONCE_BYTES + 1);
+    buf_append_u8(&payload, PASSWORD_NONCE_BYTES + 1);
     buf_append(&payload, reserved, sizeof reserved);
-    buf_append(&payload, nonce + NONCE_FIRST_PART, AUTH_MYSQL_NONCE_BYTES - NONCE_FIRST_PART);
+    buf_append(&payload, nonce + NONCE_FIRST_PART, PASSWORD_NONCE_BYTES - NONCE_FIRST_PART);
     buf_append_u8(&payload, 0);
     buf_append(&payload, MYSQL_AUTH_PLUGIN, sizeof MYSQL_AUTH_PLUGIN);
     mysql_write_buf(out, &payload);
 }
 
-void mysql_write_auth_switch(struct mysql_writer *out, const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES])
+void mysql_write_auth_switch(struct mysql_writer *out, const uint8_t nonce[PASSWORD_NONCE_BYTES])
 {
     struct buf payload = BUF_INIT;
 
     buf_append_u8(&payload, HEADER_AUTH_SWITCH);
     buf_append(&payload, MYSQL_AUTH_PLUGIN, sizeof MYSQL_AUTH_PLUGIN);
-    buf_append(&payload, nonce, AUTH_MYSQL_NONCE_BYTES);
+    buf_append(&payload, nonce, PASSWORD_NONCE_BYTES);
     buf_append_u8(&payload, 0);
     mysql_write_buf(out, &payload);
 }

@@ -4,8 +4,8 @@
 #ifndef TG_COORDINATOR_MYSQL_MYSQL_PACKET_H
 #define TG_COORDINATOR_MYSQL_MYSQL_PACKET_H
 
+#include "common/access/password.h"
 #include "common/model/types.h"
-#include "common/net/auth.h"
 #include "coordinator/mysql/mysql_error.h"
 
 #define MYSQL_AUTH_PLUGIN "mysql_native_password"
@@ -65,8 +65,8 @@ void mysql_write_packet(struct mysql_writer *out, struct slice payload);
 void mysql_write_buf(struct mysql_writer *out, struct buf *payload);
 /* The nonce must not contain a zero byte. */
 void mysql_write_greeting(struct mysql_writer *out, const char *version, uint32_t connection,
-                          const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES], bool offer_tls);
-void mysql_write_auth_switch(struct mysql_writer *out, const uint8_t nonce[AUTH_MYSQL_NONCE_BYTES]);
+                          const uint8_t nonce[PASSWORD_NONCE_BYTES], bool offer_tls);
+void mysql_write_auth_switch(struct mysql_writer *out, const uint8_t nonce[PASSWORD_NONCE_BYTES]);
 void mysql_write_ok(struct mysql_writer *out, struct mysql_status status, uint64_t affected_rows,
                     const char *info);
 /* May also take the place of a row. */

@@ -3,6 +3,7 @@
 #include "coordinator/mysql/mysql_server.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -217,9 +218,12 @@ static void interrupt(struct connection *c)
 static bool kill_connection(void *data, uint64_t id, bool query_only)
 {
     const struct connection *self = data;
+    const char *user = self->session.sql.user;
+    const bool is_admin =
+        guard_check(self->server->options.guard, user, PRIV_ADMIN, "", "", NULL) == 0;
 
     for (struct connection *c = self->server->connections; c != NULL; c = c->next) {
-        if (c->session.id != id)
+        if (c->session.id != id || (!is_admin && strcmp(c->session.sql.user, user) != 0))
             continue;
         if (!query_only)
             disconnect(c);
@@ -268,7 +272,7 @@ static void on_connection(uv_stream_t *listener, int status)
                               .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
                               .allow_plain = server->options.allow_plain,
                               .data = c,
-                              .root_password = server->options.root_password,
+                              .guard = server->options.guard,
                               .peer = c->peer};
     server->last_id = server->last_id % INT32_MAX + 1;
     mysql_session_init(&c->session, server->last_id, &host, random_system());

@@ -12,7 +12,7 @@ struct mysql_server_options {
     unsigned connections_max;
     uint64_t login_timeout_ms;
     bool allow_plain; /* although the loop has TLS */
-    const char *root_password;
+    struct guard *guard;
 };
 
 struct mysql_server;

@@ -419,12 +419,12 @@ static bool copy_name(char out[NAME_BYTES], struct slice name)
 
 static void authenticate(struct mysql_session *s, struct slice response)
 {
-    bool matches = auth_mysql_matches(s->host.root_password, s->nonce, response.data, response.len);
+    struct tg_errmsg msg;
+    int err = guard_login_mysql(s->host.guard, s->sql.user, s->nonce, response, s->host.peer,
+                                &s->user_id, &msg);
 
-    if (strcmp(s->sql.user, "root") != 0 || !matches) {
-        respond_error(s, ER_ACCESS_DENIED_ERROR,
-                      "Access denied for user '%s'@'%s' (using password: %s)", s->sql.user,
-                      s->host.peer, response.len > 0 ? "YES" : "NO");
+    if (err != 0) {
+        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
         return;
     }
     s->phase = MYSQL_AUTHENTICATED;
@@ -471,6 +471,19 @@ static void handle_login(struct mysql_session *s, struct slice payload)
     }
 }
 
+/* Responds if the user may no longer run commands. */
+static bool check_user(struct mysql_session *s)
+{
+    struct tg_errmsg msg;
+    int err = guard_check_session(s->host.guard, s->sql.user, s->user_id, &msg);
+
+    if (err == TG_DENIED)
+        s->phase = MYSQL_ENDED;
+    if (err != 0)
+        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
+    return err == 0;
+}
+
 static void handle_command(struct mysql_session *s, struct slice payload)
 {
     struct cursor in;
@@ -480,6 +493,9 @@ static void handle_command(struct mysql_session *s, struct slice payload)
     struct slice argument = cursor_bytes(&in, cursor_left(&in));
 
     s->warning_count = 0;
+    if ((command == MYSQL_COM_QUERY || command == MYSQL_COM_INIT_DB || command == MYSQL_COM_PING) &&
+        !check_user(s))
+        return;
     switch (command) {
     case MYSQL_COM_QUERY:
         handle_query(s, argument);

@@ -6,6 +6,7 @@
 #ifndef TG_COORDINATOR_MYSQL_MYSQL_SESSION_H
 #define TG_COORDINATOR_MYSQL_MYSQL_SESSION_H
 
+#include "common/login/guard.h"
 #include "coordinator/api/sql_call.h"
 #include "coordinator/mysql/mysql_packet.h"
 #include "coordinator/sql/session_statement.h"
@@ -21,13 +22,13 @@ struct mysql_host {
     /* Starts a statement, whose result goes to mysql_session_columns, _rows and _done after this
      * returns. One statement runs at a time. */
     void (*start)(void *data, const struct sql_session *session, struct slice text);
-    /* Returns false if there is no such connection. */
+    /* Returns false if there is no such connection that the user may end. */
     bool (*kill)(void *data, uint64_t connection, bool query_only);
     /* Switches to TLS, of which `received` is the start. NULL if the server has no certificate. */
     void (*start_tls)(void *data, struct slice received);
     bool allow_plain; /* accept a login without TLS although it is offered */
     void *data;
-    const char *root_password;
+    struct guard *guard;
     const char *peer; /* the client's IP address */
 };
 
@@ -51,7 +52,8 @@ struct mysql_session {
     struct mysql_host host;
     size_t in_used;
     bool secure;
-    uint8_t nonce[AUTH_MYSQL_NONCE_BYTES];
+    uint64_t user_id;
+    uint8_t nonce[PASSWORD_NONCE_BYTES];
     struct session_statement statement;
     struct buf values;   /* the row that the SELECT of a SET returned */
     struct buf warnings; /* of the last statement, each followed by a NUL */

@@ -20,6 +20,10 @@ static void cancel_applied(struct consensus_request *request, int err,
         query_fail(call, err, "");
         return;
     }
+    if (result->err == TG_REFUSED) {
+        query_fail(call, result->err, result->msg.text);
+        return;
+    }
     if (result->err != 0) { /* the transaction changed state in the meantime */
         struct tg_errmsg msg;
 
@@ -54,7 +58,7 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
     command.finish.expect_seq = txn->state_seq;
     memcpy(command.finish.reason, "user cancel", sizeof "user cancel");
     call->request.done = cancel_applied;
-    consensus_propose(call->context.consensus, &command, &call->request);
+    query_propose(call, &command);
 }
 
 /* ---- Routing ---- */
@@ -79,6 +83,7 @@ static void run(const struct query_context *context, const struct msg_query *mes
     memcpy(call->db, message->db, sizeof call->db);
     memcpy(call->table, message->table, sizeof call->table);
     memcpy(call->label, message->label, sizeof call->label);
+    memcpy(call->user, message->user, sizeof call->user);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
     call->request.data = call;
@@ -86,10 +91,18 @@ static void run(const struct query_context *context, const struct msg_query *mes
     call->done = done;
     call->data = data;
     call->started_ms = query_now_ms(call);
-    if (buf_cstr(&call->text) == NULL) {
+    struct tg_errmsg msg;
+    int err = command != NULL
+                  ? query_authorize(call, query_command_need(command), call->db, call->table, &msg)
+                  : 0;
+    if (err != 0) {
+        query_fail(call, err, msg.text);
+    } else if (buf_cstr(&call->text) == NULL) {
         query_fail(call, TG_NOMEM, "");
     } else if (message->kind == QUERY_STATEMENT) {
         query_statement(call);
+    } else if (message->kind == QUERY_USERS) {
+        query_poll_users(call, &message->poll);
     } else if (message->kind == QUERY_TIMELINE) {
         query_timeline(call);
     } else if (query_is_retention(message->kind)) {

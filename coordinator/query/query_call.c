@@ -6,10 +6,32 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/state/txn_access.h"
 
 uint64_t query_now_ms(const struct query_call *call)
 {
     return clock_monotonic_ms(call->context.clock);
+}
+
+void query_propose(struct query_call *call, struct command *command)
+{
+    memcpy(command->user, call->user, sizeof command->user);
+    consensus_propose(call->context.consensus, command, &call->request);
+}
+
+int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
+                    struct tg_errmsg *msg)
+{
+    if (db[0] == '\0' && need != NEED_LOGIN && need != PRIV_ADMIN)
+        return tg_fail(msg, TG_INVALID, "No database selected.");
+    if (need == NEED_ANY && ddl_is_information_schema(db))
+        need = NEED_LOGIN;
+    return users_check(&query_state(call)->users, call->user, need, db, table, msg);
+}
+
+bool query_may_see(const struct query_call *call, const char *db, const char *table)
+{
+    return users_allow(&query_state(call)->users, call->user, NEED_ANY, db, table);
 }
 
 /* ---- Completion ---- */
@@ -162,11 +184,25 @@ void query_search(struct query_call *call, txn_search_done *done)
     consensus_barrier(call->context.consensus, 0, &call->request);
 }
 
+/* Hiding the transaction would tell a client that its label is free. */
+static void check_label_access(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct query_call *call = data;
+
+    if (err == 0 && txn != NULL && !txn_allows(query_state(call), txn, call->user, PRIV_ALL))
+        query_fail(
+            call, TG_REFUSED,
+            "Access denied; inspecting a label needs a privilege on the tables of its transaction");
+    else
+        call->label_found(call, err, error, txn);
+}
+
 void query_search_label(struct query_call *call, txn_search_done *done)
 {
     call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
     memcpy(call->search.label, call->label, sizeof call->label);
-    query_search(call, done);
+    call->label_found = done;
+    query_search(call, check_label_access);
 }
 
 void query_print_found(void *data, int err, const char *error, const struct txn *newest)

@@ -38,6 +38,7 @@ struct query_call {
     char db[NAME_BYTES]; /* the default; a statement may name another */
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
+    char user[NAME_BYTES];
     struct request_key key;              /* a statement's idempotency key */
     struct buf text;                     /* NUL-terminated */
     const struct query_command *command; /* if the request was translated from SQL */
@@ -47,12 +48,13 @@ struct query_call {
     query_printer *print; /* NULL for a mutating statement */
     struct txn_query search;
     txn_search_done *searched;
+    txn_search_done *label_found;
     const struct txn *txns; /* the result of the search, while printing */
     query_done *done;
     void *data;
     uint64_t started_ms;
     query_condition *is_pending; /* this and the following: while on the query_waits list */
-    uint64_t waits_for;          /* a transaction or a job */
+    uint64_t waits_for;          /* a transaction, a job or a version of the users */
     uint64_t until_ms;
     struct query_call *prev, *next;
 };
@@ -76,7 +78,7 @@ void query_read(struct query_call *call, query_printer *print);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
  * data is the call. done also gets any error. */
 void query_search(struct query_call *call, txn_search_done *done);
-/* The same, for the newest transaction with call->label. */
+/* The same, for the newest transaction with call->label. Refused unless the user may inspect it. */
 void query_search_label(struct query_call *call, txn_search_done *done);
 /* Completes a search with the output of call->print. */
 txn_search_done query_print_found;
@@ -85,6 +87,15 @@ void query_wait(struct query_call *call, query_condition *is_pending, uint64_t t
 
 /* The completion of a proposal. If that committed a version, calls query_finish once it is visible. */
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
+
+/* Proposes the command on behalf of the call's user. call->request.done gets the result. */
+void query_propose(struct query_call *call, struct command *command);
+
+/* users_check() for the call's user. The routes check their own needs before they send a query. */
+int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
+                    struct tg_errmsg *msg);
+/* Whether listings show the table to the user, or the database if table is "". */
+bool query_may_see(const struct query_call *call, const char *db, const char *table);
 
 /* Resolve the names in the statement or, failing that, the request. Return TG_NOT_FOUND or
  * TG_INVALID with Doris's message. */
@@ -97,6 +108,8 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 /* Parses and executes call->text. */
 void query_statement(struct query_call *call);
 void query_show_transactions(struct query_call *call);
+void query_change_user(struct query_call *call);
+void query_poll_users(struct query_call *call, const struct users_poll *poll);
 void query_load_state(struct query_call *call);
 void query_restore(struct query_call *call);
 /* Lists the instants that the query string in call->text selects. */
@@ -113,6 +126,7 @@ const char **query_information_tables(size_t *count);
 
 query_printer query_print_schema;
 query_printer query_print_count;
+query_printer query_print_grants;
 query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;

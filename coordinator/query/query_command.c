@@ -44,11 +44,12 @@ static const struct query_command {
     const char *verb;
     const char *noun;
     enum query_kind kind;
+    uint32_t need;
     const char *list; /* the member that holds the rows; NULL if the response is the only row */
     struct option options[OPTIONS_MAX];
     struct field fields[FIELDS_MAX];
 } commands[] = {
-    {"SHOW", "TIMELINE", QUERY_TIMELINE, "instants",
+    {"SHOW", "TIMELINE", QUERY_TIMELINE, NEED_ANY, "instants",
      .options = {{"SINCE", "from"},
                  {"UNTIL", "to"},
                  {"ACTION", "action"},
@@ -63,26 +64,28 @@ static const struct query_command {
                 TEXT_FIELD("Label", "label"), TEXT_FIELD("User", "user"),
                 NUMBER_FIELD("Rows", "rows"), NUMBER_FIELD("Bytes", "bytes"),
                 TEXT_FIELD("Reason", "reason"), TEXT_FIELD("NextCursor", "next_cursor")}},
-    {"SHOW", "SAVEPOINTS", QUERY_SAVEPOINT_LIST, "savepoints", .fields = {SAVEPOINT_COLUMNS}},
-    {"CREATE", "SAVEPOINT", QUERY_SAVEPOINT_CREATE, .options = {{"VERSION", "version"}},
+    {"SHOW", "SAVEPOINTS", QUERY_SAVEPOINT_LIST, NEED_ANY, "savepoints",
      .fields = {SAVEPOINT_COLUMNS}},
-    {"DROP", "SAVEPOINT", QUERY_SAVEPOINT_DROP, .fields = {TEXT_FIELD("Dropped", "dropped")}},
-    {"SHOW", "HOLDS", QUERY_HOLD_LIST, "holds", .fields = {HOLD_COLUMNS}},
-    {"CREATE", "HOLD", QUERY_HOLD_SET, .options = {{"VERSION", "version"}, {"TTL", "ttl"}},
-     .fields = {HOLD_COLUMNS}},
-    {"DROP", "HOLD", QUERY_HOLD_DROP, .fields = {TEXT_FIELD("Dropped", "dropped")}},
-    {"COMPACT", "TABLE", QUERY_COMPACT, .options = {{"NOWAIT", "wait_ms=0"}},
+    {"CREATE", "SAVEPOINT", QUERY_SAVEPOINT_CREATE, PRIV_ALTER, .options = {{"VERSION", "version"}},
+     .fields = {SAVEPOINT_COLUMNS}},
+    {"DROP", "SAVEPOINT", QUERY_SAVEPOINT_DROP, PRIV_ALTER,
+     .fields = {TEXT_FIELD("Dropped", "dropped")}},
+    {"SHOW", "HOLDS", QUERY_HOLD_LIST, NEED_ANY, "holds", .fields = {HOLD_COLUMNS}},
+    {"CREATE", "HOLD", QUERY_HOLD_SET, PRIV_SELECT,
+     .options = {{"VERSION", "version"}, {"TTL", "ttl"}}, .fields = {HOLD_COLUMNS}},
+    {"DROP", "HOLD", QUERY_HOLD_DROP, PRIV_SELECT, .fields = {TEXT_FIELD("Dropped", "dropped")}},
+    {"COMPACT", "TABLE", QUERY_COMPACT, PRIV_ALTER, .options = {{"NOWAIT", "wait_ms=0"}},
      .fields = {JOB_COLUMNS}},
-    {"CLUSTER", "TABLE", QUERY_CLUSTER_TABLE,
+    {"CLUSTER", "TABLE", QUERY_CLUSTER_TABLE, PRIV_ALTER,
      .options = {{"PARTITION", "partition"}, {"BUCKETS", "buckets"}, {"NOWAIT", "wait_ms=0"}},
      .fields = {JOB_COLUMNS}},
-    {"CLEAN", "TABLE", QUERY_CLEAN,
+    {"CLEAN", "TABLE", QUERY_CLEAN, PRIV_ALTER,
      .options = {{"KEEP", "keep"}, {"DRY_RUN", "dry_run=true"}, {"NOWAIT", "wait_ms=0"}},
      .fields = {TEXT_FIELD("State", "state"), NUMBER_FIELD("EarliestVersion", "earliest_version"),
                 NUMBER_FIELD("LatestVersion", "latest_version"),
                 NUMBER_FIELD("LiveBytes", "live_bytes"),
                 NUMBER_FIELD("ReclaimableBytes", "reclaimable_bytes"), TEXT_FIELD("Kept", "kept")}},
-    {"RESTORE", "TABLE", QUERY_RESTORE,
+    {"RESTORE", "TABLE", QUERY_RESTORE, PRIV_LOAD | PRIV_ALTER,
      .options = {{"VERSION", "version"},
                  {"SAVEPOINT", "savepoint"},
                  {"TIME", "as_of"},
@@ -92,6 +95,11 @@ static const struct query_command {
                 NUMBER_FIELD("RestoredVersion", "restored_version"),
                 NUMBER_FIELD("TransactionId", "txn")}},
 };
+
+uint32_t query_command_need(const struct query_command *command)
+{
+    return command->need;
+}
 
 /* ---- Statements ---- */
 

@@ -16,4 +16,7 @@ int query_command_parse(const struct msg_query *statement, const struct query_co
 int query_command_print(const struct query_command *command, struct slice response,
                         uint64_t time_ms, struct buf *json, struct tg_errmsg *msg);
 
+/* What the statement needs on its table; see common/access/users.h. */
+uint32_t query_command_need(const struct query_command *command);
+
 #endif

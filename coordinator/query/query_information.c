@@ -263,14 +263,15 @@ static int print_view(const struct query_call *call, const struct view *view,
     query_result_begin(out, view->columns, view->column_count);
     for (const struct database *db = query_state(call)->catalog.databases; db != NULL;
          db = db->hh.next) {
-        if (db->id == SYSTEM_DB_ID || !is_wanted(call->db, db->name))
+        if (db->id == SYSTEM_DB_ID || !is_wanted(call->db, db->name) ||
+            !query_may_see(call, db->name, ""))
             continue;
         if (view->print == NULL) {
             print_database(db, out);
             continue;
         }
         for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
-            if (is_wanted(call->table, table->name))
+            if (is_wanted(call->table, table->name) && query_may_see(call, db->name, table->name))
                 view->print(db, table, out);
             if (query_check_size(out, NULL) != 0)
                 return tg_fail(msg, TG_TOO_LARGE,

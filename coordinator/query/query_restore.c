@@ -61,5 +61,5 @@ void query_restore(struct query_call *call)
     memcpy(command.restore.table, call->table, sizeof call->table);
     call->print = print_restore;
     call->request.done = query_applied;
-    consensus_propose(call->context.consensus, &command, &call->request);
+    query_propose(call, &command);
 }

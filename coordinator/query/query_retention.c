@@ -294,7 +294,7 @@ static void propose(struct query_call *call)
         memcpy(command.job_request.partition, query->partition, sizeof query->partition);
     }
     call->request.done = on_applied;
-    consensus_propose(call->context.consensus, &command, &call->request);
+    query_propose(call, &command);
 }
 
 static void on_barrier(struct consensus_request *request, int err,

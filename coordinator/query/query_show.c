@@ -53,7 +53,7 @@ int query_print_databases(const struct query_call *call, struct json_writer *out
     if (names == NULL)
         return TG_NOMEM;
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
-        if (db->id != SYSTEM_DB_ID)
+        if (db->id != SYSTEM_DB_ID && query_may_see(call, db->name, ""))
             names[count++] = db->name;
     return print_names(call, "Database", NULL, names, count, out, msg);
 }
@@ -78,7 +78,8 @@ int query_print_tables(const struct query_call *call, struct json_writer *out,
     if (names == NULL)
         return TG_NOMEM;
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
-        names[count++] = table->name;
+        if (query_may_see(call, db->name, table->name))
+            names[count++] = table->name;
     strcat(column, db->name);
     return print_names(call, column, call->ddl.full ? "BASE TABLE" : NULL, names, count, out, msg);
 }

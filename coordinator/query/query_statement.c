@@ -132,7 +132,7 @@ static void propose_indexes(struct consensus_request *request, int err,
                                         .added = ddl->indexes}};
     memcpy(command.index.name, ddl->index, sizeof ddl->index);
     request->done = query_applied;
-    consensus_propose(call->context.consensus, &command, request);
+    query_propose(call, &command);
 }
 
 static void change_indexes(struct query_call *call)
@@ -185,7 +185,7 @@ static void propose_partitions(struct consensus_request *request, int err,
                                              .force = ddl->force}};
     command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
     request->done = query_applied;
-    consensus_propose(call->context.consensus, &command, request);
+    query_propose(call, &command);
 }
 
 /* The command depends on the table, so the state must be current first. */
@@ -197,40 +197,70 @@ static void change_partitions(struct query_call *call)
 
 /* A statement either builds a command or prints a result. */
 static const struct statement_handler {
+    uint32_t need;                        /* on the database or table that it names */
     void (*run)(struct query_call *call); /* a statement that completes the call itself */
     enum command_type command;
     void (*build)(const struct query_call *call, const char *db, struct command *command);
     query_printer *print;
 } handlers[] = {
-    [DDL_CREATE_DATABASE] = {.command = COMMAND_CREATE_DB, .build = build_name},
-    [DDL_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_name},
-    [DDL_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
-    [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
-    [DDL_ALTER_COLUMNS] = {.command = COMMAND_ALTER_COLUMNS, .build = build_alter_schema},
-    [DDL_RENAME_TABLE] = {.command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
-    [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_name},
-    [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
-    [DDL_ADD_PARTITIONS] = {.run = change_partitions},
-    [DDL_DROP_PARTITIONS] = {.run = change_partitions},
-    [DDL_TRUNCATE_PARTITIONS] = {.run = change_partitions},
-    [DDL_SHOW_PARTITIONS] = {.print = query_print_partitions},
-    [DDL_CREATE_INDEX] = {.run = change_indexes},
-    [DDL_DROP_INDEX] = {.run = change_indexes},
-    [DDL_BUILD_INDEX] = {.run = change_indexes},
-    [DDL_SET_BLOOM_FILTERS] = {.run = change_indexes},
-    [DDL_SHOW_INDEX] = {.print = query_print_indexes},
-    [DDL_SHOW_DATABASES] = {.print = query_print_databases},
-    [DDL_SHOW_TABLES] = {.print = query_print_tables},
-    [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},
-    [DDL_SHOW_CREATE_DATABASE] = {.print = query_print_create_database},
-    [DDL_SHOW_COLUMNS] = {.print = query_print_columns},
-    [DDL_SHOW_BACKENDS] = {.print = query_print_backends},
-    [DDL_SHOW_FRONTENDS] = {.print = query_print_frontends},
-    [DDL_SHOW_VARIABLES] = {.print = query_print_variables},
-    [DDL_SHOW_WARNINGS] = {.print = query_print_warnings},
-    [DDL_SHOW_TRANSACTION] = {.run = query_show_transactions},
-    [DDL_DESCRIBE] = {.print = query_print_describe},
+    [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
+    [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_name},
+    [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
+                          .build = build_create_table},
+    [DDL_ALTER_TABLE] = {PRIV_ALTER, .command = COMMAND_ALTER_TABLE, .build = build_alter_table},
+    [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
+                           .build = build_alter_schema},
+    [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
+    [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_name},
+    [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
+    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .run = change_partitions},
+    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .run = change_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .run = change_partitions},
+    [DDL_SHOW_PARTITIONS] = {NEED_ANY, .print = query_print_partitions},
+    [DDL_CREATE_INDEX] = {PRIV_ALTER, .run = change_indexes},
+    [DDL_DROP_INDEX] = {PRIV_ALTER, .run = change_indexes},
+    [DDL_BUILD_INDEX] = {PRIV_ALTER, .run = change_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .run = change_indexes},
+    [DDL_SHOW_INDEX] = {NEED_ANY, .print = query_print_indexes},
+    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .print = query_print_databases},
+    [DDL_SHOW_TABLES] = {NEED_ANY, .print = query_print_tables},
+    [DDL_SHOW_CREATE_TABLE] = {NEED_ANY, .print = query_print_create_table},
+    [DDL_SHOW_CREATE_DATABASE] = {NEED_ANY, .print = query_print_create_database},
+    [DDL_SHOW_COLUMNS] = {NEED_ANY, .print = query_print_columns},
+    [DDL_SHOW_BACKENDS] = {NEED_LOGIN, .print = query_print_backends},
+    [DDL_SHOW_FRONTENDS] = {NEED_LOGIN, .print = query_print_frontends},
+    [DDL_SHOW_VARIABLES] = {NEED_LOGIN, .print = query_print_variables},
+    [DDL_SHOW_WARNINGS] = {NEED_LOGIN, .print = query_print_warnings},
+    [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
+    [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
+    [DDL_SET_PASSWORD] = {PRIV_ADMIN, .run = query_change_user},
+    [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .print = query_print_grants},
+    [DDL_DESCRIBE] = {NEED_ANY, .print = query_print_describe},
 };
+
+/* Grants follow names, so a rename must not give its user access to the table's rows. */
+static int authorize_rename(const struct query_call *call, const char *db, struct tg_errmsg *msg)
+{
+    const uint32_t after =
+        users_privileges(&query_state(call)->users, call->user, db, call->ddl.new_name);
+    int err = query_authorize(call, PRIV_CREATE, db, call->ddl.new_name, msg);
+
+    return err != 0
+               ? err
+               : query_authorize(call, PRIV_ALTER | (after & (PRIV_SELECT | PRIV_LOAD | PRIV_DROP)),
+                                 db, call->ddl.table, msg);
+}
+
+static int authorize(const struct query_call *call, uint32_t need, const char *db,
+                     struct tg_errmsg *msg)
+{
+    const struct ddl *ddl = &call->ddl;
+    const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
+                                !ddl->full && strcmp(ddl->user.name, call->user) == 0;
+    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, db, ddl->table, msg);
+
+    return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, db, msg) : err;
+}
 
 void query_statement(struct query_call *call)
 {
@@ -245,17 +275,20 @@ void query_statement(struct query_call *call)
     TG_CHECK(call->ddl.kind < sizeof handlers / sizeof handlers[0]);
     const struct statement_handler *handler = &handlers[call->ddl.kind];
     const char *db = call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
-    if (handler->run != NULL) {
+    if (call->ddl.user.name[0] == '\0')
+        memcpy(call->ddl.user.name, call->user, sizeof call->user);
+    err = authorize(call, handler->need, db, &msg);
+    if (err != 0) {
+        query_fail(call, err, msg.text);
+    } else if (handler->run != NULL) {
         handler->run(call);
     } else if (handler->print != NULL) {
         query_read(call, handler->print);
-    } else if (db[0] == '\0') {
-        query_fail(call, TG_INVALID, "No database selected.");
     } else {
         struct command command = {.type = handler->command};
         handler->build(call, db, &command);
         call->request.done = query_applied;
-        consensus_propose(call->context.consensus, &command, &call->request);
+        query_propose(call, &command);
         if (command.type == COMMAND_CREATE_TABLE)
             partition_map_close(&command.create_table.window);
     }

@@ -10,6 +10,7 @@
 #include "common/base/time_text.h"
 #include "common/http/http_query.h"
 #include "coordinator/query/query_call.h"
+#include "coordinator/state/txn_access.h"
 #include "coordinator/timeline/timeline_scan.h"
 
 enum {
@@ -38,9 +39,17 @@ struct filter {
     struct position cursor;
 };
 
+/* What is shown of an instant. */
+struct view {
+    table_id table;   /* only its entry, unless 0 */
+    uint64_t entries; /* else these, by index */
+    bool reason;
+};
+
 struct listing {
     struct query_call *call;
     struct filter filter;
+    db_id db;
     table_id table; /* 0 for a database */
     uint64_t count;
     struct buf json;
@@ -188,8 +197,8 @@ static void print_entry(const struct table *table, const struct instant *instant
         print_partitions(instant, entry, out);
 }
 
-static void print_all_entries(const struct state *state, const struct instant *instant,
-                              struct json_writer *out)
+static void print_entries(const struct state *state, const struct instant *instant,
+                          uint64_t entries, struct json_writer *out)
 {
     uint64_t rows = 0;
 
@@ -198,6 +207,8 @@ static void print_all_entries(const struct state *state, const struct instant *i
     for (uint32_t i = 0; i < instant->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, instant->tables[i].table);
 
+        if ((entries >> i & 1) == 0)
+            continue;
         json_writer_object(out);
         json_member_str(out, "table", table != NULL ? table->name : "");
         print_entry(table, instant, &instant->tables[i], out);
@@ -208,8 +219,8 @@ static void print_all_entries(const struct state *state, const struct instant *i
     json_member_uint(out, "rows", rows);
 }
 
-static void print_instant(const struct state *state, const struct instant *instant, table_id table,
-                          struct json_writer *out)
+static void print_instant(const struct state *state, const struct instant *instant,
+                          struct view view, struct json_writer *out)
 {
     json_writer_object(out);
     print_uint_or_null(out, "txn", instant->txn);
@@ -217,16 +228,16 @@ static void print_instant(const struct state *state, const struct instant *insta
     json_member_str(out, "state", instant_state_name(instant->state));
     print_time(out, "requested", instant->requested_us);
     print_time(out, "completed", instant->completed_us);
-    if (table == 0)
-        print_all_entries(state, instant, out);
+    if (view.table == 0)
+        print_entries(state, instant, view.entries, out);
     else
-        print_entry(catalog_table_by_id(&state->catalog, table), instant,
-                    instant_find_table(instant, table), out);
+        print_entry(catalog_table_by_id(&state->catalog, view.table), instant,
+                    instant_find_table(instant, view.table), out);
     if (instant->action == INSTANT_RESTORE)
         json_member_uint(out, "restored_version", instant->tables[0].parent);
     print_str_or_null(out, "label", instant->label);
+    print_str_or_null(out, "user", instant->user);
     if (instant->txn != 0) {
-        print_str_or_null(out, "user", instant->user);
         json_member_str(out, "transaction_state",
                         txn_state_name((enum txn_state)instant->txn_state));
     } else {
@@ -237,7 +248,7 @@ static void print_instant(const struct state *state, const struct instant *insta
         INSTANT_STATS_FIELDS(PRINT_STAT)
         json_writer_object_end(out);
     }
-    if (instant->reason[0] != '\0')
+    if (view.reason && instant->reason[0] != '\0')
         json_member_str(out, "reason", instant->reason);
     json_writer_object_end(out);
 }
@@ -245,7 +256,7 @@ static void print_instant(const struct state *state, const struct instant *insta
 void query_print_instant(const struct state *state, const struct instant *instant,
                          const struct table *table, struct json_writer *out)
 {
-    print_instant(state, instant, table->id, out);
+    print_instant(state, instant, (struct view){.table = table->id, .reason = true}, out);
 }
 
 static void begin_response(struct listing *listing, const struct table *table)
@@ -275,6 +286,44 @@ static bool seek_version(struct listing *listing, const struct instant *instant)
     return version == listing->filter.version;
 }
 
+static bool is_own(const struct listing *listing, const struct instant *instant)
+{
+    return strcmp(instant->user, listing->call->user) == 0;
+}
+
+/* Bit i is set if the user has any of the privileges on the instant's i-th table. */
+static uint64_t allowed_tables(const struct listing *listing, const struct instant *instant,
+                               uint32_t any_of)
+{
+    const struct query_call *call = listing->call;
+    uint64_t allowed = 0;
+
+    _Static_assert(TABLES_PER_TXN_MAX <= 64, "a set of tables must fit");
+    for (uint32_t i = 0; i < instant->table_count; i++)
+        if (state_allows(query_state(call), call->user, any_of, listing->db,
+                         instant->tables[i].table))
+            allowed |= UINT64_C(1) << i;
+    return allowed;
+}
+
+/* Returns false if the user may see nothing of the instant. */
+static bool choose_view(const struct listing *listing, const struct instant *instant,
+                        struct view *view)
+{
+    const struct query_call *call = listing->call;
+
+    view->table = listing->table;
+    view->entries = allowed_tables(listing, instant, PRIV_ALL);
+    /* The reason for a rollback may quote rows. */
+    view->reason = instant->action != INSTANT_ROLLBACK || is_own(listing, instant) ||
+                   __builtin_popcountll(allowed_tables(listing, instant, PRIV_SELECT)) ==
+                       (int)instant->table_count;
+    if (instant->table_count > 0)
+        return view->entries != 0;
+    return is_own(listing, instant) ||
+           state_allows(query_state(call), call->user, PRIV_ALL, listing->db, 0);
+}
+
 /* Returns false if the instant belongs to the next response. */
 static bool add_instant(void *data, const struct instant *instant)
 {
@@ -282,11 +331,12 @@ static bool add_instant(void *data, const struct instant *instant)
 
     if (listing->filter.version != 0 && !seek_version(listing, instant))
         return true;
-    if (!filter_matches(&listing->filter, instant))
+    struct view view;
+    if (!filter_matches(&listing->filter, instant) || !choose_view(listing, instant, &view))
         return true;
     if (listing->count == listing->filter.limit || listing->json.len > TIMELINE_DATA_MAX)
         return false;
-    print_instant(query_state(listing->call), instant, listing->table, &listing->out);
+    print_instant(query_state(listing->call), instant, view, &listing->out);
     listing->count++;
     return true;
 }
@@ -446,6 +496,7 @@ static void barrier_passed(struct consensus_request *request, int err,
     struct listing *listing = tg_must_calloc(1, sizeof *listing);
     listing->call = call;
     listing->filter = filter;
+    listing->db = db->id;
     listing->table = table != NULL ? table->id : 0;
     begin_response(listing, table);
     uint64_t next_us = filter.cursor.part == PART_INCOMPLETE ? add_incomplete(listing, db) : 0;

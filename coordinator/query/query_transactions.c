@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SHOW TRANSACTION, with Doris's columns. Newest first. */
+/* SHOW TRANSACTION, with Doris's columns and then User. Newest first. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -8,6 +8,7 @@
 #include "common/base/time_text.h"
 #include "coordinator/query/query_call.h"
 #include "coordinator/query/query_result.h"
+#include "coordinator/state/txn_access.h"
 
 static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
                                               {"Label", "CHAR"},
@@ -23,7 +24,8 @@ static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
                                               {"ErrorReplicasCount", "BIGINT"},
                                               {"ListenerId", "BIGINT"},
                                               {"TimeoutMs", "BIGINT"},
-                                              {"ErrMsg", "CHAR"}};
+                                              {"ErrMsg", "CHAR"},
+                                              {"User", "CHAR"}};
 
 /* 2026-01-31 12:00:00 in UTC. */
 static void print_time(struct json_writer *out, uint64_t us)
@@ -71,8 +73,12 @@ static uint64_t error_replicas(const struct state *state, const struct txn *txn)
     return count;
 }
 
-static void print_txn(const struct state *state, const struct txn *txn, struct json_writer *out)
+static void print_txn(const struct query_call *call, const struct txn *txn, struct json_writer *out)
 {
+    const struct state *state = query_state(call);
+    /* A reason may quote rows. */
+    bool shows_reason = txn->reason != NULL && (strcmp(txn->user, call->user) == 0 ||
+                                                txn_allows(state, txn, call->user, PRIV_SELECT));
     bool final = txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED;
 
     json_writer_array(out);
@@ -86,11 +92,12 @@ static void print_txn(const struct state *state, const struct txn *txn, struct j
     print_time(out, txn->commit_us);
     print_time(out, txn->commit_us); /* publishing starts at commit */
     print_time(out, final ? txn->visible_us : 0);
-    json_writer_str(out, txn->reason != NULL ? txn->reason : "");
+    json_writer_str(out, shows_reason ? txn->reason : "");
     json_writer_uint(out, error_replicas(state, txn));
     json_writer_int(out, -1);
     json_writer_uint(out, txn->timeout_ms);
     json_writer_str(out, "");
+    json_writer_str(out, txn->user);
     json_writer_array_end(out);
 }
 
@@ -99,9 +106,8 @@ static bool has_status(const struct ddl *ddl, enum txn_state state)
     return strcasecmp(txn_state_name(state), ddl->pattern) == 0;
 }
 
-static bool filter_matches(void *data, const struct txn *txn)
+static bool filter_matches(const struct query_call *call, const struct txn *txn)
 {
-    const struct query_call *call = data;
     const struct ddl *ddl = &call->ddl;
 
     switch (ddl->filter) {
@@ -118,6 +124,13 @@ static bool filter_matches(void *data, const struct txn *txn)
     return false;
 }
 
+static bool is_listed(void *data, const struct txn *txn)
+{
+    const struct query_call *call = data;
+
+    return filter_matches(call, txn) && txn_allows(query_state(call), txn, call->user, PRIV_ALL);
+}
+
 static int print_transactions(const struct query_call *call, struct json_writer *out,
                               struct tg_errmsg *msg)
 {
@@ -132,7 +145,7 @@ static int print_transactions(const struct query_call *call, struct json_writer 
         if (++rows > QUERY_ROWS_MAX)
             return tg_fail(msg, TG_TOO_LARGE,
                            "more than %d transactions match: use a longer pattern", QUERY_ROWS_MAX);
-        print_txn(query_state(call), txn, out);
+        print_txn(call, txn, out);
         err = query_check_size(out, msg);
     }
     query_result_end(out, query_now_ms(call) - call->started_ms);
@@ -161,7 +174,7 @@ void query_show_transactions(struct query_call *call)
     struct txn_query *search = &call->search;
 
     *search = (struct txn_query){
-        .kind = TXN_SEARCH_NEWEST, .limit = QUERY_ROWS_MAX, .matches = filter_matches};
+        .kind = TXN_SEARCH_NEWEST, .limit = QUERY_ROWS_MAX, .matches = is_listed};
     if (ddl->filter == DDL_FILTER_ID) {
         search->kind = TXN_SEARCH_ID;
         search->id = ddl->filter_id;

@@ -40,6 +40,7 @@ void query_waits_end(struct query_waits *waits)
         DL_DELETE(waits->first, call);
         query_finish(call);
     }
+    *waits = (struct query_waits){0};
 }
 
 static bool is_publishing(const struct query_call *call)

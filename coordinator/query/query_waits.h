@@ -5,12 +5,25 @@
 
 #include <stdint.h>
 
+#include "common/proto/msg_query.h"
+
 enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a TRUNCATE succeeds anyway */
 
 struct query_call;
 
+/* A node's last poll for the table of users. */
+struct users_lease {
+    struct users_poll poll;
+    uint64_t polled_ms;
+};
+
+enum { USERS_LEASES_MAX = NODES_MAX + COORDINATORS_MAX };
+
 struct query_waits {
     struct query_call *first;
+    /* These cover the current leadership. */
+    uint64_t first_poll_ms;
+    struct users_lease leases[USERS_LEASES_MAX];
 };
 
 /* Completes the queries that are done or have timed out. Call after every applied batch and

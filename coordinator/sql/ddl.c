@@ -11,6 +11,7 @@
 #include "coordinator/sql/ddl_index.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
+#include "coordinator/sql/ddl_user.h"
 
 void ddl_close(struct ddl *ddl)
 {
@@ -92,6 +93,8 @@ static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind k
 
 static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_CREATE, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_CREATE_INDEX);
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
@@ -140,6 +143,8 @@ static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
     ddl->kind = DDL_ALTER_TABLE;
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
@@ -157,6 +162,8 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_DROP, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_DROP_INDEX);
     bool database = sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
@@ -264,6 +271,8 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_expect(lexer, "VARIABLES");
         return parse_like(lexer, ddl);
     }
+    if (sql_lexer_is(lexer, "GRANTS") || sql_lexer_is(lexer, "ALL"))
+        return ddl_user_parse_show_grants(lexer, ddl);
     ddl->full = sql_lexer_take(lexer, "FULL");
     if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
         ddl->kind = DDL_SHOW_COLUMNS;
@@ -314,7 +323,7 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
                : sql_lexer_fail(
                      lexer,
                      "DATABASES, TABLES, COLUMNS, PARTITIONS, CREATE, TRANSACTION, TIMELINE, "
-                     "SAVEPOINTS, HOLDS, BACKENDS, FRONTENDS, VARIABLES or WARNINGS");
+                     "SAVEPOINTS, HOLDS, GRANTS, BACKENDS, FRONTENDS, VARIABLES or WARNINGS");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
@@ -337,6 +346,12 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         ddl->kind = DDL_TRUNCATE_PARTITIONS;
         return ddl_partition_parse_names(lexer, ddl);
     }
+    if (sql_lexer_take(lexer, "GRANT"))
+        return ddl_user_parse(lexer, USER_GRANT, ddl);
+    if (sql_lexer_take(lexer, "REVOKE"))
+        return ddl_user_parse(lexer, USER_REVOKE, ddl);
+    if (sql_lexer_take(lexer, "SET") && sql_lexer_expect(lexer, "PASSWORD") == 0)
+        return ddl_user_parse_set_password(lexer, ddl);
     if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
     if (sql_lexer_take(lexer, "DESCRIBE") || sql_lexer_take(lexer, "DESC")) {

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/access/user_change.h"
 #include "common/base/err.h"
 #include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
@@ -44,6 +45,9 @@ enum ddl_kind {
     DDL_SHOW_VARIABLES,
     DDL_SHOW_WARNINGS,
     DDL_SHOW_TRANSACTION,
+    DDL_CHANGE_USER, /* CREATE and DROP USER, GRANT, REVOKE */
+    DDL_SET_PASSWORD,
+    DDL_SHOW_GRANTS,
     DDL_DESCRIBE
 };
 
@@ -88,8 +92,11 @@ struct ddl {
     char index[NAME_BYTES];
     struct index_list indexes; /* to add; owned; see ddl_index_resolve */
 
+    /* Statements on users. An empty name is the current user. */
+    struct user_change user;
+
     /* SHOW */
-    bool full;
+    bool full; /* FULL or ALL */
     enum ddl_filter filter;
     uint64_t filter_id;
     char pattern[DDL_PATTERN_BYTES]; /* LIKE pattern, label or status */

@@ -112,7 +112,7 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
 
     if (sql_lexer_take(lexer, "@") && !sql_lexer_take(lexer, "@"))
         sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "user variables are not supported");
-    sql_lexer_reject(lexer, "SET", (const char *const[]){"GLOBAL", "PERSIST", "PASSWORD", NULL});
+    sql_lexer_reject(lexer, "SET", (const char *const[]){"GLOBAL", "PERSIST", NULL});
     if (take_session(lexer))
         sql_lexer_expect(lexer, ".");
     if (sql_lexer_name(lexer, "a variable", name, sizeof name) != 0)
@@ -128,6 +128,10 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
 
 static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
 {
+    if (sql_lexer_is(lexer, "PASSWORD")) {
+        out->kind = STATEMENT_OTHER;
+        return;
+    }
     if (lexer->len > SESSION_SET_BYTES_MAX)
         sql_lexer_fail_at(lexer, TG_INVALID, "SET is longer than %d bytes", SESSION_SET_BYTES_MAX);
     do {
@@ -224,7 +228,7 @@ static void parse_statement(struct sql_lexer *lexer, struct session_statement *o
         if (forms[i].parse == NULL)
             return;
         forms[i].parse(lexer, out);
-        if (out->kind != STATEMENT_READ)
+        if (out->kind != STATEMENT_READ && out->kind != STATEMENT_OTHER)
             ddl_parse_end(lexer);
         return;
     }

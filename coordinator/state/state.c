@@ -31,6 +31,7 @@ void state_close(struct state *state)
     txn_table_close(&state->txns);
     catalog_close(&state->catalog);
     timeline_close(&state->timeline);
+    record_close(users_record, &state->users);
     memset(state, 0, sizeof *state);
 }
 

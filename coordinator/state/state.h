@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/access/users.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "coordinator/state/age_map.h"
@@ -53,6 +54,8 @@ struct state {
     struct txn_table txns;
     struct statements statements;
     struct timeline timeline;
+    struct users users;
+    char acting_user[NAME_BYTES]; /* of the command being applied; not in snapshots */
 };
 
 int state_init(struct state *state); /* 0 or TG_NOMEM */

@@ -175,18 +175,34 @@ void txn_table_drop_fences(struct txn_table *txns, node_id node, uint64_t epoch)
     }
 }
 
-/* Only authenticated users appear here, so the list is short and is never pruned. */
+/* The link to the user's entry, or the end of the list. */
+static struct txn_user **find_user(struct txn_table *txns, const char *name)
+{
+    struct txn_user **link = &txns->users;
+    while (*link != NULL && strcmp((*link)->name, name) != 0)
+        link = &(*link)->next;
+    return link;
+}
+
 const char *txn_table_user(struct txn_table *txns, const char *name)
 {
-    for (struct txn_user *user = txns->users; user != NULL; user = user->next) {
-        if (strcmp(user->name, name) == 0)
-            return user->name;
+    struct txn_user **link = find_user(txns, name);
+    if (*link == NULL) {
+        *link = state_alloc(1, sizeof **link);
+        memcpy((*link)->name, name, strnlen(name, NAME_BYTES - 1));
     }
-    struct txn_user *user = state_alloc(1, sizeof *user);
-    memcpy(user->name, name, strnlen(name, sizeof user->name - 1));
-    user->next = txns->users;
-    txns->users = user;
-    return user->name;
+    (*link)->txn_count++;
+    return (*link)->name;
+}
+
+static void release_user(struct txn_table *txns, const char *name)
+{
+    struct txn_user **link = find_user(txns, name), *user = *link;
+    TG_CHECK(user != NULL);
+    if (--user->txn_count == 0) {
+        *link = user->next;
+        free(user);
+    }
 }
 
 /* The index holds the newest transaction of a label; older ones are chained from it. */
@@ -248,6 +264,7 @@ static void remove_first(struct txn_table *txns, struct txn_list *list)
     for (uint32_t i = 0; i < txn->load_count; i++)
         remove_request(txns, &txn->loads[i].key, txn);
     txn_ids_remove(&txns->by_id, txn->id);
+    release_user(txns, txn->user);
     txn_free(txn);
 }
 

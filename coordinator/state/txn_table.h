@@ -27,6 +27,7 @@ struct txn_list {
 
 struct txn_user {
     struct txn_user *next;
+    uint64_t txn_count;
     char name[NAME_BYTES];
 };
 
@@ -77,7 +78,7 @@ void txn_list_remove(struct txn_list *list, struct txn *txn);
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
 /* Removes the first finished transaction and frees it. */
 void txn_table_evict(struct txn_table *txns);
-/* Interns a user name. The result lives as long as the table. */
+/* Interns the user name of one transaction. The result lives until that leaves the table. */
 const char *txn_table_user(struct txn_table *txns, const char *name);
 
 /* Indexes the request that began a transaction or started one of its loads. Ignores a zero key. */

@@ -360,6 +360,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         call->command.load_start = (struct command_load_start){
             .key = key, .txn = message->join, .intent = load_intent_copy(&message->intent)};
         call->command.load_start.intent.full_plan = message->all_partitions;
+        memcpy(call->command.user, message->user, sizeof message->user);
         memcpy(call->command.load_start.db, message->db, sizeof message->db);
         memcpy(call->command.load_start.table, message->table, sizeof message->table);
     } else {
@@ -544,6 +545,7 @@ static void propose_2pc(struct txn_call *call)
     } else {
         struct command_finish *finish = &call->command.finish;
 
+        memcpy(call->command.user, message->user, sizeof message->user);
         finish->key = key;
         finish->txn = call->target.txn;
         finish->db = call->target.db;

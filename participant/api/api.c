@@ -8,7 +8,6 @@
 #include "common/base/check.h"
 #include "common/base/metrics.h"
 #include "common/http/http_router.h"
-#include "common/net/auth.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_query.h"
 #include "participant/api/api_tablets.h"
@@ -23,75 +22,47 @@ static void respond_buf(struct http_exchange *exchange, int status, struct buf *
     buf_close(body);
 }
 
-/* Returns true if the node has joined and the credentials are valid; otherwise responds with an
- * error. Loads have their own checks, with Doris's messages. */
-static bool may_read(struct api *api, struct http_exchange *exchange)
-{
-    struct auth_basic basic;
-    struct tg_errmsg msg = {{0}};
-    int err = auth_parse_basic(
-        http_request_header(http_exchange_request(exchange), "authorization"), &basic, &msg);
-
-    if (!api->joined)
-        api_respond_error(exchange, TG_BUSY, "node has not joined the cluster yet");
-    else if (err != 0)
-        api_respond_error(exchange, TG_DENIED, msg.text);
-    else if (strcmp(basic.user, "root") != 0 ||
-             !auth_equal(basic.password, strlen(basic.password), api->root_password,
-                         strlen(api->root_password)))
-        api_respond_error(exchange, TG_DENIED, "Access denied");
-    else
-        return true;
-    return false;
-}
-
 static void get_scan(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_read(api->loop, api->read, READ_SCAN, exchange, params);
+    api_read(api->loop, api->read, api->login.guard, READ_SCAN, exchange, params);
 }
 
 static void get_get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_read(api->loop, api->read, READ_GET, exchange, params);
+    api_read(api->loop, api->read, api->login.guard, READ_GET, exchange, params);
 }
 
 static void get_range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_read(api->loop, api->read, READ_RANGE, exchange, params);
+    api_read(api->loop, api->read, api->login.guard, READ_RANGE, exchange, params);
 }
 
 static void get_changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_read(api->loop, api->read, params->count > 1 ? READ_CHANGES : READ_DB_CHANGES, exchange,
-                 params);
+    api_read(api->loop, api->read, api->login.guard,
+             params->count > 1 ? READ_CHANGES : READ_DB_CHANGES, exchange, params);
 }
 
 static void get_history(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_read(api->loop, api->read, READ_HISTORY, exchange, params);
+    api_read(api->loop, api->read, api->login.guard, READ_HISTORY, exchange, params);
 }
 
 static void post_plan(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
 
-    if (may_read(api, exchange))
-        api_plan(&api->connectors, "root", exchange, params);
+    api_plan(&api->connectors, params->user, exchange, params);
 }
 
 /* ---- _timeline: forwarded to the leader ---- */
@@ -140,8 +111,6 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
     struct timeline_call *call;
     struct buf header = BUF_INIT;
 
-    if (!may_read(api, exchange))
-        return;
     if (strlen(params->value[0]) >= sizeof message.db ||
         (params->count > 1 && strlen(params->value[1]) >= sizeof message.table)) {
         api_respond_error(exchange, TG_NOT_FOUND, "database or table name is too long");
@@ -150,7 +119,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
     strcpy(message.db, params->value[0]);
     if (params->count > 1)
         strcpy(message.table, params->value[1]);
-    strcpy(message.user, "root");
+    memcpy(message.user, params->user, sizeof message.user);
     buf_append_str(&message.text, http_exchange_request(exchange)->query);
     msg_query_encode(&message, &header);
     msg_query_close(&message);
@@ -204,8 +173,6 @@ static void get_tablets(void *ctx, struct http_exchange *exchange, const struct 
     struct buf body = BUF_INIT;
 
     (void)params;
-    if (!may_read(api, exchange))
-        return;
     int err = api_tablets_print(api->tablets, http_exchange_request(exchange)->query, &body);
     if (err == 0) {
         respond_buf(exchange, 200, &body);
@@ -221,8 +188,6 @@ static void get_scrub(void *ctx, struct http_exchange *exchange, const struct ht
     struct buf body = BUF_INIT;
 
     (void)params;
-    if (!may_read(api, exchange))
-        return;
     api_scrub_print(api->scrubber, &body);
     respond_buf(exchange, 200, &body);
 }
@@ -232,8 +197,7 @@ static void get_rowsets(void *ctx, struct http_exchange *exchange, const struct 
     struct api *api = ctx;
 
     (void)params;
-    if (may_read(api, exchange))
-        api_rowsets_respond(api->rowsets, exchange);
+    api_rowsets_respond(api->rowsets, exchange);
 }
 
 static void get_root(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -258,33 +222,55 @@ static void get_metrics(void *ctx, struct http_exchange *exchange, const struct 
     buf_close(&body);
 }
 
+/* Loads have Doris's denials, and their own response until the node has joined. */
+static bool admit(void *ctx, struct http_exchange *exchange, const struct http_route *route,
+                  struct http_params *params)
+{
+    struct api *api = ctx;
+    const bool is_load = route->handle == put_stream_load, is_2pc = route->handle == put_2pc;
+    struct tg_errmsg msg;
+    int err = api->joined || is_load || is_2pc || route->need == NEED_NOTHING
+                  ? http_login_check(&api->login, http_exchange_request(exchange), route->need,
+                                     params, &msg)
+                  : tg_fail(&msg, TG_BUSY, "node has not joined the cluster yet");
+    const bool is_denied = err == TG_DENIED || err == TG_REFUSED;
+
+    if (is_denied && is_load)
+        api_load_deny(api->load, exchange, msg.text);
+    else if (is_denied && is_2pc)
+        api_load_deny_2pc(exchange, msg.text);
+    else if (err != 0)
+        http_login_refuse(exchange, err, msg.text);
+    return err == 0;
+}
+
 static const struct http_route routes[] = {
-    {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY},
-    {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY},
-    {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY},
-    {"GET", "/api/_load_error_log", get_error_log, HTTP_ANY_BODY},
-    {"GET", "/api/nodes/{id}/_load_error_log", get_error_log, HTTP_ANY_BODY},
-    {"HEAD", "/api/_load_error_log", get_error_log, HTTP_ANY_BODY},
-    {"HEAD", "/api/nodes/{id}/_load_error_log", get_error_log, HTTP_ANY_BODY},
-    {"GET", "/api/health", get_health, HTTP_ANY_BODY},
-    {"GET", "/api/_tablets", get_tablets, HTTP_NO_BODY},
-    {"GET", "/api/_rowsets", get_rowsets, HTTP_NO_BODY},
-    {"GET", "/api/_scrub", get_scrub, HTTP_NO_BODY},
-    {"GET", "/api/{db}/_timeline", get_timeline, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_scan", get_scan, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_get", get_get, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_range", get_range, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_changes", get_changes, HTTP_NO_BODY},
-    {"GET", "/api/{db}/_changes", get_changes, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_history", get_history, HTTP_NO_BODY},
-    {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY},
-    {"POST", "/api/{db}/{table}/_query_plan", post_plan, HTTP_ANY_BODY},
-    {"GET", "/metrics", get_metrics, HTTP_ANY_BODY},
-    {"GET", "/", get_root, HTTP_ANY_BODY},
-    {"HEAD", "/", get_root, HTTP_ANY_BODY},
+    {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD},
+    {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB},
+    {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB},
+    {"GET", "/api/_load_error_log", get_error_log, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/nodes/{id}/_load_error_log", get_error_log, HTTP_ANY_BODY, NEED_NOTHING},
+    {"HEAD", "/api/_load_error_log", get_error_log, HTTP_ANY_BODY, NEED_NOTHING},
+    {"HEAD", "/api/nodes/{id}/_load_error_log", get_error_log, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/health", get_health, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/api/_tablets", get_tablets, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/_rowsets", get_rowsets, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/_scrub", get_scrub, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/{db}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
+    {"GET", "/api/{db}/{table}/_scan", get_scan, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_get", get_get, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_range", get_range, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_changes", get_changes, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/_changes", get_changes, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_history", get_history, HTTP_NO_BODY, PRIV_SELECT},
+    {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
+    {"POST", "/api/{db}/{table}/_query_plan", post_plan, HTTP_ANY_BODY, PRIV_SELECT | VERSIONED},
+    {"GET", "/metrics", get_metrics, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
+    {"HEAD", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
 };
 
 void api_on_request(void *ctx, struct http_exchange *exchange)
 {
-    http_router_dispatch(routes, sizeof routes / sizeof routes[0], ctx, exchange);
+    http_router_dispatch(routes, sizeof routes / sizeof routes[0], admit, ctx, exchange);
 }

@@ -7,6 +7,7 @@
 
 #include "common/http/http_server.h"
 #include "common/leader/leader_client.h"
+#include "common/login/http_login.h"
 #include "participant/api/api_load.h"
 #include "participant/api/api_plan.h"
 #include "participant/api/api_read.h"
@@ -22,7 +23,7 @@ struct api {
     struct tablet_set *tablets;
     struct api_rowsets *rowsets;
     struct scrubber *scrubber;
-    const char *root_password;
+    struct http_login login;
     bool joined;                         /* until set, reads and the health check return 503 */
     void (*refresh_metrics)(void *data); /* optional; updates gauges before /metrics is printed */
     void *refresh_data;

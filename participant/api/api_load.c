@@ -20,6 +20,7 @@
 #include "participant/ingest/load.h"
 
 #define INVALID   "[INVALID_ARGUMENT]"
+#define DETAIL    "TStatus: errCode = 2, detailMessage = "
 #define JSON_TYPE "application/json;charset=utf-8"
 
 enum {
@@ -38,25 +39,6 @@ struct api_load {
 };
 
 /* ---- Request validation ---- */
-
-static int authenticate(const struct api_load *api, const struct http_request *request,
-                        char user[NAME_BYTES], struct tg_errmsg *msg)
-{
-    const char *password = api->options.root_password;
-    struct auth_basic basic;
-    struct tg_errmsg cause = {{0}};
-
-    if (auth_parse_basic(http_request_header(request, "authorization"), &basic, &cause) != 0)
-        return tg_fail(msg, TG_DENIED, "[NOT_AUTHORIZED]%s", cause.text);
-    snprintf(user, NAME_BYTES, "%.*s", NAME_BYTES - 1, basic.user);
-    if (strcmp(basic.user, "root") == 0 &&
-        auth_equal(basic.password, strlen(basic.password), password, strlen(password)))
-        return 0;
-    return tg_fail(msg, TG_DENIED,
-                   "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = Access denied for user "
-                   "'%s@%s' (using password: %s)",
-                   basic.user, request->peer, basic.password[0] != 0 ? "YES" : "NO");
-}
 
 static int check_framing(const struct http_request *request, struct tg_errmsg *msg)
 {
@@ -312,14 +294,26 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
     choose_base_url(api, http, upload->base_url);
     /* Parse the options first because every response echoes some, but report their errors last. */
     int options_err = read_options(http, label, &upload->options, msg);
-    int err = authenticate(api, http, upload->user, msg);
-    if (err == 0)
-        err = check_framing(http, msg);
+    int err = check_framing(http, msg);
     if (err == 0)
         err = options_err;
     if (err == 0 && http->framing == HTTP_BODY_LENGTH) /* the load checks again as it reads */
         err = load_check_size(&api->context, &upload->options, http->content_length, msg);
     return err;
+}
+
+void api_load_deny(struct api_load *api, struct http_exchange *exchange, const char *reason)
+{
+    struct upload upload = {.exchange = exchange};
+    struct load_result result = {.status = LOAD_FAIL};
+    struct tg_errmsg ignored = {{0}};
+
+    parse_upload(api, http_exchange_request(exchange), &upload, &ignored);
+    snprintf(result.message, sizeof result.message, "%s%s",
+             strcmp(reason, AUTH_NO_BASIC) == 0 ? "[NOT_AUTHORIZED]" : "[ANALYSIS_ERROR]" DETAIL,
+             reason);
+    respond_load(&upload, &result);
+    load_options_close(&upload.options);
 }
 
 void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
@@ -347,6 +341,7 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
     body_queue_init(&upload->queue, api->options.clock, request.size_hint, post_resume, upload);
+    memcpy(upload->user, params->user, sizeof upload->user);
     memcpy(upload->db, params->value[0], sizeof upload->db);
     memcpy(upload->table, params->value[1], sizeof upload->table);
     if (parse_upload(api, http, upload, &msg) != 0) {
@@ -411,14 +406,20 @@ static void on_2pc_reply(void *data, const struct rpc_reply *response)
     free(pending);
 }
 
+void api_load_deny_2pc(struct http_exchange *exchange, const char *reason)
+{
+    struct msg_txn_2pc_reply reply = {.status = "ANALYSIS_ERROR"};
+
+    snprintf(reply.msg, sizeof reply.msg, DETAIL "%s", reason);
+    respond_2pc(exchange, &(struct msg_txn_2pc){0}, &reply);
+}
+
 void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
     struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal = {0};
-    struct tg_errmsg msg = {{0}};
-    char user[NAME_BYTES] = "";
     struct buf header = BUF_INIT;
     struct txn_request *pending = calloc(1, sizeof *pending);
 
@@ -428,18 +429,11 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     }
     http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,
                               &headers.error);
-    bool valid = txn_2pc_request(params->value[0], user, &headers, &pending->message, &refusal);
-    if (authenticate(api, http, user, &msg) != 0) {
-        const char *text = strchr(msg.text, ']'); /* skip the [STATUS] prefix */
-        txn_2pc_set_error(&refusal, "ANALYSIS_ERROR", text != NULL ? text + 1 : msg.text);
-        valid = false;
-    }
-    if (!valid) {
+    if (!txn_2pc_request(params->value[0], params->user, &headers, &pending->message, &refusal)) {
         respond_2pc(exchange, &pending->message, &refusal);
         free(pending);
         return;
     }
-    memcpy(pending->message.user, user, sizeof user);
     /* A nonzero random request key makes retries idempotent. */
     do {
         pending->message.request_hi = random_u64(api->options.random);

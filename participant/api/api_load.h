@@ -29,7 +29,6 @@ struct api_load_options {
     struct store *store;
     struct live_requests *requests;
     const struct node_identity *identity;
-    const char *root_password;
     const char *error_log_dir;   /* created if missing */
     uint64_t loads_max;          /* concurrent loads */
     uint64_t load_memory_bytes;  /* memtable limit of one load */
@@ -51,13 +50,16 @@ void api_load_set_address(struct api_load *api, const char *address, bool https)
 /* For metrics, and for loads from other sources. */
 struct load_context *api_load_context(struct api_load *api);
 
-/* Route handlers. They do their own authentication. */
+/* Route handlers. */
 /* params: database, table. */
 void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
                           const struct http_params *params);
 /* params: database. */
 void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params);
+/* Doris's responses to a request that fails its access check. */
+void api_load_deny(struct api_load *api, struct http_exchange *exchange, const char *reason);
+void api_load_deny_2pc(struct http_exchange *exchange, const char *reason);
 /* Unauthenticated, as in Doris. */
 void api_load_error_log(struct api_load *api, struct http_exchange *exchange,
                         const struct http_params *params);

@@ -23,6 +23,8 @@ static const char *const CONTENT_TYPES[] = {
 struct http_read {
     struct read_request request;
     struct read_stream *stream;
+    struct guard *guard; /* NULL unless it is a feed */
+    char user[NAME_BYTES];
 };
 
 static void print_error(int err, const char *message, struct buf *out)
@@ -91,6 +93,14 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
     read_stream_headers(read->stream, CONTENT_TYPES[read->request.format], headers);
 }
 
+/* A feed waits for changes, so it could return some that were committed after a REVOKE. */
+static int check_access(const struct http_read *read, struct tg_errmsg *msg)
+{
+    return read->guard == NULL ? 0
+                               : guard_check(read->guard, read->user, PRIV_SELECT, read->request.db,
+                                             read->request.table, msg);
+}
+
 /* Arrow's readers accept a stream that ends between messages, and do not see the HTTP error behind a
  * pipe or a file. So the last byte of a message waits for the next one, or for the end marker. */
 static int write_chunk(void *data, struct buf *text)
@@ -98,8 +108,10 @@ static int write_chunk(void *data, struct buf *text)
     struct http_read *read = data;
     bool holds_back = read->request.format == RESULT_ARROW;
     uint8_t last = holds_back ? text->data[--text->len] : 0;
-    int err = read_stream_write(read->stream, text, READ_AHEAD_BYTES, READ_STALL_MS);
+    int err = check_access(read, NULL);
 
+    if (err == 0)
+        err = read_stream_write(read->stream, text, READ_AHEAD_BYTES, READ_STALL_MS);
     if (holds_back)
         buf_append_u8(text, last);
     return err;
@@ -121,6 +133,9 @@ static void on_done(void *data, int err, const char *message, struct buf *rest)
     struct http_read *read = data;
     struct buf body = BUF_INIT;
 
+    struct tg_errmsg denial;
+    if (err == 0 && (err = check_access(read, &denial)) != 0)
+        message = denial.text;
     if (err == 0) {
         read_stream_end(read->stream, rest);
     } else {
@@ -130,8 +145,8 @@ static void on_done(void *data, int err, const char *message, struct buf *rest)
     free_read(read);
 }
 
-void api_read(struct loop *loop, struct read_service *service, enum read_kind kind,
-              struct http_exchange *exchange, const struct http_params *params)
+void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
+              enum read_kind kind, struct http_exchange *exchange, const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
     struct http_read *read = malloc(sizeof *read);
@@ -154,6 +169,8 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
     }
     if (read->request.where.root != NULL)
         read->request.now_us = clock_wall_us(clock_system());
+    read->guard = kind == READ_CHANGES || kind == READ_DB_CHANGES ? guard : NULL;
+    memcpy(read->user, params->user, sizeof read->user);
     struct read_sink sink = {.describe = set_headers,
                              .write = write_chunk,
                              .stop = read_stream_stop(read->stream),

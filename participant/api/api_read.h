@@ -7,11 +7,14 @@
 #define TG_PARTICIPANT_API_API_READ_H
 
 #include "common/http/http_router.h"
+#include "common/login/guard.h"
 #include "participant/read/read_service.h"
 
-/* Handles an authenticated request, on the loop. params: database, table. */
-void api_read(struct loop *loop, struct read_service *service, enum read_kind kind,
-              struct http_exchange *exchange, const struct http_params *params);
+/* Handles an authenticated request, on the loop. params: database, table. Unless guard is NULL, a
+ * feed checks the privilege again before it sends changes. */
+void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
+              enum read_kind kind, struct http_exchange *exchange,
+              const struct http_params *params);
 
 /* Responds with err's HTTP status and {"msg":"Error","code":status,"data":message,"count":0}. */
 void api_respond_error(struct http_exchange *exchange, int err, const char *message);

@@ -37,11 +37,12 @@ static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_tab
                  const struct msg_read_point_reply *point)
 {
     const uint64_t now_s = clock_wall_us(clock_system()) / 1000000;
-    struct msg_query request = {.kind = QUERY_HOLD_SET, .user = "root"};
+    struct msg_query request = {.kind = QUERY_HOLD_SET};
     struct msg_query_reply reply = {0};
     struct buf header = BUF_INIT;
     struct tg_errmsg msg;
 
+    memcpy(request.user, job->ctx.session->user, sizeof request.user);
     memcpy(request.db, name->db, sizeof request.db);
     memcpy(request.table, name->table, sizeof request.table);
     buf_printf(&request.text, "name=" SCAN_HOLD_PREFIX "%" PRIu64 "&ttl=%" PRIu64,
@@ -64,13 +65,13 @@ static bool refuse(struct dml_context *ctx)
                     "or UNION; apply those in the engine");
 }
 
-static bool parse(struct dml_context *ctx, struct slice sql, struct dml_statement *s)
+static bool parse(struct sql_job *job, struct slice sql, struct dml_statement *s)
 {
-    if (!dml_parse(ctx, sql, s))
+    if (!sql_job_parse(job, sql, s))
         return false;
     if (s->kind != DML_SELECT || s->table_count != 1 || s->outer.items.count > 0 ||
         s->selects->order.limit != DML_NO_LIMIT || s->selects->order.offset > 0)
-        return refuse(ctx);
+        return refuse(&job->ctx);
     return true;
 }
 
@@ -83,7 +84,7 @@ bool planned_query_open(struct sql_job *job, uint64_t plan_ttl_s, const struct q
     struct msg_read_point_reply *point = &query->table.snapshot.point;
 
     job->ctx.env.now_us = plan->now_us;
-    if (!parse(&job->ctx, buf_slice(&plan->sql), &query->statement))
+    if (!parse(job, buf_slice(&plan->sql), &query->statement))
         return false;
     name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
     if (!sql_table_open(job, name, &query->table, &query->description))
@@ -248,7 +249,7 @@ void query_plan_create(struct sql_job *job, uint64_t plan_ttl_s, const char *tab
     struct planner p = {.job = job};
 
     json_writer_init(&p.out, json, 0);
-    if (parse(&job->ctx, buf_slice(sql), &p.query.statement) && list_backends(&p) &&
+    if (parse(job, buf_slice(sql), &p.query.statement) && list_backends(&p) &&
         open_table(&p, plan_ttl_s, table))
         print_plan(&p, sql);
     dml_check(&job->ctx, json->err);

@@ -3,6 +3,7 @@
 #include "participant/connector/thrift_server.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 #include <utlist.h>
@@ -195,16 +196,33 @@ static bool make_room(struct thrift_server *server)
     return false;
 }
 
+static bool copy_text(struct slice text, char *out, size_t cap)
+{
+    snprintf(out, cap, "%.*s", (int)text.len, text.len > 0 ? (const char *)text.data : "");
+    return strlen(out) == text.len;
+}
+
+static int log_in(struct connection *c, const struct thrift_request *request, char user[NAME_BYTES],
+                  struct tg_errmsg *msg)
+{
+    char password[PASSWORD_LENGTH_MAX + 1], peer[HOST_BYTES];
+
+    if (!copy_text(request->user, user, NAME_BYTES) || user[0] == 0 ||
+        !copy_text(request->password, password, sizeof password))
+        return tg_fail(msg, TG_DENIED, "Access denied; the user or password is missing or invalid");
+    tcp_peer(&c->socket, peer, sizeof peer);
+    return guard_login(c->server->node->sql.guard, user, password, peer, msg);
+}
+
 static void open_scanner(struct connection *c, const struct thrift_request *request)
 {
     struct thrift_server *server = c->server;
-    const char *password = server->options.root_password;
+    char user[NAME_BYTES];
     struct tg_errmsg msg;
     uint8_t random[16];
 
-    if (!slice_equal_str(request->user, "root") ||
-        !auth_equal(request->password.data, request->password.len, password, strlen(password))) {
-        fail(c, "Access denied");
+    if (log_in(c, request, user, &msg) != 0) {
+        fail(c, msg.text);
         return;
     }
     c->is_authenticated = true;
@@ -214,7 +232,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         return;
     }
     struct scanner *s = tg_must_calloc(1, sizeof *s);
-    if (scan_job_start(server->node, request, "root", take_output, s, &s->cursor, &msg) != 0) {
+    if (scan_job_start(server->node, request, user, take_output, s, &s->cursor, &msg) != 0) {
         fail(c, msg.text);
         free(s);
         return;

@@ -15,7 +15,6 @@ struct thrift_server_options {
     uint16_t port;            /* 0 picks a free one */
     unsigned connections_max; /* also limits the scanners */
     uint64_t idle_ms;
-    const char *root_password;
 };
 
 /* Borrows `node` and the options' pointers. Fails as tcp_listen does. */

@@ -1,11 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
 #include "participant/sql/sql_job.h"
+#include "common/base/check.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
 
 enum { LEADER_TIMEOUT_MS = 10000 };
+
+bool sql_job_parse(struct sql_job *job, struct slice text, struct dml_statement *statement)
+{
+    /* The row count of a DELETE tells what its condition matched. */
+    static const uint32_t needs[] = {[DML_SELECT] = PRIV_SELECT,
+                                     [DML_INSERT] = PRIV_LOAD,
+                                     [DML_DELETE] = PRIV_SELECT | PRIV_LOAD};
+    struct dml_context *ctx = &job->ctx;
+
+    if (!dml_parse(ctx, text, statement))
+        return false;
+    TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
+    for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++)
+        ctx->err = guard_check(job->node->guard, ctx->session->user, needs[statement->kind],
+                               statement->tables[i].db, statement->tables[i].table, &ctx->msg);
+    return ctx->err == 0;
+}
 
 void sql_job_cancel(struct sql_job *job)
 {

@@ -6,6 +6,7 @@
 
 #include "common/base/completion.h"
 #include "common/dml/select.h"
+#include "common/login/guard.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
 
@@ -17,6 +18,7 @@ struct sql_resources {
     struct load_context *loads;
     struct leader_client *leader;
     struct dml_memory *memory;
+    struct guard *guard;
 };
 
 struct sql_job {
@@ -28,6 +30,9 @@ struct sql_job {
 
 /* Loop only, and does not block. A load whose rows are written still commits. */
 void sql_job_cancel(struct sql_job *job);
+
+/* dml_parse(), and a check of the user's privileges on every table of the statement. */
+bool sql_job_parse(struct sql_job *job, struct slice text, struct dml_statement *statement);
 
 /* One version of a table. It must not move, and may be closed while all zero. */
 struct sql_table {

@@ -138,7 +138,7 @@ static void run_statement(struct sql_cursor *base)
     struct dml_context *ctx = &c->base.job.ctx;
     struct dml_statement statement = {0};
 
-    if (dml_parse(ctx, buf_slice(&c->open.text), &statement)) {
+    if (sql_job_parse(&c->base.job, buf_slice(&c->open.text), &statement)) {
         if (statement.kind == DML_INSERT)
             ctx->env.random = random_system();
         if (statement.kind == DML_SELECT)

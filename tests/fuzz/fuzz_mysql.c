@@ -55,7 +55,7 @@ static struct buf converse(struct slice input, size_t step)
     struct mysql_host host = {.start = start,
                               .kill = kill_connection,
                               .data = &statement,
-                              .root_password = "",
+                              .guard = guard_open("", clock_system()),
                               .peer = "::1"};
     struct mysql_session session;
     struct random_seeded random;
@@ -74,6 +74,7 @@ static struct buf converse(struct slice input, size_t step)
         } while (session.out.bytes.len > 0);
     }
     mysql_session_close(&session);
+    guard_close(host.guard);
     msg_query_close(&statement);
     return output;
 }

@@ -301,3 +301,21 @@ def test_a_tls_cluster_opens_the_port_only_on_request(cluster):
     participant.start()
     tide.wait_until("the port is known", lambda: make_plan(c)["status"] == 200)
     assert len(read(make_plan(c))) == len(rows)
+
+
+def test_limited_user(cluster):
+    c = start(cluster, 1, 1)
+    c.create_table("secret", "k INT")
+    rows = load(c, 1)
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV ON d.t TO ann")
+    auth, ann = tide.basic_auth("ann", "pw"), dict(user="ann", password="pw")
+    schema = tide.request(c.address(), "GET", "/api/d/t@version=1/_schema", auth=auth)
+    assert schema.json()["code"] == 0
+    plan = make_plan(c, table="t@version=1", auth=auth)
+    assert read(plan, **ann) == rows
+    with pytest.raises(ScanError, match="SELECT_PRIV ON d.secret"):
+        read(make_plan(c, table="secret"), **ann)
+    c.sql("REVOKE SELECT_PRIV ON d.t FROM ann")
+    with pytest.raises(ScanError, match="SELECT_PRIV ON d.t"):
+        read(plan, **ann)

@@ -241,25 +241,25 @@ static void handle_params(void *ctx, struct http_exchange *exchange,
 }
 
 static const struct http_route routes[] = {
-    {"PUT", "/echo", handle_echo, HTTP_ANY_BODY},
-    {"POST", "/echo", handle_echo, HTTP_ANY_BODY},
-    {"GET", "/echo", handle_echo, HTTP_ANY_BODY},
-    {"PUT", "/slow", handle_slow, HTTP_ANY_BODY},
-    {"PUT", "/redirect", handle_redirect, HTTP_ANY_BODY},
-    {"*", "/late", handle_late, HTTP_ANY_BODY},
-    {"PUT", "/late_read", handle_late_read, HTTP_ANY_BODY},
-    {"PUT", "/first_piece", handle_first_piece, HTTP_ANY_BODY},
-    {"PUT", "/drop", handle_drop, HTTP_ANY_BODY},
-    {"PUT", "/stall", handle_stall, HTTP_ANY_BODY},
-    {"*", "/abort", handle_abort, HTTP_ANY_BODY},
-    {"GET", "/stream", handle_stream, HTTP_ANY_BODY},
-    {"GET", "/broken_stream", handle_broken_stream, HTTP_ANY_BODY},
-    {"GET", "/api/{db}/{table}/_scan", handle_params, HTTP_ANY_BODY},
+    {"PUT", "/echo", handle_echo, HTTP_ANY_BODY, 0},
+    {"POST", "/echo", handle_echo, HTTP_ANY_BODY, 0},
+    {"GET", "/echo", handle_echo, HTTP_ANY_BODY, 0},
+    {"PUT", "/slow", handle_slow, HTTP_ANY_BODY, 0},
+    {"PUT", "/redirect", handle_redirect, HTTP_ANY_BODY, 0},
+    {"*", "/late", handle_late, HTTP_ANY_BODY, 0},
+    {"PUT", "/late_read", handle_late_read, HTTP_ANY_BODY, 0},
+    {"PUT", "/first_piece", handle_first_piece, HTTP_ANY_BODY, 0},
+    {"PUT", "/drop", handle_drop, HTTP_ANY_BODY, 0},
+    {"PUT", "/stall", handle_stall, HTTP_ANY_BODY, 0},
+    {"*", "/abort", handle_abort, HTTP_ANY_BODY, 0},
+    {"GET", "/stream", handle_stream, HTTP_ANY_BODY, 0},
+    {"GET", "/broken_stream", handle_broken_stream, HTTP_ANY_BODY, 0},
+    {"GET", "/api/{db}/{table}/_scan", handle_params, HTTP_ANY_BODY, 0},
 };
 
 static void on_request(void *ctx, struct http_exchange *exchange)
 {
-    http_router_dispatch(routes, sizeof routes / sizeof routes[0], ctx, exchange);
+    http_router_dispatch(routes, sizeof routes / sizeof routes[0], NULL, ctx, exchange);
 }
 
 static void *http_fixture_run(void *data)

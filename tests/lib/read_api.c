@@ -83,40 +83,40 @@ static void scan(void *ctx, struct http_exchange *exchange, const struct http_pa
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, READ_SCAN, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, READ_SCAN, exchange, params);
 }
 
 static void get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, READ_GET, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, READ_GET, exchange, params);
 }
 
 static void range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, READ_RANGE, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, READ_RANGE, exchange, params);
 }
 
 static void changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, READ_CHANGES, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, READ_CHANGES, exchange, params);
 }
 
 static void on_request(void *ctx, struct http_exchange *exchange)
 {
     static const struct http_route routes[] = {
-        {"GET", "/api/{db}/{table}/_scan", scan, HTTP_NO_BODY},
-        {"GET", "/api/{db}/{table}/_get", get, HTTP_NO_BODY},
-        {"GET", "/api/{db}/{table}/_range", range, HTTP_NO_BODY},
-        {"GET", "/api/{db}/{table}/_changes", changes, HTTP_NO_BODY},
+        {"GET", "/api/{db}/{table}/_scan", scan, HTTP_NO_BODY, 0},
+        {"GET", "/api/{db}/{table}/_get", get, HTTP_NO_BODY, 0},
+        {"GET", "/api/{db}/{table}/_range", range, HTTP_NO_BODY, 0},
+        {"GET", "/api/{db}/{table}/_changes", changes, HTTP_NO_BODY, 0},
     };
 
-    http_router_dispatch(routes, sizeof routes / sizeof routes[0], ctx, exchange);
+    http_router_dispatch(routes, sizeof routes / sizeof routes[0], NULL, ctx, exchange);
 }
 
 static void open_on_loop(void *data)

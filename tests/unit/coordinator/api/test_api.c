@@ -93,7 +93,7 @@ static int open_fixture(void **state, bool strict)
                                     .peer_count = 1};
     f->dispatch.peers[0].id = FAKE_CONSENSUS_ID;
     assert_int_equal(leader_link_open(&f->link, f->loop, &f->dispatch, "s", &msg), 0);
-    f->options = (struct api_options){.root_password = PASSWORD,
+    f->options = (struct api_options){.login.guard = guard_open(PASSWORD, clock_system()),
                                       .strict_expect = strict,
                                       .call_timeout_ms = 300,
                                       .txn_timeout_ms = 300};
@@ -156,6 +156,7 @@ static int teardown(void **state)
     pthread_join(f->thread, NULL);
     loop_close(f->loop);
     health_close(&f->health);
+    guard_close(f->options.login.guard);
     free(f);
     return 0;
 }

@@ -139,7 +139,7 @@ static void start_query(struct fixture *f, enum query_kind kind, const char *tex
     struct query_context context = {.consensus = f->scene.consensus,
                                     .archive = &f->archive.store,
                                     .clock = &f->scene.clock.clock};
-    struct msg_query message = {.kind = kind, .db = "d"};
+    struct msg_query message = {.kind = kind, .user = "root", .db = "d"};
 
     strcpy(message.label, text);
     buf_printf(&message.text, "SHOW TRANSACTION %s", text);

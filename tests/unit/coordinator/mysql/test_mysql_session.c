@@ -40,7 +40,8 @@ static int response(struct mysql_session *s)
 static int log_in(struct mysql_session *s, const char *root_password)
 {
     static const uint8_t login[38] = {0x00, 0x82, [32] = 'r', 'o', 'o', 't'};
-    struct mysql_host host = {.start = start, .root_password = root_password, .peer = "::1"};
+    struct mysql_host host = {
+        .start = start, .guard = guard_open(root_password, clock_system()), .peer = "::1"};
 
     mysql_session_init(s, 1, &host, random_system());
     assert_int_equal(response(s), 0);
@@ -58,6 +59,7 @@ static void test_nothing_runs_after_a_failed_login(void **state)
     assert_false(s.running);
     assert_int_equal(s.out.bytes.len, 0);
     mysql_session_close(&s);
+    guard_close(s.host.guard);
 }
 
 static void test_rollback_fails_if_rows_may_be_stored(void **state)
@@ -83,6 +85,7 @@ static void test_rollback_fails_if_rows_may_be_stored(void **state)
         assert_int_equal(response(&s), cases[i].rollback);
     }
     mysql_session_close(&s);
+    guard_close(s.host.guard);
 }
 
 static void test_an_error_after_rows_is_not_an_end(void **state)
@@ -98,6 +101,7 @@ static void test_an_error_after_rows_is_not_an_end(void **state)
     mysql_session_done(&s, &(struct sql_outcome){.err = TG_UNREACHABLE, .message = "gone"});
     assert_int_equal(response(&s), ER_UNKNOWN_ERROR);
     mysql_session_close(&s);
+    guard_close(s.host.guard);
 }
 
 static void test_a_client_that_does_not_read_is_bounded(void **state)
@@ -112,6 +116,7 @@ static void test_a_client_that_does_not_read_is_bounded(void **state)
         assert_true(s.in.len <= MYSQL_INPUT_MAX);
     }
     mysql_session_close(&s);
+    guard_close(s.host.guard);
 }
 
 static void start_tls(void *data, struct slice received)

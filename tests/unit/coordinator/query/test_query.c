@@ -82,7 +82,7 @@ static void start(struct fixture *f, enum query_kind kind, const char *table, co
                                     .clock = &f->scene.clock.clock,
                                     .waits = &f->waits,
                                     .self = FAKE_CONSENSUS_ID};
-    struct msg_query message = {.kind = kind, .db = "d"};
+    struct msg_query message = {.kind = kind, .user = "root", .db = "d"};
 
     strcpy(message.table, table);
     strcpy(message.label, label);
@@ -269,7 +269,7 @@ static void test_unknown_outcome(void **state)
     struct fixture *f = *state;
     struct query_context context = {
         .consensus = f->scene.consensus, .health = &f->health, .clock = &f->scene.clock.clock};
-    struct msg_query message = {.kind = QUERY_STATEMENT, .db = "d"};
+    struct msg_query message = {.kind = QUERY_STATEMENT, .user = "root", .db = "d"};
     struct response response = {0};
 
     buf_append_str(&message.text, "DROP TABLE t");

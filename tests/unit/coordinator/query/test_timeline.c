@@ -93,7 +93,7 @@ static void start_query(const char *table, const char *parameters)
 {
     struct query_context context = {
         .consensus = f.scene.consensus, .clock = &f.scene.clock.clock, .archive = &f.archive.store};
-    struct msg_query message = {.kind = QUERY_TIMELINE, .db = "d"};
+    struct msg_query message = {.kind = QUERY_TIMELINE, .user = "root", .db = "d"};
 
     snprintf(message.table, sizeof message.table, "%s", table);
     buf_append_str(&message.text, parameters);

@@ -173,7 +173,8 @@ static int query(struct fixture *f, enum query_kind kind, const char *text)
                                     .health = &f->health,
                                     .clock = &f->scene.clock.clock,
                                     .waits = &f->waits};
-    struct msg_query message = {.kind = kind, .db = "d", .table = "t", .request_hi = f->key};
+    struct msg_query message = {
+        .kind = kind, .user = "root", .db = "d", .table = "t", .request_hi = f->key};
 
     f->responded = false;
     buf_append_str(&message.text, text);

@@ -1,0 +1,207 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The only place where a password is checked. */
+#include "common/login/guard.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/metrics.h"
+#include "common/base/random.h"
+#include "common/login/throttle.h"
+#include "common/net/log_throttle.h"
+#include "common/proto/msg_query.h"
+
+struct guard {
+    struct clock *clock;
+    struct user root;
+    uint8_t hash_key[crypto_shorthash_KEYBYTES];
+    struct metric *failures, *throttled;
+
+    pthread_mutex_t lock; /* for the following */
+    struct users users;
+    uint64_t expires_ms;
+    struct throttle throttle;
+};
+
+struct attempt {
+    const char *user, *peer;
+    struct slice secret;  /* a NUL-terminated password, or the response to the nonce */
+    const uint8_t *nonce; /* MySQL only */
+    uint64_t id;          /* the result */
+};
+
+struct guard *guard_open(const char *root_password, struct clock *clock)
+{
+    struct guard *guard = tg_must_calloc(1, sizeof *guard);
+
+    guard->clock = clock;
+    if (!password_hash_parse(root_password, &guard->root.password))
+        guard->root.password = password_hash_of(root_password);
+    random_fill(random_system(), guard->hash_key, sizeof guard->hash_key);
+    guard->failures = metric_counter("tidegate_login_failures_total",
+                                     "Logins with an unknown user or a wrong password.", NULL, 0);
+    guard->throttled = metric_counter("tidegate_logins_throttled_total",
+                                      "Logins refused after too many failures.", NULL, 0);
+    pthread_mutex_init(&guard->lock, NULL);
+    return guard;
+}
+
+void guard_close(struct guard *guard)
+{
+    if (guard == NULL)
+        return;
+    record_close(users_record, &guard->users);
+    pthread_mutex_destroy(&guard->lock);
+    free(guard);
+}
+
+static bool has_expired(const struct guard *guard)
+{
+    return clock_monotonic_ms(guard->clock) >= guard->expires_ms;
+}
+
+/* Sets *user to NULL if there is none. */
+static int find_user(const struct guard *guard, const char *name, const struct user **user,
+                     struct tg_errmsg *msg)
+{
+    *user = strcmp(name, ROOT_USER) == 0 ? &guard->root : users_find(&guard->users, name);
+    if (*user != &guard->root && has_expired(guard))
+        return tg_fail(msg, TG_STALE,
+                       "could not check user '%s': this node has no contact with the leader; "
+                       "retry, or use another node",
+                       name);
+    return 0;
+}
+
+/* SipHash, so that a client cannot construct the throttle key of another. */
+static uint64_t keyed_hash(const struct guard *guard, const void *bytes, size_t len)
+{
+    uint64_t hash;
+
+    crypto_shorthash((uint8_t *)&hash, bytes, len, guard->hash_key);
+    return hash;
+}
+
+static uint64_t throttle_key(const struct guard *guard, const struct attempt *attempt)
+{
+    const uint64_t parts[] = {keyed_hash(guard, attempt->user, strlen(attempt->user)),
+                              keyed_hash(guard, attempt->peer, strlen(attempt->peer))};
+
+    return keyed_hash(guard, parts, sizeof parts);
+}
+
+/* An unknown user gets the same work and the same responses as a wrong password. */
+static int verify(struct guard *guard, struct attempt *attempt, const struct user *user,
+                  struct tg_errmsg *msg)
+{
+    const uint64_t now_ms = clock_monotonic_ms(guard->clock);
+    const uint64_t key = throttle_key(guard, attempt);
+    const uint64_t wait_ms = throttle_wait_ms(&guard->throttle, key, now_ms);
+
+    if (wait_ms > 0)
+        return tg_fail(msg, TG_LIMIT,
+                       "too many failed logins for user '%s@%s'; retry in %" PRIu64 " s",
+                       attempt->user, attempt->peer, (wait_ms + 999) / 1000);
+    const struct password_hash stored = user != NULL ? user->password : (struct password_hash){{0}};
+    const struct password_hash given =
+        attempt->nonce != NULL ? password_hash_of_response(&stored, attempt->nonce, attempt->secret)
+                               : password_hash_of((const char *)attempt->secret.data);
+    if (password_hash_equal(&given, &stored) && user != NULL) {
+        attempt->id = user->id;
+        return 0;
+    }
+    throttle_fail(&guard->throttle, key, keyed_hash(guard, &given, sizeof given), now_ms);
+    return tg_fail(msg, TG_DENIED, "Access denied for user '%s@%s' (using password: %s)",
+                   attempt->user, attempt->peer, attempt->secret.len > 0 ? "YES" : "NO");
+}
+
+static int log_in(struct guard *guard, struct attempt *attempt, struct tg_errmsg *msg)
+{
+    const struct user *user;
+
+    pthread_mutex_lock(&guard->lock);
+    int err = find_user(guard, attempt->user, &user, msg);
+    const bool is_known = user != NULL;
+    if (err == 0)
+        err = verify(guard, attempt, user, msg);
+    pthread_mutex_unlock(&guard->lock);
+
+    if (err == TG_DENIED || err == TG_LIMIT) {
+        const char *event = err == TG_DENIED ? "login_failed" : "login_throttled";
+
+        metric_add(err == TG_DENIED ? guard->failures : guard->throttled, 1);
+        /* An unknown name may be a password that was typed into the wrong field. */
+        if (log_throttle_allow(event, attempt->peer, clock_monotonic_ms(guard->clock)))
+            log_warn("login", "%s user=%s peer=%s", event, is_known ? attempt->user : "(unknown)",
+                     attempt->peer);
+    }
+    return err;
+}
+
+int guard_login(struct guard *guard, const char *user, const char *password, const char *peer,
+                struct tg_errmsg *msg)
+{
+    return log_in(
+        guard, &(struct attempt){.user = user, .peer = peer, .secret = slice_str(password)}, msg);
+}
+
+int guard_login_mysql(struct guard *guard, const char *user,
+                      const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
+                      const char *peer, uint64_t *id, struct tg_errmsg *msg)
+{
+    struct attempt attempt = {.user = user, .peer = peer, .secret = response, .nonce = nonce};
+    int err = log_in(guard, &attempt, msg);
+
+    *id = attempt.id;
+    return err;
+}
+
+int guard_check_session(struct guard *guard, const char *user, uint64_t id, struct tg_errmsg *msg)
+{
+    const struct user *found;
+
+    pthread_mutex_lock(&guard->lock);
+    int err = find_user(guard, user, &found, msg);
+    if (err == 0 && (found == NULL || found->id != id))
+        err = tg_fail(msg, TG_DENIED, "Access denied; user '%s' has been dropped", user);
+    pthread_mutex_unlock(&guard->lock);
+    return err;
+}
+
+int guard_check(struct guard *guard, const char *user, uint32_t need, const char *db,
+                const char *table, struct tg_errmsg *msg)
+{
+    const struct user *found;
+
+    pthread_mutex_lock(&guard->lock);
+    int err = find_user(guard, user, &found, msg);
+    if (err == 0)
+        err = users_check(&guard->users, user, need, db, table, msg);
+    pthread_mutex_unlock(&guard->lock);
+    return err;
+}
+
+uint64_t guard_confirm(struct guard *guard, struct users *users, uint64_t asked_ms)
+{
+    pthread_mutex_lock(&guard->lock);
+    /* An older table comes from a deposed leader, which soon steps down, or from a log that was
+     * recovered without its end. */
+    if (users != NULL && users->version < guard->users.version && !has_expired(guard)) {
+        record_close(users_record, users);
+    } else {
+        if (users != NULL) {
+            record_close(users_record, &guard->users);
+            guard->users = *users;
+            *users = (struct users){0};
+        }
+        guard->expires_ms = asked_ms + USERS_LEASE_MS;
+    }
+    const uint64_t version = guard->users.version;
+    pthread_mutex_unlock(&guard->lock);
+    return version;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Authenticates and authorizes the clients of one node, on all its ports, against a local copy of the
+ * table of users. Thread-safe; no function waits for I/O.
+ *
+ * The checks return 0 or:
+ *   TG_DENIED   unknown user or wrong password
+ *   TG_LIMIT    too many failed logins; the password was not looked at
+ *   TG_REFUSED  a privilege is missing
+ *   TG_STALE    the leader has not confirmed the copy for USERS_LEASE_MS; never for root */
+#ifndef TG_COMMON_LOGIN_GUARD_H
+#define TG_COMMON_LOGIN_GUARD_H
+
+#include "common/access/users.h"
+#include "common/base/clock.h"
+
+struct guard;
+
+/* root_password may be a hash in MySQL's notation. Never returns NULL. */
+struct guard *guard_open(const char *root_password, struct clock *clock);
+void guard_close(struct guard *guard); /* accepts NULL */
+
+/* peer is the client's IP address. */
+int guard_login(struct guard *guard, const char *user, const char *password, const char *peer,
+                struct tg_errmsg *msg);
+/* The same for mysql_native_password. Sets *id for guard_check_session(). */
+int guard_login_mysql(struct guard *guard, const char *user,
+                      const uint8_t nonce[PASSWORD_NONCE_BYTES], struct slice response,
+                      const char *peer, uint64_t *id, struct tg_errmsg *msg);
+/* Checks that a user who logged in earlier has not been dropped since. */
+int guard_check_session(struct guard *guard, const char *user, uint64_t id, struct tg_errmsg *msg);
+/* See users_check(). */
+int guard_check(struct guard *guard, const char *user, uint32_t need, const char *db,
+                const char *table, struct tg_errmsg *msg);
+
+/* Records the leader's response to a request sent at asked_ms. Takes the contents of `users`, which
+ * is NULL if nothing has changed. Returns the version of the copy. */
+uint64_t guard_confirm(struct guard *guard, struct users *users, uint64_t asked_ms);
+
+#endif

@@ -1,0 +1,110 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* From an HTTP request to the guard and back. */
+#include "common/login/http_login.h"
+
+#include <arpa/inet.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/json.h"
+#include "common/login/throttle.h"
+#include "common/net/auth.h"
+#include "common/proto/msg_read.h"
+
+static const char SEPARATORS[] = ", \t";
+
+/* Parses the first address of a list and skips it. IPv4 addresses are mapped to IPv6. */
+static bool take_address(const char **list, struct in6_addr *address)
+{
+    const size_t len = strcspn(*list, SEPARATORS);
+    char text[2 * INET6_ADDRSTRLEN];
+
+    snprintf(text, sizeof text, "%s%.*s",
+             memchr(*list, ':', len) != NULL ? "" : "::ffff:", (int)len, *list);
+    const bool valid = strcspn(*list, ".:") < len && inet_pton(AF_INET6, text, address) == 1;
+    *list += len + strspn(*list + len, SEPARATORS);
+    return valid;
+}
+
+int http_login_check_proxies(const char *trusted_proxies, struct tg_errmsg *msg)
+{
+    struct in6_addr address;
+
+    while (*trusted_proxies != '\0')
+        if (!take_address(&trusted_proxies, &address))
+            return tg_fail(msg, TG_INVALID,
+                           "trusted_proxies must be IP addresses, separated by commas");
+    return 0;
+}
+
+static bool is_listed(const char *list, const char *peer)
+{
+    struct in6_addr wanted, listed;
+
+    if (list == NULL || *list == '\0' || !take_address(&peer, &wanted))
+        return false;
+    while (take_address(&list, &listed))
+        if (memcmp(&listed, &wanted, sizeof wanted) == 0)
+            return true;
+    return false;
+}
+
+/* Only the last X-Forwarded-For entry is the proxy's own; the client chooses the others. */
+static const char *client_address(const struct http_login *login,
+                                  const struct http_request *request)
+{
+    const char *last = "";
+    struct in6_addr address;
+
+    if (!is_listed(login->trusted_proxies, request->peer))
+        return request->peer;
+    for (size_t i = 0; i < request->header_count; i++)
+        if (strcmp(request->headers[i].name, "x-forwarded-for") == 0)
+            last = request->headers[i].value;
+    bool valid = false;
+    for (const char *rest = last; *rest != '\0';) {
+        last = rest;
+        valid = take_address(&rest, &address);
+    }
+    return valid ? last : request->peer;
+}
+
+int http_login_check(const struct http_login *login, const struct http_request *request,
+                     uint32_t need, struct http_params *params, struct tg_errmsg *msg)
+{
+    struct auth_basic basic;
+
+    if (need == NEED_NOTHING)
+        return 0;
+    int err = auth_parse_basic(http_request_header(request, "authorization"), &basic, msg);
+    if (err == 0)
+        err = guard_login(login->guard, basic.user, basic.password, client_address(login, request),
+                          msg);
+    if (err != 0)
+        return err;
+    _Static_assert(sizeof params->user == NAME_BYTES, "the name of every user must fit");
+    memcpy(params->user, basic.user, sizeof params->user);
+    char table[HTTP_PARAM_BYTES];
+    strcpy(table, http_param(params, "{table}"));
+    if (need & VERSIONED)
+        read_bound_take_suffix(table, &(struct read_bound){0});
+    return guard_check(login->guard, basic.user, need & ~(uint32_t)VERSIONED,
+                       http_param(params, "{db}"), table, msg);
+}
+
+void http_login_refuse(struct http_exchange *exchange, int err, const char *message)
+{
+    const int status = err == TG_LIMIT ? 429 : tg_err_http_status(err);
+    struct buf body = BUF_INIT;
+    char retry[32];
+
+    snprintf(retry, sizeof retry, "Retry-After: %d\r\n", THROTTLE_INTERVAL_MS / 1000);
+    buf_printf(&body,
+               "{\"msg\":\"%s\",\"code\":%d,\"data\":", err == TG_DENIED ? "Unauthorized" : "Error",
+               status);
+    json_append_cstr(&body, message);
+    buf_append_str(&body, ",\"count\":0}");
+    http_exchange_respond(exchange, status, "application/json;charset=utf-8",
+                          err == TG_LIMIT ? retry : NULL, body.data, body.len);
+    buf_close(&body);
+}

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Access checks for the routes of an HTTP server. Event loop only. */
+#ifndef TG_COMMON_LOGIN_HTTP_LOGIN_H
+#define TG_COMMON_LOGIN_HTTP_LOGIN_H
+
+#include "common/http/http_router.h"
+#include "common/login/guard.h"
+
+/* Added to the need of a route whose {table} may have a suffix such as @version=5. */
+enum { VERSIONED = 1 << 29 };
+
+/* Both members are borrowed. */
+struct http_login {
+    struct guard *guard;
+    const char *trusted_proxies; /* IP addresses, separated by commas; may be NULL */
+};
+
+/* Checks the Basic credentials, and `need` on the {db} and {table} of the path. Sets params->user
+ * unless need is NEED_NOTHING. Returns 0 or an error of guard.h. */
+int http_login_check(const struct http_login *login, const struct http_request *request,
+                     uint32_t need, struct http_params *params, struct tg_errmsg *msg);
+
+/* Responds to such an error with HTTP 401, 403, 429 or 503. */
+void http_login_refuse(struct http_exchange *exchange, int err, const char *message);
+
+/* Validates the option. Returns 0 or TG_INVALID. */
+int http_login_check_proxies(const char *trusted_proxies, struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The table is searched linearly, because it is empty unless logins fail. */
+#include "common/login/throttle.h"
+
+#include <stddef.h>
+
+/* Also removes expired entries. */
+static struct throttle_entry *find(struct throttle *throttle, uint64_t key, uint64_t now_ms)
+{
+    for (uint32_t i = throttle->count; i-- > 0;) {
+        struct throttle_entry *entry = &throttle->entries[i];
+
+        if (entry->expires_ms <= now_ms)
+            *entry = throttle->entries[--throttle->count];
+        else if (entry->key == key)
+            return entry;
+    }
+    return NULL;
+}
+
+static struct throttle_entry *allocate(struct throttle *throttle)
+{
+    struct throttle_entry *victim = throttle->entries;
+
+    if (throttle->count < THROTTLE_KEYS_MAX)
+        return &throttle->entries[throttle->count++];
+    for (uint32_t i = 1; i < THROTTLE_KEYS_MAX; i++)
+        if (throttle->entries[i].expires_ms < victim->expires_ms)
+            victim = &throttle->entries[i];
+    return victim;
+}
+
+uint64_t throttle_wait_ms(struct throttle *throttle, uint64_t key, uint64_t now_ms)
+{
+    const struct throttle_entry *entry = find(throttle, key, now_ms);
+    const uint64_t limit_ms = now_ms + (uint64_t)(THROTTLE_BURST - 1) * THROTTLE_INTERVAL_MS;
+
+    return entry != NULL && entry->expires_ms > limit_ms ? entry->expires_ms - limit_ms : 0;
+}
+
+void throttle_fail(struct throttle *throttle, uint64_t key, uint64_t guess, uint64_t now_ms)
+{
+    struct throttle_entry *entry = find(throttle, key, now_ms);
+
+    if (entry == NULL) {
+        *allocate(throttle) = (struct throttle_entry){key, guess, now_ms + THROTTLE_INTERVAL_MS};
+    } else if (entry->last_guess != guess) {
+        entry->last_guess = guess;
+        entry->expires_ms += THROTTLE_INTERVAL_MS;
+    }
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Access checks on transactions. They belong to apply, because a transaction's tables and the grants
+ * may both change while a command is in flight. */
+#ifndef TG_COORDINATOR_APPLY_USERS_H
+#define TG_COORDINATOR_APPLY_USERS_H
+
+#include "coordinator/apply/command.h"
+#include "coordinator/state/state.h"
+
+/* The transaction that a client's command joins or finishes, or 0. */
+txn_id command_client_txn(const struct command *command);
+
+/* Returns TG_REFUSED if the command's user may not do so. txn is that transaction, or NULL. */
+int command_authorize(const struct state *state, const struct command *command,
+                      const struct txn *txn, struct tg_errmsg *msg);
+
+/* Returns TG_REFUSED if the owner has lost LOAD_PRIV since a single-load transaction began. */
+int txn_authorize_load(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+
+#endif

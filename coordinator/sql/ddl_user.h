@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statements on users and grants. Passwords are hashed here, and no error message quotes one.
+ * The functions parse what follows the keywords in their comment, and return lexer->err. */
+#ifndef TG_COORDINATOR_SQL_DDL_USER_H
+#define TG_COORDINATOR_SQL_DDL_USER_H
+
+#include "common/expr/sql_lexer.h"
+#include "coordinator/sql/ddl.h"
+
+/* CREATE USER, ALTER USER, DROP USER, GRANT, REVOKE */
+int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl *ddl);
+/* SET PASSWORD */
+int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl);
+/* SHOW */
+int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl);
+
+#endif

@@ -1,0 +1,425 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Users, grants, the login throttle and secrets (docs/security.md)."""
+
+import json
+import os
+import pty
+import re
+import signal
+import subprocess
+from pathlib import Path
+
+import pymysql
+import pytest
+
+import routes
+import tide
+
+PASSWORD = "s3:cr@t-pw"
+PRIVILEGES = "SELECT", "LOAD", "ALTER", "CREATE", "DROP"
+COLUMNS = "(k INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+NO_LEASE = "no contact with the leader"
+
+
+def with_lease(send):
+    """Repeats a request that a node refuses because it has just started, or was stalled."""
+    return tide.wait_until("a lease", lambda: NO_LEASE not in (r := send()).text() and r)
+
+
+class User:
+    def __init__(self, c, name, *grants):
+        self.c, self.name, self.auth = c, name, tide.basic_auth(name, PASSWORD)
+        c.sql(f"CREATE USER '{name}'@'%' IDENTIFIED BY '{PASSWORD}'")
+        for grant in grants:
+            c.sql(f"GRANT {grant} TO {name}")
+
+    def request(self, method, path, body=None, node=None, **headers):
+        address = node.http if node else self.c.address()
+        return with_lease(
+            lambda: tide.request(address, method, path, body, headers, auth=self.auth)
+        )
+
+    def get(self, path):
+        return self.request("GET", f"/api/{path}")
+
+    def sql(self, statement):
+        return self.request("POST", "/api/query/internal/d", json.dumps({"stmt": statement}))
+
+    def column(self, statement, index=0):
+        return [row[index] for row in self.sql(statement).json()["data"]["data"]]
+
+    def load(self, table, body=b"1\n", **headers):
+        return self.request("PUT", f"/api/d/{table}/_stream_load", body, **headers)
+
+    def txn(self, operation, **headers):
+        return self.request("PUT", "/api/d/_stream_load_2pc", txn_operation=operation, **headers)
+
+    def mysql(self, password=PASSWORD, **options):
+        host, port = tide.split_address(self.c.coordinators[0].mysql)
+        return pymysql.connect(host=host, port=port, user=self.name, password=password, **options)
+
+
+def denied(response):
+    return bool(re.search("Access denied|Need auth|no valid Basic", response.text()))
+
+
+def create_tables(c):
+    c.sql("CREATE DATABASE d")
+    for table in "t", "secret":
+        c.sql(f"CREATE TABLE d.{table} {COLUMNS}")
+    return c
+
+
+@pytest.fixture
+def c(cluster):
+    return create_tables(cluster(1, 1, participant=["heartbeat_ms=100"]))
+
+
+# ---- Every route and statement ----
+
+# The policy, stated independently of the servers' tables. A route is named by its last constant
+# segment; "*" means that the privilege is needed on the whole database.
+ROUTES = {
+    "public": "/ metrics bootstrap health _load_error_log",
+    "login": "backends frontends query",
+    "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
+    "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
+    "SELECT *": "/api/{db}/_changes",
+    "LOAD": "_stream_load _stream_load_2pc _cancel",
+    "ALTER": "_compact _clean _cluster _savepoint",
+    "LOAD ALTER": "_restore",
+    "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub",
+}
+
+STATEMENTS = {
+    "DDL_SHOW_DATABASES": ("login", "SHOW DATABASES"),
+    "DDL_SHOW_BACKENDS": ("login", "SHOW BACKENDS"),
+    "DDL_SHOW_FRONTENDS": ("login", "SHOW FRONTENDS"),
+    "DDL_SHOW_VARIABLES": ("login", "SHOW VARIABLES"),
+    "DDL_SHOW_WARNINGS": ("login", "SHOW WARNINGS"),
+    "DDL_SHOW_TABLES": ("any", "SHOW TABLES"),
+    "DDL_SHOW_PARTITIONS": ("any", "SHOW PARTITIONS FROM t"),
+    "DDL_SHOW_INDEX": ("any", "SHOW INDEX FROM t"),
+    "DDL_SHOW_CREATE_TABLE": ("any", "SHOW CREATE TABLE t"),
+    "DDL_SHOW_CREATE_DATABASE": ("any", "SHOW CREATE DATABASE d"),
+    "DDL_SHOW_COLUMNS": ("any", "SHOW COLUMNS FROM e.t FROM d"),
+    "DDL_SHOW_TRANSACTION": ("any", "SHOW TRANSACTION"),
+    "DDL_DESCRIBE": ("any", "DESC t"),
+    "QUERY_TIMELINE": ("any", "SHOW TIMELINE FROM t"),
+    "QUERY_SAVEPOINT_LIST": ("any", "SHOW SAVEPOINTS FROM t"),
+    "QUERY_HOLD_LIST": ("any", "SHOW HOLDS FROM t"),
+    "DML_SELECT": ("SELECT", "SELECT 1 UNION ALL SELECT k FROM t"),
+    "DML_INSERT": ("LOAD", "INSERT INTO t VALUES (1)"),
+    "DML_DELETE": ("SELECT LOAD", "DELETE FROM t WHERE k = 1"),
+    "QUERY_HOLD_SET": ("SELECT", "CREATE HOLD h ON t"),
+    "QUERY_HOLD_DROP": ("SELECT", "DROP HOLD h ON t"),
+    "QUERY_SAVEPOINT_CREATE": ("ALTER", "CREATE SAVEPOINT s ON t"),
+    "QUERY_SAVEPOINT_DROP": ("ALTER", "DROP SAVEPOINT s ON t"),
+    "QUERY_COMPACT": ("ALTER", "COMPACT TABLE t NOWAIT"),
+    "QUERY_CLUSTER_TABLE": ("ALTER", "CLUSTER TABLE t NOWAIT"),
+    "QUERY_CLEAN": ("ALTER", "CLEAN TABLE t DRY_RUN"),
+    "QUERY_RESTORE": ("LOAD ALTER", "RESTORE TABLE t TO VERSION 1"),
+    "DDL_ALTER_TABLE": ("ALTER", "ALTER TABLE t SET ('retention_versions' = '5')"),
+    "DDL_ALTER_COLUMNS": ("ALTER", "ALTER TABLE t ADD COLUMN v INT"),
+    "DDL_RENAME_TABLE": ("ALTER CREATE", "ALTER TABLE t RENAME t"),
+    "DDL_ADD_PARTITIONS": ("ALTER", "ALTER TABLE t ADD PARTITION p VALUES IN (1)"),
+    "DDL_DROP_PARTITIONS": ("ALTER", "ALTER TABLE t DROP PARTITION p"),
+    "DDL_CREATE_INDEX": ("ALTER", "CREATE INDEX i ON t (k) USING INVERTED"),
+    "DDL_BUILD_INDEX": ("ALTER", "BUILD INDEX i ON t"),
+    "DDL_DROP_INDEX": ("ALTER", "DROP INDEX i ON t"),
+    "DDL_SET_BLOOM_FILTERS": ("ALTER", "ALTER TABLE t SET ('bloom_filter_columns' = 'k')"),
+    "DDL_TRUNCATE_TABLE": ("LOAD", "TRUNCATE TABLE t"),
+    "DDL_TRUNCATE_PARTITIONS": ("LOAD", "TRUNCATE TABLE t PARTITION p"),
+    "DDL_DROP_TABLE": ("DROP", "DROP TABLE t"),
+    "DDL_CREATE_TABLE": ("CREATE", f"CREATE TABLE t {COLUMNS}"),
+    "DDL_DROP_DATABASE": ("DROP *", "DROP DATABASE d"),
+    "DDL_CREATE_DATABASE": ("CREATE *", "CREATE DATABASE d"),
+    "DDL_CHANGE_USER": ("ADMIN", "GRANT ADMIN_PRIV ON *.* TO x"),
+    "DDL_SET_PASSWORD": ("ADMIN", "ALTER USER x IDENTIFIED BY 'y'"),
+    "DDL_SHOW_GRANTS": ("ADMIN", "SHOW ALL GRANTS"),
+}
+
+
+def grant_of(privileges, target):
+    return ", ".join(f"{name}_PRIV" for name in privileges) + f" ON {target}"
+
+
+class Walk:
+    """Sends a request as users who just meet a need, and as those who just miss it."""
+
+    def __init__(self, c):
+        self.c, self.users = c, {}
+        self.anonymous, self.impostor = User(c, "anonymous"), User(c, "impostor", "ALL ON *.*")
+        self.anonymous.auth, self.impostor.auth = None, tide.basic_auth("impostor", "wrong")
+
+    def user(self, grant):
+        if grant not in self.users:
+            self.users[grant] = User(self.c, f"u{len(self.users)}", grant)
+        return self.users[grant]
+
+    def cases(self, need, names_table):
+        yield self.anonymous, need == "public"
+        yield self.impostor, need == "public"
+        yield self.user("ALL ON e.t"), need in ("public", "login")
+        if names_table:
+            yield self.user("ALL ON d.secret"), False
+        if need == "any":
+            yield self.user("LOAD_PRIV ON d.t"), True
+        elif need == "ADMIN":
+            yield self.user("ALL ON *.*"), False
+            yield self.user("ADMIN_PRIV ON *.*.*"), True
+        elif need.isupper():
+            needed = need.rstrip(" *").split()
+            for missing in needed:
+                yield self.user(grant_of([p for p in PRIVILEGES if p != missing], "*.*")), False
+            if "*" in need:
+                yield self.user("ALL ON d.t"), False
+            yield self.user(grant_of(needed, "d.*" if "*" in need else "d.t")), True
+
+
+def test_every_route_and_statement(c):
+    walk = Walk(c)
+    needs = {name: need for need, names in ROUTES.items() for name in names.split()}
+    values = {"db": "d", "table": "t", "catalog": "internal"}
+    for node in c.nodes():
+        for method, pattern, *_ in routes.of(node.role):
+            name = re.sub(r"/\{\w+\}", "", pattern).rstrip("/").split("/")[-1] or "/"
+            need = needs.get(pattern) or needs.get(f"{method}:{name}") or needs.get(name)
+            assert need, f"add {method} {pattern} to ROUTES"
+            path = re.sub(r"\{(\w+)\}", lambda m: values.get(m[1], "1"), pattern) + "?wait_ms=0"
+            for user, allowed in walk.cases(need, "{table}" in pattern and "2pc" not in pattern):
+                response = user.request(method, path, node=node)
+                assert denied(response) != allowed, (node, method, path, response.text())
+
+    tables = routes.c_table("coordinator/query/query_statement.c", "handlers")
+    tables += routes.c_table("coordinator/query/query_command.c", "commands")
+    tables += re.search("DML_NONE(.*)", (routes.ROOT / "common/dml/statement.h").read_text())[1]
+    assert set(re.findall(r"\b(?:DDL|QUERY|DML)_\w+", tables)) == set(STATEMENTS)
+    for need, statement in STATEMENTS.values():
+        for user, allowed in walk.cases(need, re.search(r"\bt\b", statement)):
+            response = user.sql(statement)
+            assert denied(response) != allowed, (statement, response.text())
+
+
+# ---- What users see and do ----
+
+
+def test_listings_and_names(c):
+    c.sql("CREATE DATABASE hidden")
+    c.load_ok("secret", b"7\n")
+    ann = User(c, "ann", "SELECT_PRIV, LOAD_PRIV ON internal.d.t")
+    assert ann.column("SHOW DATABASES") == ["d"]
+    assert ann.column("SELECT SCHEMA_NAME FROM information_schema.schemata") == ["d"]
+    assert ann.column("SHOW TABLES") == ["t"]
+    for view in "tables", "columns":
+        assert ann.column(f"SELECT TABLE_NAME FROM information_schema.{view}") == ["t"]
+    assert ann.column("SHOW GRANTS", 3) == ["internal.d.t: Select_priv,Load_priv"]
+    assert denied(ann.sql("SHOW GRANTS FOR root"))
+    assert denied(ann.sql("SELECT k FROM t UNION ALL SELECT k FROM secret"))
+    assert ann.get("d/secret/_scan").status == ann.get("d/missing/_scan").status == 403
+    token = c.participants[0].get("/api/d/secret/_changes?after=0").headers["x-tidegate-token"]
+    assert ann.get(f"d/t/_changes?token={token}").status != 200
+
+    c.sql("GRANT ALTER_PRIV, CREATE_PRIV ON d.* TO ann")
+    assert not denied(ann.sql("ALTER TABLE t RENAME old"))
+    assert denied(ann.get("d/old/_scan"))
+    assert denied(ann.sql("ALTER TABLE secret RENAME t"))
+    ann.sql(f"CREATE TABLE t {COLUMNS}")
+    for statement in (
+        "INSERT INTO t VALUES (1)",
+        "CREATE SAVEPOINT s ON t",
+        "TRUNCATE TABLE t",
+        "RESTORE TABLE t TO VERSION 1",
+        "ALTER TABLE t ADD COLUMN v INT",
+        "COMPACT TABLE t NOWAIT",
+    ):
+        assert ann.sql(statement).json()["code"] == 0
+    ann.request("DELETE", "/api/d/t/_savepoint?name=s")
+    instants = ann.get("d/t/_timeline").json()["data"]["instants"]
+    assert [i["user"] for i in instants if not i.get("automatic")] == ["ann"] * 7
+
+
+def test_transactions(cluster):
+    c = create_tables(cluster(1, 1, coordinator=["archive_after_s=0"]))
+    ann = User(c, "ann", "LOAD_PRIV ON d.t", "LOAD_PRIV ON d.secret")
+    bob = User(c, "bob", "LOAD_PRIV ON d.t")
+    txn = ann.txn("begin", label="both").json()["txn_id"]
+
+    def check_closed_to_bob():
+        for operation in "precommit", "commit", "abort":
+            assert denied(bob.txn(operation, txn_id=txn))
+        assert denied(bob.txn("commit", label="both"))
+        assert denied(bob.load("t", txn_id=txn, two_phase_commit="true"))
+        assert denied(bob.request("POST", "/api/d/_cancel?label=both"))
+        assert denied(bob.get("d/get_load_state?label=both"))
+        assert bob.column("SHOW TRANSACTION WHERE label LIKE 'b%'") == []
+        assert "secret" not in bob.get("d/_timeline").text()
+        assert ann.column("SHOW TRANSACTION WHERE label LIKE 'b%'", -1) == ["ann"]
+
+    check_closed_to_bob()
+    assert "both" not in bob.get("d/_timeline").text()
+    for table in "t", "secret":
+        assert ann.load(table, txn_id=txn, two_phase_commit="true").json()["Status"] == "Success"
+    check_closed_to_bob()
+    assert ann.txn("commit", txn_id=txn).json()["status"] == "Success"
+    tide.wait_until(
+        "it is archived", lambda: c.leader().metric("tidegate_transactions_archived_total") > 0
+    )
+    check_closed_to_bob()
+    assert denied(User(c, "reader", "ALL ON *.*").get("__tidegate/archive/_scan"))
+
+    # A job that restarts as another user can finish its transactions.
+    single = ann.load("t", two_phase_commit="true").json()["TxnId"]
+    assert bob.txn("commit", txn_id=single).json()["status"] == "Success"
+
+    ann.load("t", b"private\n", label="failed", strict_mode="true")
+    c.wait_load_state("failed", "ABORTED")
+    for statement in "TRANSACTION WHERE label = 'failed'", "TIMELINE FROM t LABEL failed":
+        assert ann.column(f"SHOW {statement}", 10)[0]  # the reason
+        assert not bob.column(f"SHOW {statement}", 10)[0]
+
+
+def test_revoke_stops_waiting_requests(c):
+    ann = User(c, "ann", "ALL ON d.t")
+    node = c.participants[0]
+    with tide.connect(node.http) as feed, tide.connect(node.http) as load:
+        path = "/api/d/t/_changes?after=0&wait_ms=30000"
+        feed.sendall(tide.request_header("GET", path, {}, ann.auth))
+        headers = {"label": "slow", "Content-Length": 2, "Expect": "100-continue"}
+        load.sendall(tide.request_header("PUT", "/api/d/t/_stream_load", headers, ann.auth))
+        c.wait_load_state("slow", "PREPARE")
+        c.sql("REVOKE ALL ON d.t FROM ann")
+        load.sendall(b"1\n")
+        tide.assert_load_failed(tide.read_response(load).json(), "Access denied")
+        c.load_ok("t", b"2\n")
+        assert tide.read_response(feed).status == 403
+    c.wait_load_state("slow", "ABORTED")
+
+
+def mysql_error(function, *args, **kwargs):
+    with pytest.raises(pymysql.Error) as caught:
+        function(*args, **kwargs)
+    return caught.value.args[0]
+
+
+def test_mysql_sessions(c):
+    ann, bob = User(c, "ann", "SELECT_PRIV ON d.t"), User(c, "bob")
+    assert mysql_error(ann.mysql, "") == mysql_error(ann.mysql, "wrong") == 1045
+    assert mysql_error(bob.mysql, database="d") == 1227
+    with ann.mysql(database="d") as first, bob.mysql(database="information_schema") as second:
+        assert mysql_error(second.query, f"KILL {first.thread_id()}") == 1094
+        first.query("SELECT * FROM t")
+        c.sql("REVOKE SELECT_PRIV ON d.t FROM ann")
+        assert mysql_error(first.query, "SELECT * FROM t") == 1227
+        c.sql("DROP USER ann")
+        User(c, "ann", "ALL ON *.*")
+        assert mysql_error(first.query, "SELECT * FROM t") == 1045
+        second.query("SET PASSWORD = PASSWORD('new')")
+    assert denied(bob.sql("SELECT 1"))
+    bob.mysql("new").close()
+    tide.wait_until("guesses are throttled", lambda: mysql_error(bob.mysql, "x") == 1129, every=0)
+
+
+def test_changes_reach_every_node(cluster):
+    c = create_tables(cluster(3, 2))
+    ann = User(c, "ann")
+
+    def statuses():
+        return {ann.request("GET", "/api/d/t/_timeline", node=n).status for n in c.nodes()}
+
+    c.sql("GRANT SELECT_PRIV ON d.* TO ann", node=c.follower().http)
+    tide.wait_until("the grant works", lambda: statuses() == {200})
+    leader, paused = c.leader(), c.participants[0]
+    leader.kill()
+    paused.signal(signal.SIGSTOP)
+    c.sql("REVOKE SELECT_PRIV ON d.* FROM ann")
+    c.leader().kill()
+    paused.signal(signal.SIGCONT)
+    # It cannot learn of the REVOKE now, unless a response was already on its way.
+    for address in paused.http, c.address():
+        tide.wait_until(
+            "the lease expires",
+            lambda a=address: (
+                NO_LEASE in tide.request(a, "GET", "/api/e/t/_scan", auth=ann.auth).text()
+            ),
+        )
+        assert tide.request(address, "GET", "/api/d/t/_scan", auth=ann.auth).status == 503
+    assert paused.get("/api/_tablets").status == 200
+    c.start_stopped()
+    c.wait_ready()
+    assert statuses() == {403}
+    c.wait_equal_states()
+
+
+# ---- Passwords ----
+
+
+def test_throttle(cluster):
+    options = ["trusted_proxies=::1, 127.0.0.3"]
+    c = create_tables(cluster(1, 1, options, options))
+
+    def status(node, password, source, forwarded="10.0.0.1"):
+        headers, auth = {"X-Forwarded-For": forwarded}, tide.basic_auth("root", password)
+        path = "/api/d/t/_scan"
+        return tide.request(node.http, "GET", path, None, headers, auth=auth, source=source).status
+
+    for node in c.nodes():
+        # Neither a direct client nor one behind the proxy can choose its address.
+        for source, suffix in ("127.0.0.2", ""), ("127.0.0.3", ", 10.0.0.2"):
+            guesses = [status(node, f"guess{i}", source, f"10.1.0.{i}{suffix}") for i in range(30)]
+            assert guesses[:10] == [401] * 10 and 429 in guesses
+        assert status(node, "", "127.0.0.1") == status(node, "", "127.0.0.3") == 200
+        counters = "tidegate_login_failures_total", "tidegate_logins_throttled_total"
+        assert sum(map(node.metric, counters)) == 60
+        assert "login_failed user=root peer=127.0.0.2" in node.log()
+        assert "login_throttled user=root peer=10.0.0.2" in node.log()
+        assert "guess" not in node.log()
+
+
+def test_passwords_are_not_kept_or_echoed(cluster):
+    c = create_tables(cluster(1, 1, ["log_level=debug"], ["log_level=debug"]))
+    assert User(c, "ann", "ALL ON d.*").load("t").json()["Status"] == "Success"
+    for statement in (
+        "CREATE USER ann IDENTIFIED BY '%s'",
+        "CREATE USER bob '%s'",
+        "CREATE USER bob IDENTIFIED BY `%s`",
+        "CREATE USER bob IDENTIFIED BY 'x' '%s'",
+        "CREATE USER bob@'10.%%' IDENTIFIED BY '%s'",
+        "CREATE USER __tidegate IDENTIFIED BY '%s'",
+        "ALTER USER root IDENTIFIED BY '%s'",
+        "SET PASSWORD FOR ann = '%s'",
+    ):
+        assert PASSWORD not in c.sql(statement % PASSWORD, fails=True)
+    assert 'granted user="ann" by=root' in c.coordinators[0].log()
+    c.tool("stop")
+    assert subprocess.run(["grep", "-rlF", PASSWORD, c.folder]).returncode == 1
+
+
+def test_secret_sources(cluster, tmp_path):
+    file = tmp_path / "password"
+    file.write_text(PASSWORD + "\r\n")
+    both = f"cluster_secret_file={file}"
+    c = cluster(1, 1, [both, f"root_password_file={file}"], [both])
+    c.participants[0].stop()
+    c.participants[0].start(env={"TIDEGATE_ROOT_PASSWORD": PASSWORD})
+    auth = tide.basic_auth("root", PASSWORD)
+    assert tide.request(c.participants[0].http, "GET", "/api/_tablets", auth=auth).status == 200
+    sql = "tidegate", "sql", "--url", c.address(), "SHOW GRANTS"
+    assert "Access denied" in tide.run(*sql, status=1)
+    tide.run(*sql, "--password-file", file)
+    tide.run(*sql, env={"TIDEGATE_PASSWORD": PASSWORD})
+    assert "it is empty" in tide.run(*sql, "--password-file", "/dev/null", status=1)
+
+    for program, *args in (
+        (*sql, "-W", "-p", "visible"),
+        ("tidegate-participant", "--root-password-file=-", "--cluster-secret=visible"),
+    ):
+        terminal, device = pty.openpty()
+        command = ["setsid", "--ctty", os.path.join(tide.BIN, program), *args]
+        with subprocess.Popen(command, stdin=device) as child, open(terminal, "r+b", 0) as screen:
+            assert b"Enter " in screen.read(100)
+            assert "\0xxxxxxx" in Path(f"/proc/{child.pid}/cmdline").read_text().replace("=", "\0")
+            screen.write(PASSWORD.encode() + b"\n")
+            assert screen.read(100).isspace()
+            assert (child.wait() == 0) == (program == "tidegate")  # the other has no data_dir
+        os.close(device)
