@@ -1,0 +1,154 @@
+# SPDX-License-Identifier: Apache-2.0
+# Prometheus alert rules. Each has a runbook entry and a test in alerts_test.yml.
+groups:
+  - name: tidegate
+    rules:
+      - alert: TidegateNodeDown
+        expr: up{job=~"tidegate-.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot reach this node.
+          runbook: docs/monitoring.md#tidegatenodedown
+
+      - alert: TidegateNoLeader
+        expr: |
+          count by (cluster) (up{job="tidegate-coordinator"})
+          unless max by (cluster) (tidegate_raft_is_leader) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No coordinator leads, so nothing can be committed.
+          runbook: docs/monitoring.md#tidegatenoleader
+
+      - alert: TidegateFrequentElections
+        expr: max by (cluster) (changes(tidegate_raft_term[15m])) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Leadership keeps changing.
+          runbook: docs/monitoring.md#tidegatefrequentelections
+
+      - alert: TidegateSlowRaftCommits
+        expr: |
+          histogram_quantile(0.99, rate(tidegate_raft_commit_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 1% of Raft commits take more than 500 ms.
+          runbook: docs/monitoring.md#tidegateslowraftcommits
+
+      - alert: TidegateTabletsWithoutQuorum
+        expr: max by (cluster) (tidegate_tablets_without_quorum) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Some tablets cannot take loads.
+          runbook: docs/monitoring.md#tidegatetabletswithoutquorum
+
+      - alert: TidegateTabletsUnderReplicated
+        expr: max by (cluster) (tidegate_tablets_under_replicated) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: Some tablets have too few healthy replicas.
+          runbook: docs/monitoring.md#tidegatetabletsunderreplicated
+
+      - alert: TidegateLoadsFailing
+        expr: |
+          sum by (cluster) (rate(tidegate_loads_total{status=~"fail|publish_timeout"}[5m]))
+          / sum by (cluster) (rate(tidegate_loads_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 5% of loads fail or are not published in time.
+          runbook: docs/monitoring.md#tidegateloadsfailing
+
+      - alert: TidegateLoadsDelayed
+        expr: sum by (cluster) (rate(tidegate_loads_delayed_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Compaction or archiving cannot keep up with loads.
+          runbook: docs/monitoring.md#tidegateloadsdelayed
+
+      - alert: TidegateTransactionStuck
+        expr: max by (cluster) (tidegate_transaction_oldest_seconds) > 1800
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction has been open for over 30 minutes.
+          runbook: docs/monitoring.md#tidegatetransactionstuck
+
+      - alert: TidegateDiskFilling
+        expr: |
+          tidegate_disk_free_bytes < 2^30
+          or predict_linear(tidegate_disk_free_bytes[1h], 4 * 3600) < 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: This node has under 1 GiB free, or will run out within four hours.
+          runbook: docs/monitoring.md#tidegatediskfilling
+
+      - alert: TidegateStateNearLimit
+        expr: tidegate_state_bytes / tidegate_state_limit_bytes > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The replicated state uses over 80% of state_memory_max.
+          runbook: docs/monitoring.md#tidegatestatenearlimit
+
+      - alert: TidegateCompactionFailing
+        expr: rate(tidegate_compaction_failures_total[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Compaction keeps failing, so reads get slower.
+          runbook: docs/monitoring.md#tidegatecompactionfailing
+
+      - alert: TidegateArchiveFailing
+        expr: rate(tidegate_archive_failures_total[10m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Finished transactions cannot be archived.
+          runbook: docs/monitoring.md#tidegatearchivefailing
+
+      - alert: TidegateCorruptionFound
+        expr: increase(tidegate_scrub_damaged_total[6h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The scrubber found corrupt data on this node.
+          runbook: docs/monitoring.md#tidegatecorruptionfound
+
+      - alert: TidegateReplicasDiffer
+        expr: |
+          max by (cluster) (
+            tidegate_tablets_disputed + increase(tidegate_comparison_mismatches_total[6h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Replicas of a tablet returned different rows.
+          runbook: docs/monitoring.md#tidegatereplicasdiffer
+
+      - alert: TidegateCertificateExpiring
+        expr: tidegate_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate expires within 30 days.
+          runbook: docs/monitoring.md#tidegatecertificateexpiring
+
+      - alert: TidegateCertificateReloadFailed
+        expr: tidegate_tls_last_reload_successful == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This node could not load its new certificate.
+          runbook: docs/monitoring.md#tidegatecertificatereloadfailed
+
+      - alert: TidegateLoginsFailing
+        expr: sum by (cluster) (rate(tidegate_login_failures_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Logins keep failing.
+          runbook: docs/monitoring.md#tidegateloginsfailing

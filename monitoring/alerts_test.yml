@@ -1,0 +1,224 @@
+# SPDX-License-Identifier: Apache-2.0
+# promtool test rules alerts_test.yml
+# Samples are a minute apart. Each alert must fire for the cluster "bad" and not for "good".
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: up{job="tidegate-participant", cluster="bad"}
+        values: 0+0x60
+      - series: up{job="tidegate-participant", cluster="good"}
+        values: 1+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateNodeDown", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: up{job="tidegate-coordinator", cluster="bad"}
+        values: 0+0x60
+      - series: up{job="tidegate-coordinator", cluster="good"}
+        values: 1+0x60
+      - series: tidegate_raft_is_leader{cluster="good"}
+        values: 1+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateNoLeader", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_raft_term{cluster="bad"}
+        values: 1+1x60
+      - series: tidegate_raft_term{cluster="good"}
+        values: 1+0x20 2 3 4+0x40
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateFrequentElections", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="0.5", cluster="bad"}
+        values: 0+90x60
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="1", cluster="bad"}
+        values: 0+100x60
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="+Inf", cluster="bad"}
+        values: 0+100x60
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="0.5", cluster="good"}
+        values: 0+100x60
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="1", cluster="good"}
+        values: 0+100x60
+      - series: tidegate_raft_commit_duration_seconds_bucket{le="+Inf", cluster="good"}
+        values: 0+100x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateSlowRaftCommits", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tablets_without_quorum{cluster="bad"}
+        values: 2+0x60
+      - series: tidegate_tablets_without_quorum{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTabletsWithoutQuorum", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tablets_under_replicated{cluster="bad"}
+        values: 2+0x60
+      - series: tidegate_tablets_under_replicated{cluster="good"}
+        values: 0+0x20 2+0x40
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTabletsUnderReplicated", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_loads_total{status="fail", cluster="bad"}
+        values: 0+10x60
+      - series: tidegate_loads_total{status="success", cluster="bad"}
+        values: 0+90x60
+      - series: tidegate_loads_total{status="fail", cluster="good"}
+        values: 0+1x60
+      - series: tidegate_loads_total{status="success", cluster="good"}
+        values: 0+99x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLoadsFailing", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_loads_delayed_total{cluster="bad"}
+        values: 0+5x60
+      - series: tidegate_loads_delayed_total{cluster="good"}
+        values: 5+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLoadsDelayed", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_transaction_oldest_seconds{cluster="bad"}
+        values: 900+60x60
+      - series: tidegate_transaction_oldest_seconds{cluster="good"}
+        values: 60+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTransactionStuck", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_disk_free_bytes{cluster="bad"}
+        values: 100000000000-1000000000x60
+      - series: tidegate_disk_free_bytes{cluster="good"}
+        values: 100000000000-1000000x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateDiskFilling", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_state_bytes{cluster="bad"}
+        values: 90+0x60
+      - series: tidegate_state_limit_bytes{cluster="bad"}
+        values: 100+0x60
+      - series: tidegate_state_bytes{cluster="good"}
+        values: 70+0x60
+      - series: tidegate_state_limit_bytes{cluster="good"}
+        values: 100+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateStateNearLimit", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_compaction_failures_total{cluster="bad"}
+        values: 0+1x60
+      - series: tidegate_compaction_failures_total{cluster="good"}
+        values: 0+0x25 1+0x35
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCompactionFailing", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_archive_failures_total{cluster="bad"}
+        values: 0+1x60
+      - series: tidegate_archive_failures_total{cluster="good"}
+        values: 0+0x25 1+0x35
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateArchiveFailing", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_scrub_damaged_total{cluster="bad"}
+        values: 0+0x10 1+0x50
+      - series: tidegate_scrub_damaged_total{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCorruptionFound", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tablets_disputed{cluster="bad"}
+        values: 0+0x60
+      - series: tidegate_comparison_mismatches_total{cluster="bad"}
+        values: 0+0x10 1+0x50
+      - series: tidegate_tablets_disputed{cluster="good"}
+        values: 0+0x60
+      - series: tidegate_comparison_mismatches_total{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateReplicasDiffer", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tls_certificate_expiry_timestamp_seconds{cluster="bad"}
+        values: 2500000+0x60
+      - series: tidegate_tls_certificate_expiry_timestamp_seconds{cluster="good"}
+        values: 2700000+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCertificateExpiring", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_tls_last_reload_successful{cluster="bad"}
+        values: 0+0x60
+      - series: tidegate_tls_last_reload_successful{cluster="good"}
+        values: 1+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCertificateReloadFailed", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_login_failures_total{cluster="bad"}
+        values: 0+30x60
+      - series: tidegate_login_failures_total{cluster="good"}
+        values: 0+1x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLoginsFailing", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
