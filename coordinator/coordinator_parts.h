@@ -85,6 +85,8 @@ struct coordinator {
     bool init_in_flight;
     struct consensus_request limits; /* for SET_LIMITS */
     bool limits_in_flight;
+    struct consensus_request level; /* for RAISE_FEATURE_LEVEL */
+    bool level_in_flight;
     uint64_t leader_seen; /* last leader logged */
     uint64_t alive_seen;  /* liveness last logged, one bit per member index */
     struct clock_watch clock_watch;

@@ -8,6 +8,7 @@
 #include "common/base/metrics.h"
 #include "common/base/random.h"
 #include "common/base/uuid.h"
+#include "coordinator/cluster/feature_level.h"
 #include "coordinator/coordinator_parts.h"
 
 /* ---- leadership ---- */
@@ -81,6 +82,35 @@ static void set_limits(struct coordinator *c)
     c->limits.done = on_limits_set;
     c->limits.data = c;
     consensus_propose(c->dispatch.consensus, &command, &c->limits);
+}
+
+static void on_level_raised(struct consensus_request *request, int err,
+                            const struct apply_result *result)
+{
+    struct coordinator *c = request->data;
+
+    c->level_in_flight = false;
+    if (err == 0 && result->err == 0)
+        log_info("coordinator", "feature_level_raised level=%u",
+                 consensus_state(c->dispatch.consensus)->feature_level);
+}
+
+static void raise_feature_level(struct coordinator *c)
+{
+    const struct dispatch *dispatch = &c->dispatch;
+    const struct state *state = consensus_state(dispatch->consensus);
+    uint32_t level =
+        feature_level_accepted(state, dispatch->peer_status, dispatch->self,
+                               dispatch->feature_level, clock_monotonic_us(dispatch->clock));
+    struct command command = {.type = COMMAND_RAISE_FEATURE_LEVEL,
+                              .feature_level = {level, state->coordinators.changes}};
+
+    if (c->level_in_flight || level <= state->feature_level)
+        return;
+    c->level_in_flight = true;
+    c->level.done = on_level_raised;
+    c->level.data = c;
+    consensus_propose(dispatch->consensus, &command, &c->level);
 }
 
 void coordinator_watch_leadership(void *data, bool leads)
@@ -209,6 +239,7 @@ void coordinator_watch_sweep(void *data)
     rpc_participants_probe(c->participants, &consensus_state(c->dispatch.consensus)->members);
     form_cluster(c);
     set_limits(c);
+    raise_feature_level(c);
 }
 
 /* ---- metrics ---- */
@@ -291,6 +322,10 @@ void coordinator_watch_metrics(void *data)
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
+    metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
+                            &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
+               1);
+    set("tidegate_feature_level", "feature level of the cluster", state->feature_level);
     set("tidegate_raft_is_leader", "1 if this coordinator is the leader", raft.is_leader);
     set("tidegate_raft_leader", "raft id of the leader, 0 if unknown", raft.leader);
     set("tidegate_raft_term", "raft term", raft.term);

@@ -67,6 +67,8 @@ const struct config_option coordinator_option_table[] = {
          "If the data directory is empty, wait to be added to an existing cluster (tidegate "
          "coordinator add). Requires a coordinator_id that has never been used.",
          NULL),
+    FLAG(hold_feature_level, "false",
+         "Keep the cluster at its feature level, so that an upgrade can be rolled back.", NULL),
     {"cluster_secret", CONFIG_SECRET, FIELD(cluster_secret), OPTION_TEXT_BYTES, 0, 0,
      AUTH_DEFAULT_SECRET,
      "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL},

@@ -46,6 +46,7 @@ struct coordinator_options {
     uint64_t participant_lease_ms;
     uint64_t replace_dead_after_s;
     bool balance;
+    bool hold_feature_level;
     uint64_t compare_interval_s;
 
     uint64_t precommit_timeout_s;

@@ -2,6 +2,7 @@
 /* The participant's options. */
 #include "participant/options.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "common/login/http_login.h"
@@ -34,6 +35,9 @@ const struct config_option participant_option_table[] = {
            "Id of this participant; 0 assigns the next free id at the first start.", "Node"),
     {"data_dir", CONFIG_PATH, FIELD(data_dir), OPTION_PATH_BYTES, 0, 0, "",
      "Data directory; must exist. Required.", NULL},
+    TEXT(zone, "",
+         "Rack or availability zone of this node; the replicas of a tablet are spread over zones.",
+         NULL),
     FLAG(rejoin, "false",
          "Set for one start, with participant_id, if the data directory was lost or restored from "
          "an old copy. Missing data is fetched from other participants.",
@@ -177,6 +181,11 @@ int participant_options_check(struct participant_options *options, struct tg_err
 
     if (options->data_dir[0] == 0)
         return tg_fail(msg, TG_INVALID, "data_dir is required");
+    for (const char *c = options->zone; *c != '\0'; c++)
+        if (!isalnum((unsigned char)*c) && strchr("-_.", *c) == NULL)
+            return tg_fail(msg, TG_INVALID,
+                           "invalid zone \"%s\"; use letters, digits, '-', '_' and '.'",
+                           options->zone);
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0)

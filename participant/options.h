@@ -7,6 +7,7 @@
 
 #include "common/base/address.h"
 #include "common/base/config.h"
+#include "common/model/ids.h"
 #include "common/net/tls.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
@@ -14,6 +15,7 @@ enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 40
 struct participant_options {
     uint64_t participant_id;
     char data_dir[OPTION_PATH_BYTES];
+    char zone[NAME_BYTES];
     bool rejoin;
     char log_level[16];
 

@@ -498,6 +498,9 @@ static void refresh_metrics(void *data)
                      scrub.corrupt);
     metric_set(metric_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", NULL, 0),
                (int64_t)scrub.tablet);
+    metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
+                            &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
+               1);
     metric_set(metric_gauge("tidegate_joined", "1 while this node serves its cluster", NULL, 0),
                p->api.joined);
 }
@@ -598,6 +601,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     known_coordinators_load(&p->known, p->options->data_dir);
     leader_client_learn(p->coordinators, p->known.list, p->known.count);
     address_format(options.http, host, http_server_port(p->http));
+    memcpy(options.zone, p->options->zone, sizeof options.zone);
     address_format(options.rpc, host, rpc_server_port(p->rpc));
     advertise_thrift(p, options.thrift);
     memcpy(options.public_http, p->options->public_http, sizeof options.public_http);

@@ -16,19 +16,23 @@ static void print_node(const struct json_value *node, int address_width)
 {
     struct slice http = json_value_text(json_value_get(node, "http"));
     struct slice state = json_value_text(json_value_get(node, "state"));
+    struct slice zone = json_value_text(json_value_get(node, "zone"));
     uint64_t waits = client_json_uint(node, "waits_for_txn");
     struct slice error = json_value_text(json_value_get(node, "placement_error"));
     char disk_free[SIZE_TEXT_BYTES];
     char disk_total[SIZE_TEXT_BYTES];
 
+    if (zone.len == 0)
+        zone = slice_str("-");
     size_text(client_json_uint(node, "disk_free_bytes"), disk_free);
     size_text(client_json_uint(node, "disk_total_bytes"), disk_total);
-    printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64 " %-12s %s",
+    printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64
+           " %-12s %-12s %.*s",
            client_json_uint(node, "id"), address_width, (int)http.len, (const char *)http.data,
            json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", (int)state.len,
            (const char *)state.data, client_json_uint(node, "tablets"),
            client_json_uint(node, "behind"), client_json_uint(node, "live_loads"), disk_free,
-           disk_total);
+           disk_total, (int)zone.len, (const char *)zone.data);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
     if (error.len > 0)
@@ -42,8 +46,8 @@ static int print_list(const struct json_value *data)
     const struct json_value *node;
     int width = table_column_width(json_value_get(data, "nodes"), "http", 22);
 
-    printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %s\n", "ID", width, "ADDRESS", "ALIVE",
-           "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE");
+    printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %-12s %s\n", "ID", width, "ADDRESS", "ALIVE",
+           "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE", "ZONE");
     json_iter_init(&iter, json_value_get(data, "nodes"));
     while (json_iter_element(&iter, &node))
         print_node(node, width);

@@ -10,6 +10,9 @@
 
 enum { UUID_BYTES = 37 };
 
+/* The highest feature level that this build understands. See docs/upgrading.md. */
+enum { FEATURE_LEVEL_MAX = 1 };
+
 #define MSG_REGISTER_FIELDS(F)                                                                 \
     F(UINT(node_id), requested_id) /* 0 for any id */                                          \
     F(CHARS(UUID_BYTES), node_uuid)                                                            \
@@ -21,14 +24,16 @@ enum { UUID_BYTES = 37 };
     F(BOOL, rejoin) /* the directory is empty, stale or a copy: its replicas need verifying */ \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients; "" if they use http */         \
     F(ADDED(BOOL), public_https)                                                               \
-    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                                     \
+    F(ADDED(CHARS(NAME_BYTES)), zone)                                                          \
+    F(ADDED(UINT(uint32_t)), feature_level) /* the highest that it supports */
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
 /* The message of the one TG_REFUSED that a participant with a new data directory retries. */
 #define REGISTER_NOT_FORMED "the cluster is not formed yet"
 
 /* Errors: TG_BUSY (rejoin while the node to be replaced is alive), TG_FENCED (another process has
- * registered this directory, or it is a stale copy), TG_REFUSED (wrong cluster, or id taken). */
+ * registered this directory, or it is a stale copy), TG_REFUSED (wrong cluster, id taken, or version too old). */
 #define MSG_REGISTER_REPLY_FIELDS(F)                                                               \
     F(UINT(node_id), node)                                                                         \
     F(UINT(uint64_t), epoch) /* increases with every registration; sent with each later request */ \

@@ -50,7 +50,8 @@ RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
     F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                  \
     F(UINT(uint64_t), disk_free_bytes)                                                     \
     F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */              \
-    F(ADDED(UINT(uint16_t)), mysql_port)
+    F(ADDED(UINT(uint16_t)), mysql_port)                                                   \
+    F(ADDED(UINT(uint32_t)), feature_level) /* the highest that the sender accepts */
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

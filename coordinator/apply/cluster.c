@@ -35,6 +35,23 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     return 0;
 }
 
+int apply_raise_feature_level(struct state *state, const struct command_feature_level *command,
+                              struct apply_result *result)
+{
+    result->repeated = command->level <= state->feature_level;
+    if (result->repeated)
+        return 0;
+    if (command->coordinator_changes != state->coordinators.changes)
+        return tg_fail(&result->msg, TG_STALE, "the list of coordinators has changed");
+    for (uint32_t i = 0; i < state->members.count; i++)
+        if (state->members.list[i].feature_level < command->level)
+            return tg_fail(&result->msg, TG_STALE,
+                           "participant %u does not support feature level %u",
+                           state->members.list[i].node, command->level);
+    state->feature_level = command->level;
+    return 0;
+}
+
 /* Versions cannot be skipped. Instead, a replica that has bound one that the log lacks fails its
  * verification, so no load is committed on top of it. */
 int apply_recover(struct state *state, const struct command_recover *command,

@@ -97,6 +97,10 @@ int command_decode(struct cursor *cursor, struct command *command)
         record_read(info_of(command)->record, cursor, (char *)command + BODY_OFFSET);
     else
         cursor_fail(cursor, TG_UNSUPPORTED);
+    /* A level may also change what known commands do, so an older build must stop here. */
+    if (command->type == COMMAND_RAISE_FEATURE_LEVEL &&
+        command->feature_level.level > FEATURE_LEVEL_MAX)
+        cursor_fail(cursor, TG_UNSUPPORTED);
     if (cursor->err != 0)
         command_close(command);
     return cursor->err;

@@ -44,6 +44,11 @@ enum {
 RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define COMMAND_LIMITS_FIELDS(F) F(INLINE(limits), limits)
 
+/* RAISE_FEATURE_LEVEL is proposed once every node accepts the level. */
+#define COMMAND_FEATURE_LEVEL_FIELDS(F) \
+    F(UINT(uint32_t), level)            \
+    F(UINT(uint64_t), coordinator_changes) /* identifies the list that the leader checked */
+
 /* RECOVER is written by --recover-alone: participants and clients may have seen entries that this log
  * lacks. It skips the ids that those can have used, and has every replica verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
@@ -54,7 +59,9 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(INLINE_AS(msg_register, logged_register), message) \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http)          \
     F(ADDED(BOOL), public_https)                         \
-    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)               \
+    F(ADDED(CHARS(NAME_BYTES)), zone)                    \
+    F(ADDED(UINT(uint32_t)), feature_level)
 
 /* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its replicas. */
 #define COMMAND_NODE_FIELDS(F)                                                         \
@@ -70,7 +77,8 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(uint64_t), nonce) /* ADD: identifies the joining data directory */ \
     F(CHARS(ADDRESS_BYTES), raft)                                             \
     F(CHARS(ADDRESS_BYTES), rpc)                                              \
-    F(CHARS(ADDRESS_BYTES), http)
+    F(CHARS(ADDRESS_BYTES), http)                                             \
+    F(ADDED(UINT(uint32_t)), feature_level) /* ADD: the highest that it supports */
 
 /* ---- DDL ---- */
 
@@ -343,6 +351,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(SET_LIMITS, 70, limits, apply_set_limits, 1)                                             \
     BODY(recover, COMMAND_RECOVER_FIELDS, )                                                        \
         X(RECOVER, 71, recover, apply_recover, 1)                                                  \
+    BODY(feature_level, COMMAND_FEATURE_LEVEL_FIELDS, )                                            \
+        X(RAISE_FEATURE_LEVEL, 79, feature_level, apply_raise_feature_level, 1)                    \
     BODY(member, COMMAND_MEMBER_FIELDS, )                                                          \
         X(MEMBER_REGISTER, 2, member, apply_member_register, 1)                                    \
         X(MEMBER_REJOIN, 61, member, apply_member_rejoin, 1)                                       \
@@ -455,8 +465,8 @@ struct command {
 
 /* Appends the command to out. Errors are sticky in out->err. */
 void command_encode(const struct command *command, struct buf *out);
-/* Decodes the next command. Returns 0, TG_CORRUPT, TG_NOMEM or TG_UNSUPPORTED (unknown type or
- * field). After an error the command owns nothing; its type is kept for the error message. */
+/* Decodes the next command. Returns 0, TG_CORRUPT, TG_NOMEM or TG_UNSUPPORTED (unknown type,
+ * field or feature level). After an error the command owns nothing; its type is kept for the error message. */
 int command_decode(struct cursor *cursor, struct command *command);
 /* Frees what the command owns. Accepts a zeroed command. */
 void command_close(struct command *command);

@@ -110,6 +110,8 @@ int apply_coordinator_add(struct state *state, const struct command_coordinator 
             &result->msg, TG_EXISTS,
             "coordinator id %lu has been used before and cannot be reused; the next free id is %lu",
             (unsigned long)command->id, (unsigned long)coordinators->next_id);
+    if (state_check_node_level(state, command->feature_level, &result->msg) != 0)
+        return TG_REFUSED;
     int err = check_no_other_change(coordinators, 0, &result->msg);
     if (err == 0)
         err = check_addresses(coordinators, command, &result->msg);

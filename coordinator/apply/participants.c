@@ -195,6 +195,8 @@ static int register_member(struct state *state, const struct command_member *com
                        message->cluster_uuid, state->cluster_uuid);
     if (message->node_uuid[0] == '\0' || message->new_nonce == 0)
         return tg_fail(&result->msg, TG_INVALID, "a registration needs a node uuid and a nonce");
+    if (state_check_node_level(state, command->feature_level, &result->msg) != 0)
+        return TG_REFUSED;
 
     struct member *member = find_uuid(members, message->node_uuid);
     bool repeated = member != NULL && message->new_nonce == member->nonce;
@@ -228,6 +230,8 @@ static int register_member(struct state *state, const struct command_member *com
     member->public_https = command->public_https;
     memcpy(member->thrift, command->thrift, ADDRESS_BYTES);
     memcpy(member->rpc, message->rpc, sizeof member->rpc);
+    memcpy(member->zone, command->zone, sizeof member->zone);
+    member->feature_level = command->feature_level;
     member->registered_us = result->time_us = state_take_time(state);
     txn_table_drop_fences(&state->txns, member->node, member->epoch);
     result->node = member->node;

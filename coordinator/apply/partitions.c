@@ -16,6 +16,28 @@ enum { DEFINITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit i
 
 /* ---- Placement ---- */
 
+static uint32_t count_zone(const uint8_t *zones, uint32_t count, uint8_t zone)
+{
+    uint32_t found = 0;
+    for (uint32_t i = 0; i < count; i++)
+        found += zones[i] == zone;
+    return found;
+}
+
+/* Interleaves the zones (a b c a b c), so that a round-robin seldom has to skip a node. */
+static void insert_node(struct placement *placement, node_id node, uint8_t zone)
+{
+    uint8_t *zones = placement->zones;
+    uint32_t at = placement->count++;
+    uint32_t rank = count_zone(zones, at, zone);
+    for (; at > 0 && count_zone(zones, at - 1, zones[at - 1]) > rank; at--) {
+        placement->nodes[at] = placement->nodes[at - 1];
+        zones[at] = zones[at - 1];
+    }
+    placement->nodes[at] = node;
+    zones[at] = zone;
+}
+
 void placement_add(const struct state *state, const node_id *nodes, uint32_t count,
                    struct placement *placement)
 {
@@ -25,7 +47,7 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
         for (uint32_t j = 0; j < placement->count; j++)
             is_new = is_new && placement->nodes[j] != nodes[i];
         if (is_new)
-            placement->nodes[placement->count++] = nodes[i];
+            insert_node(placement, nodes[i], members_zone(&state->members, member));
     }
 }
 
@@ -46,16 +68,33 @@ static uint32_t gcd(uint32_t a, uint32_t b)
 
 /* Places replicas round-robin, continuing where the previous tablet ended, so that the nodes' counts
  * differ by at most one. Whenever the same set of nodes recurs it is rotated by one, so that each
- * node is equally often the first replica, which reads prefer. */
-static void place_replicas(uint64_t *turn, const struct placement *placement, struct tablet *tablet)
+ * node is equally often the first replica, which reads prefer.
+ *
+ * A node is skipped if another zone has fewer replicas of the tablet. `placed` counts the
+ * partition's replicas by node, so that a skipped node is preferred next time. */
+static void place_replicas(uint64_t *turn, const struct placement *placement,
+                           uint32_t placed[NODES_MAX], struct tablet *tablet)
 {
     uint32_t copies = tablet->replica_count = tablet->table->replication;
     TG_CHECK(copies > 0 && copies <= placement->count);
     uint32_t round = placement->count / gcd(placement->count, copies); /* until a set recurs */
     uint64_t rotation = *turn / copies / round;
-    for (uint32_t i = 0; i < copies; i++)
-        tablet->replicas[(i + rotation) % copies].node =
-            placement->nodes[(*turn + i) % placement->count];
+    uint8_t zones[REPLICAS_MAX] = {0};
+    for (uint32_t i = 0; i < copies; i++) {
+        uint64_t lowest = UINT64_MAX;
+        size_t best = 0;
+        for (uint32_t j = 0; j < placement->count; j++) {
+            size_t at = (*turn + j) % placement->count;
+            uint64_t cost = (uint64_t)count_zone(zones, i, placement->zones[at]) << 32 | placed[at];
+            if (cost < lowest && tablet_slot(tablet, placement->nodes[at]) < 0) {
+                lowest = cost;
+                best = at;
+            }
+        }
+        tablet->replicas[(i + rotation) % copies].node = placement->nodes[best];
+        zones[i] = placement->zones[best];
+        placed[best]++;
+    }
     *turn += copies;
 }
 
@@ -192,6 +231,7 @@ void partition_create(struct state *state, struct table *table, const struct par
                       const struct placement *placement)
 {
     struct partition *partition = partition_map_append(&table->partitions, staged);
+    uint32_t placed[NODES_MAX] = {0};
 
     TG_CHECK_MEMORY(partition != NULL);
     TG_CHECK(partition->first_tablet == table->tablet_count);
@@ -207,7 +247,7 @@ void partition_create(struct state *state, struct table *table, const struct par
         tablet->partition = partition->id;
         tablet->bucket = i;
         tablet->chain_known = true;
-        place_replicas(&state->members.placement_cursor, placement, tablet);
+        place_replicas(&state->members.placement_cursor, placement, placed, tablet);
         table->tablets[table->tablet_count++] = tablet;
         catalog_add_tablet(&state->catalog, tablet);
     }

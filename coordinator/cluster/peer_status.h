@@ -35,6 +35,7 @@ struct peer_status {
     enum status_disk disk;
     uint64_t disk_free_bytes;
     uint16_t mysql_port;
+    uint32_t feature_level;
 };
 
 struct peer_table {

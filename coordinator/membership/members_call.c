@@ -24,6 +24,7 @@ struct call {
     struct consensus_request request;
     struct members_calls *calls;
     struct msg_coordinator message;
+    uint32_t feature_level; /* of the candidate to add */
     members_done *done;
     void *data;
 };
@@ -149,6 +150,7 @@ static void propose(struct call *call, enum command_type type)
     struct command command = {.type = type};
 
     command.coordinator.id = call->message.id;
+    command.coordinator.feature_level = call->feature_level;
     command.coordinator.nonce = call->message.nonce;
     memcpy(command.coordinator.raft, call->message.raft, sizeof command.coordinator.raft);
     memcpy(command.coordinator.rpc, call->message.rpc, sizeof command.coordinator.rpc);
@@ -191,6 +193,7 @@ static void on_candidate_status(void *data, const struct rpc_reply *reply)
         refuse(call, err, &msg);
         return;
     }
+    call->feature_level = status.feature_level;
     call->message.nonce = status.nonce;
     propose(call, COMMAND_COORDINATOR_ADD);
 }

@@ -72,6 +72,8 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_member_uint(out, "id", member->node);
     json_member_str(out, "http", member->http);
     json_member_str(out, "rpc", member->rpc);
+    json_member_str(out, "zone", member->zone);
+    json_member_uint(out, "feature_level", member->feature_level);
     json_member_bool(out, "alive",
                      health_is_online(call->context.health, member->node, query_now_ms(call)));
     json_member_uint(
@@ -157,7 +159,7 @@ int query_print_backends(const struct query_call *call, struct json_writer *out,
         {"ArrowFlightSqlPort", "BIGINT"}, {"Alive", "CHAR"},
         {"SystemDecommissioned", "CHAR"}, {"TabletNum", "BIGINT"},
         {"LaggingTabletNum", "BIGINT"},   {"AvailBytes", "BIGINT"},
-        {"TotalBytes", "BIGINT"}};
+        {"TotalBytes", "BIGINT"},         {"Zone", "CHAR"}};
     const struct state *state = query_state(call);
     struct node_counts by_node[NODES_MAX] = {{0}};
     struct tablet_counts counts = {0};
@@ -181,6 +183,7 @@ int query_print_backends(const struct query_call *call, struct json_writer *out,
         json_writer_uint(out, by_node[i].lagging);
         json_writer_uint(out, health != NULL ? health->disk_free_bytes : 0);
         json_writer_uint(out, health != NULL ? health->disk_total_bytes : 0);
+        json_writer_str(out, member->zone);
         json_writer_array_end(out);
     }
     query_result_end(out, query_now_ms(call) - call->started_ms);

@@ -15,6 +15,7 @@ struct plan {
     uint64_t now_ms;
     uint32_t joining;
     uint32_t into[NODES_MAX]; /* joining replicas */
+    uint8_t zone[NODES_MAX];  /* see members_zone */
     bool alive[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */
     bool source[NODES_MAX];         /* may give up replicas for balance */
@@ -32,10 +33,14 @@ struct plan {
 
 const char *move_reason_name(enum move_reason reason)
 {
-    static const char *const names[] = {
-        [MOVE_MISSING] = "missing",          [MOVE_DRAIN] = "drain",     [MOVE_DEAD] = "dead",
-        [MOVE_BALANCE] = "balance",          [MOVE_SURPLUS] = "surplus", [MOVE_GAVE_UP] = "gave_up",
-        [MOVE_UNREPAIRABLE] = "unrepairable"};
+    static const char *const names[] = {[MOVE_MISSING] = "missing",
+                                        [MOVE_DRAIN] = "drain",
+                                        [MOVE_DEAD] = "dead",
+                                        [MOVE_BALANCE] = "balance",
+                                        [MOVE_SURPLUS] = "surplus",
+                                        [MOVE_GAVE_UP] = "gave_up",
+                                        [MOVE_UNREPAIRABLE] = "unrepairable",
+                                        [MOVE_ZONE] = "zone"};
 
     return names[reason];
 }
@@ -60,6 +65,7 @@ static void classify_members(struct plan *p)
         node_id node = members->list[i].node;
         const struct health_node *seen = health_find(p->health, node);
 
+        p->zone[i] = members_zone(members, &members->list[i]);
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->dead[i] =
@@ -85,11 +91,39 @@ static unsigned count_of(unsigned slots)
     return (unsigned)__builtin_popcount(slots);
 }
 
+/* ---- zones ---- */
+
+/* The number of a tablet's replicas in each zone. */
+struct spread {
+    uint8_t in_zone[NODES_MAX];
+    uint8_t most;
+};
+
+static void spread_add(struct spread *spread, uint8_t zone)
+{
+    if (++spread->in_zone[zone] > spread->most)
+        spread->most = spread->in_zone[zone];
+}
+
+static struct spread spread_of(const struct plan *p, const struct tablet *tablet, unsigned slots)
+{
+    struct spread spread = {0};
+
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        int index = (slots >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
+
+        if (index >= 0)
+            spread_add(&spread, p->zone[index]);
+    }
+    return spread;
+}
+
 /* ---- removing replicas ---- */
 
-/* Higher is removed first: draining nodes, dead nodes, lagging replicas, then the node with the
- * most replicas. */
-static uint64_t removal_priority(const struct plan *p, const struct replica *replica, int index)
+/* Higher is removed first: draining nodes, dead nodes, lagging replicas, the zone with the most
+ * replicas of the tablet, then the node with the most replicas. */
+static uint64_t removal_priority(const struct plan *p, const struct replica *replica, int index,
+                                 const struct spread *spread)
 {
     uint64_t rank = is_draining(p, index) ? 4
                     : p->dead[index]      ? 3
@@ -97,12 +131,14 @@ static uint64_t removal_priority(const struct plan *p, const struct replica *rep
                     : replica->lagging    ? 1
                                           : 0;
 
-    return rank << 56 | (uint64_t)p->has[index] << 28 | (uint64_t)p->has_total[index];
+    return rank << 60 | (uint64_t)spread->in_zone[p->zone[index]] << 56 |
+           (uint64_t)p->has[index] << 28 | (uint64_t)p->has_total[index];
 }
 
 /* Returns the best slot to remove among those in the bitmask `allowed`, or -1. */
 static int choose_victim(const struct plan *p, const struct tablet *tablet, unsigned allowed)
 {
+    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
     uint64_t worst = 0;
     int victim = -1;
 
@@ -111,7 +147,7 @@ static int choose_victim(const struct plan *p, const struct tablet *tablet, unsi
 
         if (index < 0)
             continue;
-        uint64_t priority = removal_priority(p, &tablet->replicas[i], index);
+        uint64_t priority = removal_priority(p, &tablet->replicas[i], index, &spread);
         if (victim < 0 || priority > worst) {
             victim = i;
             worst = priority;
@@ -171,13 +207,52 @@ static bool is_better_target(const struct plan *p, uint32_t a, int b)
     return p->total[a] < p->total[b];
 }
 
+static bool can_receive(const struct plan *p, const struct tablet *tablet, uint32_t index)
+{
+    return p->target[index] && tablet_slot(tablet, p->state->members.list[index].node) < 0;
+}
+
+/* The lowest count among the zones that can receive a replica, or REPLICAS_MAX if none can. */
+static unsigned emptiest_zone(const struct plan *p, const struct tablet *tablet,
+                              const struct spread *spread)
+{
+    unsigned fewest = REPLICAS_MAX;
+
+    for (uint32_t i = 0; i < p->state->members.count; i++)
+        if (spread->in_zone[p->zone[i]] < fewest && can_receive(p, tablet, i))
+            fewest = spread->in_zone[p->zone[i]];
+    return fewest;
+}
+
+/* Returns why the replica must be replaced, or 0. */
+static enum move_reason reason_to_leave(const struct plan *p, const struct replica *replica)
+{
+    int index = member_index(p, replica->node);
+
+    if (index >= 0 && p->dead[index])
+        return MOVE_DEAD;
+    if (index >= 0 && is_draining(p, index))
+        return MOVE_DRAIN;
+    return replica->lagging && health_is_excluded(p->health, replica->node, p->now_ms)
+               ? MOVE_UNREPAIRABLE
+               : 0;
+}
+
+/* Waits for a busy node in the best zone, because a replica placed elsewhere would move again. */
 static int choose_target(const struct plan *p, const struct tablet *tablet)
 {
+    unsigned staying = 0;
+
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (reason_to_leave(p, &tablet->replicas[i]) == 0)
+            staying |= 1u << i;
+    struct spread spread = spread_of(p, tablet, staying);
+    unsigned fewest = emptiest_zone(p, tablet, &spread);
     int best = -1;
 
     for (uint32_t i = 0; i < p->state->members.count; i++) {
-        if (!p->target[i] || p->into[i] >= MOVES_PER_NODE ||
-            tablet_slot(tablet, p->state->members.list[i].node) >= 0)
+        if (!can_receive(p, tablet, i) || p->into[i] >= MOVES_PER_NODE ||
+            spread.in_zone[p->zone[i]] > fewest)
             continue;
         if (best < 0 || is_better_target(p, i, best))
             best = (int)i;
@@ -209,6 +284,13 @@ static bool has_source(const struct plan *p, const struct tablet *tablet)
     return false;
 }
 
+static bool can_spread(const struct plan *p, const struct tablet *tablet)
+{
+    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
+
+    return spread.most > 1 && emptiest_zone(p, tablet, &spread) + 1 < spread.most;
+}
+
 /* Returns why the tablet needs a new replica, or 0. */
 static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
 {
@@ -218,18 +300,9 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
 
     if (count_of(tablet_all(tablet)) < wanted)
         return MOVE_MISSING;
-    for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int index = member_index(p, tablet->replicas[i].node);
-
-        if (index >= 0 && p->dead[index])
-            return MOVE_DEAD;
-        if (index >= 0 && is_draining(p, index))
-            reason = MOVE_DRAIN;
-        else if (tablet->replicas[i].lagging &&
-                 health_is_excluded(p->health, tablet->replicas[i].node, p->now_ms))
-            reason = MOVE_UNREPAIRABLE;
-    }
-    return reason;
+    for (unsigned i = 0; i < tablet->replica_count && reason == 0; i++)
+        reason = reason_to_leave(p, &tablet->replicas[i]);
+    return reason == 0 && tablet_lagging(tablet) == 0 && can_spread(p, tablet) ? MOVE_ZONE : reason;
 }
 
 /* ---- planning one table ---- */
@@ -287,18 +360,27 @@ static void plan_table(struct plan *p, const struct table *table)
 
 /* ---- balance ---- */
 
-/* Finds the most loaded source and the least loaded target. Returns true if a move would help. */
-static bool find_extremes(const struct plan *p, const int32_t *counts, int *most, int *fewest)
+struct extremes {
+    int most, fewest; /* the most loaded source and the least loaded target, or -1 */
+};
+
+/* Finds the extremes of each zone. The nodes without a zone share the entry after the members'. */
+static void find_extremes(const struct plan *p, const int32_t *counts,
+                          struct extremes zones[NODES_MAX + 1])
 {
-    *most = *fewest = -1;
-    for (uint32_t i = 0; i < p->state->members.count; i++) {
-        if (p->source[i] && (*most < 0 || counts[i] > counts[*most]))
-            *most = (int)i;
+    const struct members *members = &p->state->members;
+
+    for (uint32_t i = 0; i <= NODES_MAX; i++)
+        zones[i] = (struct extremes){-1, -1};
+    for (uint32_t i = 0; i < members->count; i++) {
+        struct extremes *e = &zones[members->list[i].zone[0] != '\0' ? p->zone[i] : members->count];
+
+        if (p->source[i] && (e->most < 0 || counts[i] > counts[e->most]))
+            e->most = (int)i;
         if (p->target[i] && p->into[i] < MOVES_PER_NODE &&
-            (*fewest < 0 || counts[i] < counts[*fewest]))
-            *fewest = (int)i;
+            (e->fewest < 0 || counts[i] < counts[e->fewest]))
+            e->fewest = (int)i;
     }
-    return *fewest >= 0 && counts[*most] - counts[*fewest] >= 2;
 }
 
 static bool is_planned(const struct plan *p, const struct tablet *tablet)
@@ -307,6 +389,16 @@ static bool is_planned(const struct plan *p, const struct tablet *tablet)
         if (p->steps[i].tablet == tablet)
             return true;
     return false;
+}
+
+/* A move ends by removing a replica from the fullest zone, so `from` must be in it. The spread then
+ * does not get worse. */
+static bool keeps_spread(const struct plan *p, const struct tablet *tablet, int from, int to)
+{
+    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
+
+    spread_add(&spread, p->zone[to]);
+    return spread.in_zone[p->zone[from]] == spread.most;
 }
 
 /* Finds a healthy tablet that is not moving and has a replica on `from` but not on `to`. */
@@ -321,16 +413,36 @@ static const struct tablet *find_movable(const struct plan *p, const struct tabl
         if (tablet_slot(tablet, members->list[from].node) >= 0 &&
             tablet_slot(tablet, members->list[to].node) < 0 &&
             count_of(tablet_healthy(tablet)) == table->replication && !is_moving(tablet) &&
-            tablet_lagging(tablet) == 0 && !is_planned(p, tablet))
+            tablet_lagging(tablet) == 0 && keeps_spread(p, tablet, from, to) &&
+            !is_planned(p, tablet))
             return tablet;
     }
     return NULL;
 }
 
-static bool move_between(struct plan *p, const struct table *table, int from, int to)
+/* Begins the move across the largest difference in `counts` that the zones allow, if one helps. */
+static bool balance_once(struct plan *p, const struct table *table, const int32_t *counts)
 {
-    const struct tablet *tablet = find_movable(p, table, from, to);
+    struct extremes zones[NODES_MAX + 1];
+    const struct tablet *tablet = NULL;
+    int from = 0, to = 0, largest = 1;
 
+    find_extremes(p, counts, zones);
+    for (uint32_t i = 0; i <= p->state->members.count; i++)
+        for (uint32_t j = 0; zones[i].most >= 0 && j <= p->state->members.count; j++) {
+            int most = zones[i].most, fewest = zones[j].fewest;
+
+            if (fewest < 0 || counts[most] - counts[fewest] <= largest ||
+                p->of_table[most] <= p->of_table[fewest])
+                continue;
+            const struct tablet *movable = find_movable(p, table, most, fewest);
+            if (movable != NULL) {
+                tablet = movable;
+                from = most;
+                to = fewest;
+                largest = counts[from] - counts[to];
+            }
+        }
     if (tablet == NULL)
         return false;
     begin_move(p, tablet, to, MOVE_BALANCE);
@@ -345,7 +457,6 @@ static bool move_between(struct plan *p, const struct table *table, int from, in
 static void plan_balance(struct plan *p)
 {
     uint32_t before = p->count;
-    int from, to;
 
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
@@ -353,7 +464,7 @@ static void plan_balance(struct plan *p)
             continue;
         count_table(p, table);
         while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
-               find_extremes(p, p->of_table, &from, &to) && move_between(p, table, from, to))
+               balance_once(p, table, p->of_table))
             ;
     }
     if (p->count > before)
@@ -364,8 +475,7 @@ static void plan_balance(struct plan *p)
             continue;
         count_table(p, table);
         while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
-               find_extremes(p, p->total, &from, &to) && p->of_table[from] > p->of_table[to] &&
-               move_between(p, table, from, to))
+               balance_once(p, table, p->total))
             ;
     }
 }

@@ -4,6 +4,7 @@
  *
  *   under-replicated or unbalanced                     ADD a replica
  *   a replica's node is draining, dead or failing      ADD a replica elsewhere
+ *   replicas share a zone without need                 ADD a replica in another zone
  *   the new replica's node is draining or down         REMOVE the new replica
  *   the new replica is healthy                         REMOVE the surplus replica
  *
@@ -30,9 +31,10 @@ enum move_reason {
     MOVE_DRAIN = 2,   /* a replica's node is being decommissioned */
     MOVE_DEAD = 3,    /* a replica's node has been down for replace_dead_ms */
     MOVE_BALANCE = 4,
-    MOVE_SURPLUS = 5,     /* REMOVE: completes a move */
-    MOVE_GAVE_UP = 6,     /* REMOVE: abandons a move */
-    MOVE_UNREPAIRABLE = 7 /* a replica lags on a node where cloning keeps failing */
+    MOVE_SURPLUS = 5,      /* REMOVE: completes a move */
+    MOVE_GAVE_UP = 6,      /* REMOVE: abandons a move */
+    MOVE_UNREPAIRABLE = 7, /* a replica lags on a node where cloning keeps failing */
+    MOVE_ZONE = 8          /* the replicas can be spread over more zones */
 };
 struct move_step {
     enum move_action action;

@@ -38,6 +38,7 @@ static void handle_status(struct dispatch_request *request)
     reply->wall_us = clock_wall_us(dispatch->clock);
     reply->disk = dispatch->disk;
     reply->disk_free_bytes = dispatch->disk_free_bytes;
+    reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);
     dispatch_reply(request);

@@ -54,6 +54,8 @@ void handle_register(struct dispatch_request *request)
     memcpy(command.member.public_http, message->public_http, ADDRESS_BYTES);
     command.member.public_https = message->public_https;
     memcpy(command.member.thrift, message->thrift, ADDRESS_BYTES);
+    memcpy(command.member.zone, message->zone, sizeof command.member.zone);
+    command.member.feature_level = message->feature_level;
     dispatch_propose(request, &command, on_registered);
 }
 

@@ -13,7 +13,8 @@ static void respond_startup_status(const struct rpc_handlers *handlers, struct r
 {
     struct msg_status_reply reply = {.coordinator = handlers->dispatch->self,
                                      .phase = handlers->phase,
-                                     .nonce = handlers->nonce};
+                                     .nonce = handlers->nonce,
+                                     .feature_level = FEATURE_LEVEL_MAX};
     struct buf header = BUF_INIT;
 
     msg_status_reply_encode(&reply, &header);

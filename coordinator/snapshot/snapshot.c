@@ -66,7 +66,9 @@ static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
     F(ARRAY(UINT(uint64_t), old_nonce_count, MEMBER_STARTS_KEPT), old_nonces) \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http)                               \
     F(ADDED(BOOL), public_https)                                              \
-    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                    \
+    F(ADDED(CHARS(NAME_BYTES)), zone)                                         \
+    F(ADDED(UINT(uint32_t)), feature_level)
 static RECORD_DEFINE(member, MEMBER_FIELDS, );
 
 #define COORDINATORS_FIELDS(F)                 \

@@ -22,6 +22,14 @@ const struct member *members_find(const struct members *members, node_id node)
     return &members->list[low];
 }
 
+uint8_t members_zone(const struct members *members, const struct member *member)
+{
+    const struct member *first = member->zone[0] != '\0' ? members->list : member;
+    while (strcmp(first->zone, member->zone) != 0)
+        first++;
+    return (uint8_t)(first - members->list);
+}
+
 bool members_is_current(const struct members *members, node_id node, uint64_t epoch)
 {
     const struct member *member = members_find(members, node);

@@ -23,6 +23,8 @@ struct member {
     bool public_https;
     char thrift[ADDRESS_BYTES]; /* for connectors; "" if the port is off */
     char rpc[ADDRESS_BYTES];
+    char zone[NAME_BYTES];  /* "" if it shares a zone with no other member */
+    uint32_t feature_level; /* the highest that it supports */
     uint64_t registered_us;
     rowset_id lost_below; /* its seals of lower rowset ids are void after a rejoin */
     bool draining;        /* being decommissioned: its replicas are moving away */
@@ -41,6 +43,8 @@ struct members {
 };
 
 const struct member *members_find(const struct members *members, node_id node);
+/* Returns a number below NODES_MAX that is the same for all members of a zone, and only for them. */
+uint8_t members_zone(const struct members *members, const struct member *member);
 /* Counts members that are not draining, other than `except` (0: none). */
 uint32_t members_active(const struct members *members, node_id except);
 /* True if `epoch` is the node's current registration. */

@@ -107,3 +107,13 @@ int txn_may_become_visible(const struct state *state, const struct txn *txn,
     }
     return 0;
 }
+
+int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg)
+{
+    if (state->feature_level <= 1 || level >= state->feature_level)
+        return 0;
+    return tg_fail(
+        msg, TG_REFUSED,
+        "the cluster is at feature level %u, but the node supports at most %u; upgrade it",
+        state->feature_level, level);
+}

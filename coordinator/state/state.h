@@ -21,9 +21,6 @@
 #include "coordinator/state/timeline.h"
 #include "coordinator/state/txn_table.h"
 
-/* The highest feature level that this build understands. See "Records" in docs/formats.md. */
-enum { FEATURE_LEVEL_MAX = 1 };
-
 /* Replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS changes all but the
  * timeouts. */
 struct state_limits {
@@ -83,5 +80,8 @@ int txn_may_become_visible(const struct state *state, const struct txn *txn,
 uint64_t state_take_time(struct state *state);
 /* Advances txn_low_water past finished transactions. */
 void state_raise_low_water(struct state *state);
+
+/* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */
+int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg);
 
 #endif

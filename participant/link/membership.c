@@ -246,6 +246,8 @@ static void send_registration(struct membership *m)
     memcpy(message.cluster_uuid, m->record.cluster_uuid, sizeof message.cluster_uuid);
     message.previous_nonce = m->record.nonce;
     message.new_nonce = m->record.pending_nonce;
+    message.feature_level = FEATURE_LEVEL_MAX;
+    memcpy(message.zone, m->options.zone, sizeof message.zone);
     message.rejoin = m->options.rejoin;
     memcpy(message.http, m->options.http, sizeof message.http);
     memcpy(message.public_http, m->options.public_http, sizeof message.public_http);

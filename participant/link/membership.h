@@ -47,6 +47,7 @@ struct membership_options {
     bool public_https;
     char thrift[ADDRESS_BYTES]; /* for connectors; "" if the port is off */
     char rpc[ADDRESS_BYTES];
+    char zone[NAME_BYTES];
     uint64_t heartbeat_ms;
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */
 };

@@ -282,6 +282,7 @@ class Node:
         self.thrift = entry.get("thrift")
         self.pid = entry.get("pid")
         self.child = None  # set if start(), not the command-line tool, started the process
+        self.programs = BIN  # where start() finds the server
         self.folder = os.path.join(cluster.folder, self.name)
         self.conf = os.path.join(self.folder, f"{role}.conf")
         self.data = os.path.join(self.folder, "data")
@@ -301,7 +302,12 @@ class Node:
         assert not self.alive(), f"{self} is already running"
         with self.log_path.open("ab") as log:
             self.child = subprocess.Popen(
-                [*prefix, os.path.join(BIN, f"tidegate-{self.role}"), "--config", self.conf],
+                [
+                    *prefix,
+                    os.path.join(self.programs, f"tidegate-{self.role}"),
+                    "--config",
+                    self.conf,
+                ],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

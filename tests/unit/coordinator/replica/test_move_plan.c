@@ -8,6 +8,7 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -377,6 +378,113 @@ static void test_excluded_target_backs_off(void **state)
     assert_null(health_target_error(&f->health, 4, f->now_ms));
 }
 
+/* Node i + 1 gets the zone zones[i], or none for '-'. Missing nodes are registered. */
+static void set_zones(struct fixture *f, const char *zones)
+{
+    struct members *members = &f->b.state.members;
+
+    state_builder_members(&f->b, members->count + 1, (node_id)strlen(zones));
+    for (uint32_t i = 0; i < members->count; i++)
+        members->list[i].zone[0] = zones[i] == '-' ? '\0' : zones[i];
+}
+
+static void assert_spread(struct fixture *f, int zones)
+{
+    for (const struct tablet *t = f->b.state.catalog.tablets; t != NULL; t = t->hh.next) {
+        uint64_t seen = 0;
+
+        for (unsigned i = 0; i < t->replica_count; i++) {
+            const struct member *m = members_find(&f->b.state.members, t->replicas[i].node);
+
+            if (m != NULL)
+                seen |= UINT64_C(1)
+                        << (m->zone[0] != '\0' ? (unsigned)m->zone[0] - 'a' : 32 + m->node);
+        }
+        assert_int_equal(__builtin_popcountll(seen),
+                         zones < t->table->replication ? zones : t->table->replication);
+    }
+}
+
+static void test_equal_zones_need_no_moves(void **state)
+{
+    struct fixture *f = *state;
+
+    set_zones(f, "aabbcc");
+    table(f, "t", 1, 3);
+    table(f, "u", 1, 3);
+    table(f, "v", 9, 2);
+    assert_spread(f, 3);
+    assert_int_equal(settle(f, 0), 0);
+}
+
+static void test_unequal_zones_balanced_within(void **state)
+{
+    struct fixture *f = *state;
+
+    set_zones(f, "aaabc");
+    table(f, "t", 24, 3);
+    assert_spread(f, 3);
+    assert_int_equal(settle(f, 0), 0);
+    set_zones(f, "aaabcab");
+    settle(f, 0);
+    assert_spread(f, 3);
+    static const uint32_t expected[] = {6, 6, 6, 12, 24, 6, 12};
+    for (node_id node = 1; node <= 7; node++)
+        assert_int_equal(replicas(f, "t", node), expected[node - 1]);
+}
+
+static void test_replacement_stays_in_zone(void **state)
+{
+    struct fixture *f = *state;
+
+    set_zones(f, "aabbcc");
+    table(f, "t", 24, 3);
+    drain(f, 1, true);
+    assert_int_equal(settle(f, 0), 2 * 12); /* each replica moves once */
+    advance(f, REPLACE_MS, 3);
+    assert_int_equal(settle(f, 3), 2 * 12);
+    assert_spread(f, 3);
+}
+
+static void test_lost_zone_is_replaced_and_refilled(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.balance = false;
+    set_zones(f, "aabbc");
+    table(f, "t", 12, 3);
+    advance(f, REPLACE_MS, 5);
+    settle(f, 5);
+    assert_spread(f, 2);
+    settle(f, 0);
+    assert_spread(f, 3);
+}
+
+static void test_any_zones_converge(void **state)
+{
+    struct fixture *f = *state;
+    unsigned seed = 1;
+
+    table(f, "t", 17, 3);
+    table(f, "u", 9, 2);
+    table(f, "v", 5, 1);
+    table(f, "w", 1, 3);
+    for (int round = 0; round < 300; round++) {
+        char zones[10] = "";
+        int distinct = 0;
+
+        for (int i = 0; i < 4 + round / 50; i++) {
+            char zone = "abc-d"[rand_r(&seed) % (2 + round % 4)];
+
+            distinct += zone == '-' || strchr(zones, zone) == NULL;
+            zones[i] = zone;
+        }
+        set_zones(f, zones);
+        settle(f, 0);
+        assert_spread(f, distinct);
+    }
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -394,6 +502,11 @@ int main(void)
         TEST(test_full_node_not_target),
         TEST(test_failed_target_chosen_last),
         TEST(test_excluded_target_backs_off),
+        TEST(test_equal_zones_need_no_moves),
+        TEST(test_unequal_zones_balanced_within),
+        TEST(test_replacement_stays_in_zone),
+        TEST(test_lost_zone_is_replaced_and_refilled),
+        TEST(test_any_zones_converge),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
