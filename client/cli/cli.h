@@ -26,5 +26,6 @@ int cli_clean(int argc, char **argv);
 int cli_restore(int argc, char **argv);
 int cli_savepoint(int argc, char **argv);
 int cli_hold(int argc, char **argv);
+int cli_backup(int argc, char **argv);
 
 #endif

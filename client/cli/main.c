@@ -33,6 +33,7 @@ static const struct {
     {"timeline", cli_timeline, "print the history of a table or database"},
     {"show", cli_show, "print who committed a version, when, and what it wrote"},
     {"restore", cli_restore, "return a table to an earlier version"},
+    {"backup", cli_backup, "create, verify or restore a backup of a database"},
     {"savepoint", cli_savepoint, "create, drop or list named versions that never expire"},
     {"hold", cli_hold, "keep changes for a consumer that has yet to read them"},
     {"clean", cli_clean, "delete old versions now, or show what keeps them"},

@@ -30,7 +30,10 @@ enum query_kind {
     QUERY_RESTORE = 19,
     QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_CLUSTER_TABLE,
-    QUERY_USERS, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
+    QUERY_USERS,  /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
+    QUERY_BACKUP, /* db */
+    QUERY_LABELS_LIST,   /* db; text: the HTTP query string */
+    QUERY_LABELS_IMPORT, /* db; text: one label per line */
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };

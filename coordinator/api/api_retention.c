@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Forwards the retention routes to the leader, which parses their parameters. */
+/* Forwards the retention and backup routes to the leader, which parses their parameters. */
 #include "coordinator/api/api_retention.h"
 
 #include <stdio.h>
@@ -20,6 +20,25 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
                             response->message[0] != '\0' ? response->message : tg_strerror(err));
 }
 
+static void send_query(struct api_request *request, struct msg_query *message, struct slice text)
+{
+    buf_append(&message->text, text.data, text.len);
+    TG_CHECK_MEMORY(message->text.err == 0);
+    api_request_key(request, &message->request_hi, &message->request_lo);
+    api_request_call(request, MSG_QUERY, message, request->api->options.txn_timeout_ms, on_reply);
+    msg_query_close(message);
+}
+
+static void send_labels(struct api_request *request)
+{
+    struct msg_query message = {.kind = QUERY_LABELS_IMPORT};
+
+    memcpy(message.db, request->db, sizeof message.db);
+    snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
+    if (api_request_check_params(request))
+        send_query(request, &message, buf_slice(&request->body));
+}
+
 static void forward(struct api *api, struct http_exchange *exchange,
                     const struct http_params *params, enum query_kind kind)
 {
@@ -27,16 +46,20 @@ static void forward(struct api *api, struct http_exchange *exchange,
     struct msg_query message = {.kind = kind};
 
     if (snprintf(message.db, NAME_BYTES, "%s", params->value[0]) >= NAME_BYTES ||
-        snprintf(message.table, NAME_BYTES, "%s", params->value[1]) >= NAME_BYTES) {
+        snprintf(message.table, NAME_BYTES, "%s", http_param(params, "{table}")) >= NAME_BYTES) {
         api_respond_failure(request, TG_INVALID, "database or table name is too long");
         return;
     }
     memcpy(message.user, params->user, sizeof message.user);
-    buf_append_str(&message.text, http_exchange_request(exchange)->query);
-    TG_CHECK_MEMORY(message.text.err == 0);
-    api_request_key(request, &message.request_hi, &message.request_lo);
-    api_request_call(request, MSG_QUERY, &message, api->options.txn_timeout_ms, on_reply);
-    msg_query_close(&message);
+    request->query.text = http_exchange_request(exchange)->query;
+    if (kind == QUERY_LABELS_IMPORT) {
+        memcpy(request->db, message.db, sizeof message.db);
+        api_request_read(request, QUERY_TEXT_MAX, send_labels);
+    } else if (kind == QUERY_BACKUP && request->query.text[0] != '\0') {
+        api_respond_failure(request, TG_INVALID, "_backup has no parameters");
+    } else {
+        send_query(request, &message, slice_str(request->query.text));
+    }
 }
 
 static enum query_kind by_method(struct http_exchange *exchange, enum query_kind on_post,
@@ -80,4 +103,19 @@ void api_hold(void *ctx, struct http_exchange *exchange, const struct http_param
 {
     forward(ctx, exchange, params,
             by_method(exchange, QUERY_HOLD_SET, QUERY_HOLD_DROP, QUERY_HOLD_LIST));
+}
+
+void api_backup(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    forward(ctx, exchange, params, QUERY_BACKUP);
+}
+
+void api_list_labels(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    forward(ctx, exchange, params, QUERY_LABELS_LIST);
+}
+
+void api_import_labels(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    forward(ctx, exchange, params, QUERY_LABELS_IMPORT);
 }

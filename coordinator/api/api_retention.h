@@ -12,5 +12,8 @@ void api_clean(void *ctx, struct http_exchange *exchange, const struct http_para
 void api_restore(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_savepoint(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_hold(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_backup(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_list_labels(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_import_labels(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 
 #endif

@@ -41,6 +41,7 @@ static RECORD_DEFINE_AS(logged_report, struct load_report_tablet, LOGGED_REPORT_
     F(LIST(INLINE_AS(load_report_tablet, logged_report), tablet_count, BATCH_BYTES_MAX), tablets)
 static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE_FIELDS, );
 
+RECORD_DEFINE(imported_label, IMPORTED_LABEL_FIELDS, );
 RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
 RECORD_DEFINE(retention_change, RETENTION_CHANGE_FIELDS, );
@@ -128,6 +129,8 @@ uint32_t command_timestamps(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
         return command->visible.count + 1;
+    if (command->type == COMMAND_LABELS_IMPORT)
+        return command->labels.count + 1;
     if (command->type == COMMAND_TIMELINE_SUMMARIZE)
         return 2 * command->summarize.count + 1;
     if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||

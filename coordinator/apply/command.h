@@ -110,7 +110,7 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(CHARS(NAME_BYTES), table)                          \
     F(INLINE(request_key), key)                          \
     F(RECORD(schema_change), change) /* ALTER_COLUMNS */ \
-    F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE */
+    F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE, RENAME_DB */
 
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                        \
@@ -270,6 +270,16 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
 RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
 
+/* Takes labels, as if a transaction without rows had committed under each. */
+#define IMPORTED_LABEL_FIELDS(F) \
+    F(CHARS(LABEL_BYTES), text)  \
+    F(CHARS(NAME_BYTES), user) /* may look it up without a grant on the whole database */
+RECORD_DECLARE(imported_label, IMPORTED_LABEL_FIELDS);
+enum { COMMAND_LABELS_MAX = 1000 };
+#define COMMAND_LABELS_FIELDS(F) \
+    F(CHARS(NAME_BYTES), db)     \
+    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)
+
 /* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
 #define COMMAND_EVICT_FIELDS(F) \
     F(UINT(uint64_t), until)    \
@@ -384,6 +394,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(alter_schema, COMMAND_ALTER_SCHEMA_FIELDS, )                                              \
         X(ALTER_COLUMNS, 115, alter_schema, apply_alter_columns, 1, STATEMENT(alter_schema))       \
         X(RENAME_TABLE, 116, alter_schema, apply_rename_table, 1, STATEMENT(alter_schema))         \
+    X(RENAME_DB, 145, alter_schema, apply_rename_db, 1, STATEMENT(alter_schema))                 \
     BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
         X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
     BODY(partitions, COMMAND_PARTITIONS_FIELDS, )                                                  \
@@ -428,6 +439,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
+    BODY(labels, COMMAND_LABELS_FIELDS, )                                                        \
+    X(LABELS_IMPORT, 146, labels, apply_labels_import, 1, NEW_WORK)                              \
     BODY(evict, COMMAND_EVICT_FIELDS, )                                                            \
         X(TXN_EVICT, 30, evict, apply_txn_evict, 1)                                                \
     BODY(lagging, COMMAND_LAGGING_FIELDS, )                                                        \

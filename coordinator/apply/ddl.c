@@ -38,6 +38,27 @@ int apply_create_db(struct state *state, const struct command_name *command,
     return 0;
 }
 
+int apply_rename_db(struct state *state, const struct command_alter_schema *command,
+                    struct apply_result *result)
+{
+    struct catalog *catalog = &state->catalog;
+    struct database *database;
+    int err = catalog_find_db(catalog, command->db, &database, &result->msg);
+    if (err != 0 || (err = catalog_check_user_db(command->new_name, &result->msg)) != 0)
+        return err;
+    if (command->new_name[0] == '\0')
+        return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
+    if (catalog_database(catalog, command->new_name) != NULL)
+        return tg_fail(&result->msg, TG_EXISTS, "Database name[%s] is already used",
+                       command->new_name);
+
+    HASH_DELETE(hh_id, catalog->databases_by_id, database);
+    HASH_DELETE(hh, catalog->databases, database);
+    memcpy(database->name, command->new_name, sizeof database->name);
+    catalog_add_database(catalog, database);
+    return 0;
+}
+
 static void drop_table(struct state *state, struct database *database, struct table *table)
 {
     HASH_DELETE(hh_name, database->tables, table);

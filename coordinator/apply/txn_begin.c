@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/txn_2pc_response.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/rebucket.h"
 #include "coordinator/apply/txn_check.h"
@@ -146,6 +147,41 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     txn_table_add_request(&state->txns, &command->key, txn);
     txn_report(txn, result);
     result->time_us = txn->begin_us;
+    return 0;
+}
+
+static int check_imported(const struct state *state, db_id db, const char *label,
+                          struct tg_errmsg *msg)
+{
+    const struct txn *txn = txn_table_find_label(&state->txns, db, label);
+    if (!txn_label_is_valid(label))
+        return tg_fail(msg, TG_INVALID, "invalid label '%s'", label);
+    if (txn != NULL && !txn_state_is_final(txn->state))
+        return tg_fail(msg, TG_CONFLICT, "label '%s' belongs to a running transaction", label);
+    return 0;
+}
+
+/* The archive is not searched: a second visible transaction does not change what a label means. */
+int apply_labels_import(struct state *state, const struct command_labels *command,
+                        struct apply_result *result)
+{
+    struct database *database;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    for (uint32_t i = 0; err == 0 && i < command->count; i++)
+        err = check_imported(state, database->id, command->list[i].text, &result->msg);
+    if (err != 0 || (err = txn_check_state_size(state, &result->msg)) != 0)
+        return err;
+    /* Archiving starts at a quarter, and loads are delayed from a half. */
+    if (state->txns.finished_bytes > state->limits.label_memory_max / 3)
+        return tg_fail(&result->msg, TG_LIMIT,
+                       "too many transactions wait to be archived; retry later");
+
+    for (uint32_t i = 0; i < command->count; i++) {
+        const char *label = command->list[i].text;
+        const struct txn *txn = txn_table_find_label(&state->txns, database->id, label);
+        if (txn == NULL || txn->state == TXN_ABORTED)
+            txn_import(state, database, label, command->list[i].user);
+    }
     return 0;
 }
 

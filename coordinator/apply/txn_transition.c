@@ -291,6 +291,18 @@ static void set_finished(struct state *state, struct txn *txn)
     txn_table_add_finished(&state->txns, txn);
 }
 
+void txn_import(struct state *state, struct database *database, const char *label, const char *user)
+{
+    struct txn *txn = txn_create(state, database, label, user);
+    txn->state = TXN_VISIBLE;
+    txn->explicit_begin = true;
+    txn->commit_us = txn->visible_us = txn->begin_us;
+    txn->commit_elapsed_ms = txn->final_elapsed_ms = state->elapsed_ms;
+    database->running_txns--;
+    txn_list_remove(&state->txns.open, txn);
+    set_finished(state, txn);
+}
+
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason)
 {

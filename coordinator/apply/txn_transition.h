@@ -39,4 +39,8 @@ void txn_skip_dropped_table(struct state *state, struct table *table);
 void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
                    struct tablet *tablet);
 
+/* Adds a finished, visible transaction without tables. It is in no timeline. */
+void txn_import(struct state *state, struct database *database, const char *label,
+                const char *user);
+
 #endif

@@ -55,6 +55,9 @@ static bool matches(const struct search *s, const struct txn *txn)
         return txn->id == query->id;
     if (query->kind == TXN_SEARCH_LABEL)
         return txn->db == query->db && strcmp(txn->label, query->label) == 0;
+    if (query->kind == TXN_SEARCH_RANGE &&
+        (txn->id < query->id || txn->id - query->id >= query->limit))
+        return false;
     return txn->db == query->db && query->label[matched_length(query->label, txn->label)] == '\0' &&
            !txn_has_expired(txn, s->elapsed_ms, s->keep_ms);
 }
@@ -133,6 +136,11 @@ static bool search_memory(struct search *s, const struct state *state)
             copy_if_match(s, txn);
         return s->count < query->limit &&
                (filter->has_expired || label_filter_may_contain(filter, query->db, query->label));
+    }
+    if (query->kind == TXN_SEARCH_RANGE) {
+        for (uint32_t i = query->limit; i-- > 0;)
+            copy_if_match(s, txn_table_find(txns, query->id + i));
+        return s->lowest_id < query->id + query->limit;
     }
     for (uint32_t page = txns->by_id.page_count; page-- > 0;) {
         for (uint32_t i = TXN_PAGE; txns->by_id.pages[page] != NULL && i > 0; i--)
@@ -326,6 +334,8 @@ void txn_search(struct archive_store *store, const struct state *state,
                1);
     if (query->kind == TXN_SEARCH_ID)
         scan_ids(s, query->id, query->id);
+    else if (query->kind == TXN_SEARCH_RANGE)
+        scan_ids(s, query->id, query->id + query->limit - 1);
     else if (query->kind == TXN_SEARCH_NEWEST)
         scan_ids(s, s->lowest_id, UINT64_MAX);
     else

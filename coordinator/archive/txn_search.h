@@ -18,6 +18,7 @@ enum txn_search_kind {
     TXN_SEARCH_ID,    /* in any database, of any age */
     TXN_SEARCH_LABEL, /* of any age */
     /* The others cover the transactions whose labels have not expired. */
+    TXN_SEARCH_RANGE,  /* all matches among the `limit` ids from `id` on */
     TXN_SEARCH_NEWEST, /* the newest matches; ends silently at the scan limit */
     TXN_SEARCH_PREFIX  /* all matches, or any `limit` of them; fails at the scan limit */
 };

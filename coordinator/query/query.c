@@ -64,13 +64,10 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 /* ---- Routing ---- */
 
 static query_printer *const printers[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = query_print_schema,
-    [QUERY_COUNT] = query_print_count,
-    [QUERY_HEALTH] = query_print_health,
-    [QUERY_CLUSTER] = query_print_cluster,
-    [QUERY_NODES] = query_print_nodes,
-    [QUERY_REPLICAS] = query_print_replicas,
-    [QUERY_INFORMATION_SCHEMA] = query_print_information,
+    [QUERY_SCHEMA] = query_print_schema,     [QUERY_BACKUP] = query_print_backup,
+    [QUERY_COUNT] = query_print_count,       [QUERY_HEALTH] = query_print_health,
+    [QUERY_CLUSTER] = query_print_cluster,   [QUERY_NODES] = query_print_nodes,
+    [QUERY_REPLICAS] = query_print_replicas, [QUERY_INFORMATION_SCHEMA] = query_print_information,
 };
 
 static void run(const struct query_context *context, const struct msg_query *message,
@@ -109,6 +106,10 @@ static void run(const struct query_context *context, const struct msg_query *mes
         query_retention(call, message->kind);
     } else if (message->kind == QUERY_RESTORE) {
         query_restore(call);
+    } else if (message->kind == QUERY_LABELS_LIST) {
+        query_list_labels(call);
+    } else if (message->kind == QUERY_LABELS_IMPORT) {
+        query_import_labels(call);
     } else if (message->kind == QUERY_CANCEL) {
         query_search_label(call, cancel);
     } else if (message->kind == QUERY_LOAD_STATE) {

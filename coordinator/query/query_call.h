@@ -47,6 +47,7 @@ struct query_call {
     struct retention_query retention;
     query_printer *print; /* NULL for a mutating statement */
     struct txn_query search;
+    uint64_t labels_until_us;
     txn_search_done *searched;
     txn_search_done *label_found;
     const struct txn *txns; /* the result of the search, while printing */
@@ -112,6 +113,8 @@ void query_change_user(struct query_call *call);
 void query_poll_users(struct query_call *call, const struct users_poll *poll);
 void query_load_state(struct query_call *call);
 void query_restore(struct query_call *call);
+void query_list_labels(struct query_call *call);
+void query_import_labels(struct query_call *call);
 /* Lists the instants that the query string in call->text selects. */
 void query_timeline(struct query_call *call);
 /* Prints an instant as it appears in the table's timeline. */
@@ -125,6 +128,7 @@ void query_retention(struct query_call *call, enum query_kind kind);
 const char **query_information_tables(size_t *count);
 
 query_printer query_print_schema;
+query_printer query_print_backup;
 query_printer query_print_count;
 query_printer query_print_grants;
 query_printer query_print_health;

@@ -205,6 +205,7 @@ static const struct statement_handler {
 } handlers[] = {
     [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
     [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_name},
+    [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
     [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
                           .build = build_create_table},
     [DDL_ALTER_TABLE] = {PRIV_ALTER, .command = COMMAND_ALTER_TABLE, .build = build_alter_table},

@@ -3,6 +3,7 @@
 #include "coordinator/query/table_text.h"
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/model/partition_key.h"
 #include "common/model/period.h"
@@ -10,6 +11,7 @@
 #include "coordinator/sql/ddl.h"
 #include "coordinator/sql/ddl_index.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/auto_increment.h"
 
 static void print_string(struct buf *out, const char *text)
 {
@@ -27,7 +29,7 @@ static void print_string(struct buf *out, const char *text)
 }
 
 static void print_column(const struct schema *schema, const struct schema_column *column,
-                         struct buf *out)
+                         uint64_t auto_next, struct buf *out)
 {
     buf_append_str(out, "  ");
     ddl_print_name(out, column->name);
@@ -47,7 +49,7 @@ static void print_column(const struct schema *schema, const struct schema_column
         buf_append_str(out, " DEFAULT NULL");
         break;
     case DEFAULT_AUTO_INCREMENT:
-        buf_printf(out, " AUTO_INCREMENT(%" PRIu64 ")", column->auto_start);
+        buf_printf(out, " AUTO_INCREMENT(%" PRIu64 ")", MAX(column->auto_start, auto_next));
         break;
     case DEFAULT_NOW:
         buf_printf(out, " DEFAULT %s", ddl_now_default_text(column));
@@ -108,7 +110,18 @@ const struct partition **table_sorted_partitions(const struct table *table, uint
     return sorted;
 }
 
-static void print_partitions(const struct table *table, struct buf *out)
+void table_text_print_partition(const struct table *table, const struct partition *partition,
+                                struct buf *out)
+{
+    buf_append_str(out, "PARTITION ");
+    ddl_print_name(out, partition->name);
+    buf_append_str(out, " VALUES ");
+    partition_print_values(&table->partitions, &table->schema, partition, out);
+    if (partition->bucket_count != table->default_buckets)
+        buf_printf(out, " BUCKETS %u", partition->bucket_count);
+}
+
+static void print_partitions(const struct table *table, bool with_list, struct buf *out)
 {
     const struct partition_map *map = &table->partitions;
     uint32_t count;
@@ -121,13 +134,9 @@ static void print_partitions(const struct table *table, struct buf *out)
     if (map->unit != PERIOD_NONE)
         buf_printf(out, ", '%s')", period_unit_name(map->unit));
     buf_append_str(out, ") (\n");
-    for (uint32_t i = 0; i < count; i++) {
-        buf_append_str(out, "  PARTITION ");
-        ddl_print_name(out, sorted[i]->name);
-        buf_append_str(out, " VALUES ");
-        partition_print_values(map, &table->schema, sorted[i], out);
-        if (sorted[i]->bucket_count != table->default_buckets)
-            buf_printf(out, " BUCKETS %u", sorted[i]->bucket_count);
+    for (uint32_t i = 0; with_list && i < count; i++) {
+        buf_append_str(out, "  ");
+        table_text_print_partition(table, sorted[i], out);
         buf_append_str(out, i + 1 < count ? ",\n" : "\n");
     }
     buf_append_str(out, ")\n");
@@ -163,16 +172,19 @@ static void print_ttl(const struct schema *schema, struct buf *out)
                schema->ttl.seconds, schema->ttl.offset < 0 ? '-' : '+', minutes / 60, minutes % 60);
 }
 
-static void print_properties(const struct table *table, struct buf *out)
+void table_text_print_dynamic(const struct table *table, struct buf *out)
 {
-    buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n\"write_quorum\" = \"%s\"",
-               table->replication, table->write_all ? "all" : "majority");
-    buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
     for (uint32_t i = 0; i < table->dynamic.count; i++) {
-        buf_printf(
-            out, ",\n\"" DYNAMIC_PREFIX "%s\" = ", dynamic_property_name(&table->dynamic.list[i]));
+        buf_printf(out, "%s\"" DYNAMIC_PREFIX "%s\" = ", i > 0 ? ",\n" : "",
+                   dynamic_property_name(&table->dynamic.list[i]));
         print_string(out, table->dynamic.list[i].value);
     }
+}
+
+void table_text_print_properties(const struct table *table, struct buf *out)
+{
+    buf_printf(out, "\"write_quorum\" = \"%s\"", table->write_all ? "all" : "majority");
+    buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
     print_key_properties(&table->schema, out);
     print_ttl(&table->schema, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
@@ -181,18 +193,17 @@ static void print_properties(const struct table *table, struct buf *out)
         buf_printf(out, ",\n\"clustering_loads\" = \"%" PRIu64 "\"",
                    table->retention.clustering_loads);
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
-    buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
+    buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"", table->retention.versions);
 }
 
-void table_text_print(const struct table *table, struct buf *out)
+static void print_definition(const struct table *table, bool for_restore, struct buf *out)
 {
     const struct schema *schema = &table->schema;
 
-    buf_append_str(out, "CREATE TABLE ");
-    ddl_print_name(out, table->name);
     buf_append_str(out, " (\n");
     for (uint32_t i = 0; i < schema_visible_count(schema); i++) {
-        print_column(schema, &schema->columns[i], out);
+        print_column(schema, &schema->columns[i], for_restore ? auto_increment_next(table) : 0,
+                     out);
         buf_append_str(out, i + 1 < schema_visible_count(schema) ? ",\n" : "");
     }
     print_indexes(table, out);
@@ -211,11 +222,26 @@ void table_text_print(const struct table *table, struct buf *out)
         buf_append_u8(out, '\n');
     }
     if (table->partitions.kind != PARTITION_NONE)
-        print_partitions(table, out);
+        print_partitions(table, !for_restore, out);
     bool hashed = table->distribution_count > 0;
     buf_printf(out, "DISTRIBUTED BY %s", hashed ? "HASH(" : "RANDOM");
     print_columns(schema, table->distribution, table->distribution_count, out);
     buf_printf(out, "%s BUCKETS %u\n", hashed ? ")" : "", table->default_buckets);
-    print_properties(table, out);
-    buf_append_u8(out, ';');
+}
+
+void table_text_print_definition(const struct table *table, struct buf *out)
+{
+    print_definition(table, true, out);
+}
+
+void table_text_print(const struct table *table, struct buf *out)
+{
+    buf_append_str(out, "CREATE TABLE ");
+    ddl_print_name(out, table->name);
+    print_definition(table, false, out);
+    buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n", table->replication);
+    table_text_print_dynamic(table, out);
+    buf_append_str(out, table->dynamic.count > 0 ? ",\n" : "");
+    table_text_print_properties(table, out);
+    buf_append_str(out, "\n);");
 }

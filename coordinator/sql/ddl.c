@@ -91,6 +91,13 @@ static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind k
     return kind == DDL_CREATE_INDEX ? ddl_index_parse_definition(lexer, ddl) : lexer->err;
 }
 
+static int parse_new_database(struct sql_lexer *lexer, char name[NAME_BYTES])
+{
+    if (ddl_is_information_schema(lexer->token.text))
+        sql_lexer_fail_at(lexer, TG_INVALID, INFORMATION_SCHEMA " is reserved; use another name");
+    return sql_lexer_name(lexer, "a database name", name, NAME_BYTES);
+}
+
 static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_take(lexer, "USER"))
@@ -100,10 +107,7 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
         ddl->kind = DDL_CREATE_DATABASE;
         parse_if(lexer, ddl, true);
-        if (ddl_is_information_schema(lexer->token.text))
-            sql_lexer_fail_at(lexer, TG_INVALID,
-                              INFORMATION_SCHEMA " is reserved; use another name");
-        return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        return parse_new_database(lexer, ddl->db);
     }
     if (!sql_lexer_take(lexer, "TABLE"))
         return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "DATABASE or TABLE");
@@ -145,6 +149,13 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_take(lexer, "USER"))
         return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
+    if (sql_lexer_take(lexer, "DATABASE")) {
+        ddl->kind = DDL_RENAME_DATABASE;
+        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        sql_lexer_expect(lexer, "RENAME");
+        sql_lexer_take(lexer, "TO");
+        return parse_new_database(lexer, ddl->new_name);
+    }
     ddl->kind = DDL_ALTER_TABLE;
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);

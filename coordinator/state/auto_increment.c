@@ -80,3 +80,14 @@ void auto_increment_return(struct table *table, rowset_id load, uint64_t used)
     range->txn = 0;
     range->load = 0;
 }
+
+uint64_t auto_increment_next(const struct table *table)
+{
+    const struct schema_column *column = schema_auto_column(&table->schema);
+    uint64_t next = column != NULL ? column->auto_start : 0;
+
+    for (uint32_t i = 0; column != NULL && i < table->auto_range_count; i++)
+        if (table->auto_ranges[i].next > next)
+            next = table->auto_ranges[i].next;
+    return next;
+}

@@ -21,4 +21,7 @@ struct auto_range *auto_increment_find(const struct table *table, rowset_id load
 /* Takes back all but the first `used` values of the load's range, if it has one. */
 void auto_increment_return(struct table *table, rowset_id load, uint64_t used);
 
+/* A value above all that committed rows were given; 0 if the table has no such column. */
+uint64_t auto_increment_next(const struct table *table);
+
 #endif

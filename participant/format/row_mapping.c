@@ -113,7 +113,12 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
     const struct load_names *listed = &options->columns;
-    uint32_t count = listed->count > 0 ? listed->count : schema_visible_count(schema);
+    /* An Arrow stream names its columns, so it can bring the hidden sequence column. */
+    const bool with_hidden = options->format == LOAD_ARROW && options->sequence_field[0] == '\0' &&
+                             listed->assignment_count == 0;
+    uint32_t count = listed->count > 0 ? listed->count
+                     : with_hidden     ? schema->column_count
+                                       : schema_visible_count(schema);
     bool has_sign = false;
     bool has_column = false;
 

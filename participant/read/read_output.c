@@ -84,7 +84,9 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .mode = READ_TABLET_ROWS,
         .column_count = out->terms->column_count,
         .columns = out->terms->ids,
-        .include_deleted = request->include_deleted,
+        .include_deleted =
+            request->for_backup ? out->terms->delete_sign >= 0 : request->include_deleted,
+        .all_tombstones = request->for_backup,
         .in_key_order = request->in_key_order,
         .tablet_count = out->terms->tablet_count,
         .tablets = out->terms->tablets,

@@ -317,6 +317,17 @@ static int get_partitions(struct parser *p, struct read_request *request)
     return request->partitions != NULL ? 0 : TG_NOMEM;
 }
 
+static int get_backup(struct parser *p, struct read_request *request)
+{
+    int err = get_bool(p, "for_backup", &request->for_backup);
+
+    if (request->for_backup && (request->format != RESULT_ARROW || request->where.root != NULL ||
+                                request->include_deleted))
+        return tg_fail(p->msg, TG_INVALID,
+                       "for_backup needs format=arrow, and excludes where and include_deleted");
+    return err;
+}
+
 static int get_format(struct parser *p, struct read_request *request)
 {
     static const char *const names[] = {"json", "csv", "csv_with_names", "arrow"};
@@ -369,6 +380,8 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0 && (err = get(p, "columns")) == 0)
         memcpy(request->columns, p->text, sizeof request->columns);
     err = err == TG_NOT_FOUND ? 0 : err;
+    if (err == 0 && request->kind == READ_SCAN)
+        err = get_backup(p, request);
     if (err == 0 && request->kind == READ_CHANGES)
         err = get_changes(p, request);
     if (err == 0 && (request->kind == READ_GET || request->mode == FEED_HISTORY)) {
@@ -393,7 +406,7 @@ static int get_all(struct parser *p, struct read_request *request)
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {ROW_PARAMETERS};
+    static const char *const scan[] = {ROW_PARAMETERS, "for_backup"};
     static const char *const get[] = {ROW_PARAMETERS, "key"};
     static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",

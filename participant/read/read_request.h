@@ -51,6 +51,9 @@ struct read_request {
     bool explain; /* return statistics instead of the rows */
     bool in_key_order;
     bool include_deleted;
+    /* Everything that later loads and reads depend on: rows past their TTL, the hidden sequence
+     * column and its tombstones. */
+    bool for_backup;
     enum result_format format;
     uint64_t wait_ms;    /* _changes: long poll */
     uint32_t from_count; /* key= (get), from= */

@@ -47,8 +47,9 @@ static int select_columns(const struct read_request *request, const struct schem
     if (request->position_count > 0)
         return 0;
     /* A consumer of changes needs the sequence value to tell which rows take effect. */
-    uint32_t count =
-        request->kind == READ_CHANGES ? schema->column_count : schema_visible_count(schema);
+    uint32_t count = request->kind == READ_CHANGES || request->for_backup
+                         ? schema->column_count
+                         : schema_visible_count(schema);
     if (request->mode == FEED_KEYS)
         count = schema->key_count;
     for (uint32_t i = 0; *at == 0 && i < count; i++)
@@ -263,7 +264,7 @@ static bool is_metadata_field(const struct read_request *request, const struct r
                (request->of_database && strcasecmp(name, "_table") == 0) ||
                ((arrow || terms->rules >= 0) && strcasecmp(name, "_omitted") == 0) ||
                (arrow && (strcasecmp(name, "_partition") == 0 || strcasecmp(name, "_values") == 0));
-    return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
+    return terms->delete_sign >= 0 && !request->for_backup && strcasecmp(name, "_deleted") == 0;
 }
 
 int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
@@ -279,10 +280,12 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         return err;
     terms->column_count = terms->output_count;
     if (schema->key_model == KEY_UNIQUE &&
-        (request->kind == READ_CHANGES || request->include_deleted)) {
+        (request->kind == READ_CHANGES || request->include_deleted ||
+         (request->for_backup && schema->has_sequence))) {
         terms->delete_sign = (int)terms->column_count;
-        terms->output[terms->delete_sign] =
-            (struct result_column){.name = "_deleted", .type.kind = TYPE_BOOLEAN};
+        terms->output[terms->delete_sign] = (struct result_column){
+            .name = request->for_backup ? COLUMN_NAME_DELETE_SIGN : "_deleted",
+            .type.kind = TYPE_BOOLEAN};
         terms->ids[terms->column_count++] = COLUMN_ID_DELETE_SIGN;
     }
     if (request->kind == READ_CHANGES &&

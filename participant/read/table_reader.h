@@ -43,7 +43,8 @@ struct table_read {
     uint32_t column_count;
     const uint32_t *columns; /* stored column ids, in output order */
     bool include_deleted;
-    bool in_key_order; /* merge the tablets instead of concatenating them */
+    bool all_tombstones; /* also those of expired versions, which a sequence column keeps */
+    bool in_key_order;   /* merge the tablets instead of concatenating them */
     uint32_t tablet_count;
     const uint32_t *tablets;                /* ascending indexes into the point's; NULL = all */
     struct slice from, to;                  /* encoded keys: [from, to) */

@@ -71,7 +71,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->required_version = tablet->required_version < until ? tablet->required_version : until;
     message->loss_generation = tablet->loss_generation;
     message->clustered = tablet->clustered;
-    message->after = read->point->after;
+    message->after = read->all_tombstones ? 0 : read->point->after;
     message->mode = read->mode;
     message->schema = read->point->schema;
     message->column_count = column_count;

@@ -167,7 +167,7 @@ int where_prune(const struct read_request *request, const struct msg_read_point_
 {
     struct sql_tree tree = {0};
 
-    if (row_ttl_column(&point->schema) == NULL)
+    if (row_ttl_column(&point->schema) == NULL || request->for_backup)
         return apply_condition(request->where.root, request, point, terms, msg);
     int err = add_ttl(request, point, &tree, msg);
     if (err == 0)

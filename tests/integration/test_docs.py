@@ -61,6 +61,10 @@ def test_tls(cluster):
     run_commands(commands("docs/tls.md"), cluster(start=False))
 
 
+def test_backup(cluster):
+    run_commands(commands("docs/backup.md"), cluster(start=False))
+
+
 def test_operations(cluster):
     run_commands(commands("docs/operations.md"), cluster(start=False))
 

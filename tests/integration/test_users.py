@@ -84,11 +84,12 @@ ROUTES = {
     "login": "backends frontends query",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
-    "SELECT *": "/api/{db}/_changes",
+    "SELECT *": "/api/{db}/_changes _backup GET:_labels",
     "LOAD": "_stream_load _stream_load_2pc _cancel",
     "ALTER": "_compact _clean _cluster _savepoint",
     "LOAD ALTER": "_restore",
-    "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub",
+    "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
+    "_labels",
 }
 
 STATEMENTS = {
@@ -134,6 +135,7 @@ STATEMENTS = {
     "DDL_CREATE_TABLE": ("CREATE", f"CREATE TABLE t {COLUMNS}"),
     "DDL_DROP_DATABASE": ("DROP *", "DROP DATABASE d"),
     "DDL_CREATE_DATABASE": ("CREATE *", "CREATE DATABASE d"),
+    "DDL_RENAME_DATABASE": ("ADMIN", "ALTER DATABASE d RENAME d"),
     "DDL_CHANGE_USER": ("ADMIN", "GRANT ADMIN_PRIV ON *.* TO x"),
     "DDL_SET_PASSWORD": ("ADMIN", "ALTER USER x IDENTIFIED BY 'y'"),
     "DDL_SHOW_GRANTS": ("ADMIN", "SHOW ALL GRANTS"),

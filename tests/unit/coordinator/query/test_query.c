@@ -328,6 +328,85 @@ static void test_cancel_requires_prepare(void **state)
                  "running transaction not found, label=l");
 }
 
+/* ---- backups and connectors ---- */
+
+static void test_labels_of_an_instant(void **state)
+{
+    struct fixture *f = *state;
+    char until[48];
+
+    coordinator_scene_load(&f->scene, 1, "open", LOAD_FINISH_PRECOMMIT);
+    coordinator_scene_load(&f->scene, 2, "publishing", LOAD_FINISH_COMMIT);
+    expect_error(f, QUERY_LABELS_IMPORT, "", "", "x\nopen", TG_CONFLICT,
+                 "label 'open' belongs to a running transaction");
+    expect_error(f, QUERY_LABELS_IMPORT, "", "", "x\n\n", TG_INVALID, "invalid label ''");
+    free(run_query(f, QUERY_LABELS_IMPORT, "", "", "a\nb\na\n"));
+    snprintf(until, sizeof until, "time_us=%lu", coordinator_scene_state(&f->scene)->timestamp_us);
+    free(run_query(f, QUERY_LABELS_IMPORT, "", "", "later"));
+    expect_part(f, QUERY_LABELS_LIST, "", until, "\"labels\":[\"b\",\"a\"]");
+    expect_part(f, QUERY_BACKUP, "", "", "\"unfinished\":[\"open\",\"publishing\"]");
+    state_builder_check(coordinator_scene_state(&f->scene));
+}
+
+static void test_backup_waits_for_statements(void **state)
+{
+    struct fixture *f = *state;
+
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_TRUNCATE_TABLE,
+                                                       .name = {.db = "d", .table = "t"}});
+    expect_error(f, QUERY_BACKUP, "", "", "", TG_BUSY,
+                 "truncate_1 is not visible yet; retry later");
+}
+
+static void test_rename_database(void **state)
+{
+    struct command rename = {.type = COMMAND_RENAME_DB,
+                             .alter_schema = {.db = "d", .new_name = "e"}};
+    struct command import = {
+        .type = COMMAND_LABELS_IMPORT,
+        .labels = {.db = "d", .count = 1, .list = &(struct imported_label){"l", ""}}};
+    struct state_builder b;
+
+    (void)state;
+    state_builder_init(&b);
+    state_builder_db(&b, "d");
+    state_builder_db(&b, "e");
+    assert_int_equal(state_builder_apply(&b, &import), 0);
+    assert_int_equal(state_builder_apply(&b, &rename), TG_EXISTS);
+    strcpy(rename.alter_schema.new_name, SYSTEM_DB);
+    assert_int_equal(state_builder_apply(&b, &rename), TG_REFUSED);
+    strcpy(rename.alter_schema.new_name, "f");
+    assert_int_equal(state_builder_apply(&b, &rename), 0);
+    state_builder_verify(&b);
+    assert_int_equal(state_builder_begin(&b, 0, "d", "", "l", false), TG_NOT_FOUND);
+    assert_int_equal(state_builder_begin(&b, 0, "f", "", "l", false), TG_LABEL_EXISTS);
+    state_builder_close(&b);
+}
+
+static void test_scan_hold_never_advances(void **state)
+{
+    static const version_t asked[] = {1, 0, 1}, held[] = {1, 0, 0};
+    struct command hold = {.type = COMMAND_HOLD_SET,
+                           .keep = {.name = "scan:1", .has_version = true}};
+    struct state_builder b;
+
+    (void)state;
+    state_builder_init(&b);
+    state_builder_members(&b, 1, 3);
+    state_builder_db(&b, "d");
+    state_builder_table(
+        &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 3});
+    state_builder_load(&b, "d", "t", "l");
+    const struct table *table = state_builder_find(&b, "d", "t");
+    hold.keep.table = table->id;
+    for (size_t i = 0; i < 3; i++) {
+        hold.keep.version = asked[i];
+        assert_int_equal(state_builder_apply(&b, &hold), 0);
+        assert_int_equal(table->retention.holds[0].version, held[i]);
+    }
+    state_builder_close(&b);
+}
+
 /* ---- metadata ---- */
 
 static void test_schema_and_count(void **state)
@@ -450,6 +529,10 @@ int main(void)
         TEST(test_show_transaction),
         TEST(test_load_state),
         TEST(test_cancel_requires_prepare),
+        TEST(test_labels_of_an_instant),
+        TEST(test_backup_waits_for_statements),
+        TEST(test_rename_database),
+        TEST(test_scan_hold_never_advances),
         TEST(test_schema_and_count),
         TEST(test_health_and_cluster),
         TEST(test_timeline_order),

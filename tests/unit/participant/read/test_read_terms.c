@@ -66,6 +66,38 @@ static int make(struct msg_read_point_reply *point, struct read_request *request
     return err;
 }
 
+static void test_only_some_tablets(void **state)
+{
+    const bool only[BUCKETS] = {[3] = true};
+    struct read_request request = {.kind = READ_SCAN, .only_tablets = only};
+    struct read_terms terms;
+    struct tg_errmsg msg;
+
+    assert_int_equal(make(*state, &request, &terms, &msg), 0);
+    assert_int_equal(terms.tablet_count, 1);
+    assert_int_equal(terms.tablets[0], 3);
+    read_terms_close(&terms);
+}
+
+static void test_backup_reads_hidden_rows(void **state)
+{
+    struct msg_read_point_reply *point = *state;
+    struct read_terms terms;
+    struct tg_errmsg msg;
+
+    point->schema.has_sequence = true;
+    point->schema.ttl = (struct row_ttl){.column = point->schema.columns[0].id, .seconds = 1};
+    point->ttl_us = UINT64_C(1) << 50;
+    for (int backup = 0; backup <= 1; backup++) {
+        struct read_request request = {.kind = READ_SCAN, .for_backup = backup};
+
+        assert_int_equal(make(point, &request, &terms, &msg), 0);
+        assert_int_equal(terms.delete_sign >= 0, backup);
+        assert_int_equal(terms.condition.where == NULL, backup);
+        read_terms_close(&terms);
+    }
+}
+
 /* Partition i holds 1970-01-(i + 1) in tablets 4i to 4i + 3. */
 static void test_partition_pruning(void **state)
 {
@@ -325,6 +357,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_partition_pruning, setup, teardown),
         TEST(test_default_columns),
         TEST(test_column_selection),
+        TEST(test_only_some_tablets),
+        TEST(test_backup_reads_hidden_rows),
         TEST(test_delete_sign),
         TEST(test_get_by_key_prefix),
         TEST(test_range_bounds),

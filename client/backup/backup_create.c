@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Holds one version of each table, then copies labels and rows, partition by partition. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client/backup/backup.h"
+#include "client/backup/backup_session.h"
+#include "common/arrow/arrow_reader.h"
+#include "common/arrow/arrow_writer.h"
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/random.h"
+
+enum { HOLD_TTL_S = 3600, RENEW_MS = 300 * 1000, SNAPSHOT_ATTEMPTS = 5 };
+
+struct creation {
+    struct backup_session session;
+    struct client *reader;
+    const struct backup_options *options;
+    struct storage *storage;
+    struct backup_files files;
+    struct json_doc *doc;
+    const struct json_value *snapshot;
+    struct json_iter held; /* the tables that are yet to be copied */
+    char hold[32];
+    uint64_t held_ms;
+};
+
+static int call(struct creation *c, const char *method)
+{
+    return backup_session_call(&c->session, method, slice_of(NULL, 0));
+}
+
+/* ---- Holds ---- */
+
+/* Where the version has expired, holds the latest instead, so that the next snapshot succeeds. */
+static int hold_tables(struct creation *c)
+{
+    struct json_iter tables = c->held;
+    int result = 0;
+
+    c->held_ms = clock_monotonic_ms(clock_system());
+    for (const struct json_value *table; json_iter_element(&tables, &table);) {
+        const char *name = backup_text(table, "name");
+
+        backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d&version=%" PRIu64, c->hold,
+                              HOLD_TTL_S, client_json_uint(table, "version"));
+        int err = call(c, "POST");
+        if (err == TG_EXPIRED) {
+            result = err;
+            backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d", c->hold, HOLD_TTL_S);
+            err = call(c, "POST");
+        }
+        if (err != 0)
+            return tg_wrap(c->session.msg, err, "could not hold table %s", name);
+    }
+    return result;
+}
+
+static int renew_holds(struct creation *c)
+{
+    return clock_monotonic_ms(clock_system()) - c->held_ms < RENEW_MS ? 0 : hold_tables(c);
+}
+
+/* Returns false if none is left or the cluster is unavailable. A hold that cannot be dropped expires. */
+static bool release_table(struct creation *c)
+{
+    struct tg_errmsg ignored;
+    struct backup_session once = {
+        .client = c->session.client, .db = c->session.db, .msg = &ignored};
+    const struct json_value *table;
+
+    if (!json_iter_element(&c->held, &table))
+        return false;
+    backup_session_target(&once, backup_text(table, "name"), "_hold?name=%s", c->hold);
+    const int err = backup_session_call(&once, "DELETE", slice_of(NULL, 0));
+    backup_session_close(&once);
+    return err == 0 || err == TG_REFUSED;
+}
+
+static int take_snapshot(struct creation *c)
+{
+    backup_session_target(&c->session, NULL, "_backup");
+    int err = call(c, "GET");
+    if (err != 0)
+        return err;
+    json_doc_close(c->doc);
+    c->doc = c->session.doc;
+    c->session.doc = NULL;
+    c->snapshot = c->session.data;
+    json_iter_init(&c->held, json_value_get(c->snapshot, "tables"));
+    return hold_tables(c);
+}
+
+/* ---- Labels ---- */
+
+static int put_labels(struct creation *c, const struct json_value *labels)
+{
+    struct buf text = BUF_INIT;
+    struct json_iter iter;
+    uint64_t count = 0;
+
+    json_iter_init(&iter, labels);
+    for (const struct json_value *label; json_iter_element(&iter, &label); count++) {
+        buf_append(&text, json_value_text(label).data, json_value_text(label).len);
+        buf_append_u8(&text, '\n');
+    }
+    TG_CHECK_MEMORY(text.err == 0);
+    int err = count > 0 ? backup_put_file(c->storage, &c->files, "", buf_slice(&text), count,
+                                          c->session.msg)
+                        : 0;
+    buf_close(&text);
+    return err;
+}
+
+static int copy_labels(struct creation *c)
+{
+    struct backup_session *s = &c->session;
+    uint64_t first = client_json_uint(c->snapshot, "first_txn");
+
+    while (first < client_json_uint(c->snapshot, "next_txn")) {
+        backup_session_target(s, NULL, "_labels?first_txn=%" PRIu64 "&time_us=%" PRIu64, first,
+                              client_json_uint(c->snapshot, "time_us"));
+        int err = call(c, "GET");
+        if (err == 0 && client_json_uint(s->data, "next_txn") <= first)
+            err = tg_fail(s->msg, TG_CORRUPT, "the response has no next_txn");
+        if (err != 0)
+            return tg_wrap(s->msg, err, "could not list the labels (--without-labels skips them)");
+        first = client_json_uint(s->data, "next_txn");
+        if ((err = put_labels(c, json_value_get(s->data, "labels"))) != 0 ||
+            (err = renew_holds(c)) != 0)
+            return err;
+    }
+    return 0;
+}
+
+/* ---- Rows ---- */
+
+/* Cuts an Arrow stream into files that are complete streams, so that each can be one load. */
+struct download {
+    struct creation *creation;
+    const char *table;
+    struct arrow_reader reader;
+    struct buf input, file;
+    size_t schema_len; /* the file starts with it */
+    uint64_t file_rows, rows;
+    int err;
+};
+
+static int add_message(struct download *d, struct slice message)
+{
+    struct creation *c = d->creation;
+
+    if (d->schema_len == 0)
+        d->schema_len = message.len;
+    if (d->reader.in_stream)
+        buf_append(&d->file, message.data, message.len);
+    d->file_rows += d->reader.rows;
+    if (d->file_rows == 0 || (d->reader.in_stream && d->file.len < c->options->file_bytes))
+        return 0;
+    arrow_writer_end(&d->file);
+    TG_CHECK_MEMORY(d->file.err == 0);
+    int err = backup_put_file(c->storage, &c->files, d->table, buf_slice(&d->file), d->file_rows,
+                              c->session.msg);
+    d->rows += d->file_rows;
+    d->file_rows = 0;
+    d->file.len = d->schema_len;
+    return err;
+}
+
+static bool on_bytes(void *data, const void *bytes, size_t len)
+{
+    struct download *d = data;
+    size_t used;
+
+    buf_append(&d->input, bytes, len);
+    TG_CHECK_MEMORY(d->input.err == 0);
+    d->err = renew_holds(d->creation);
+    while (d->err == 0 && (d->err = arrow_reader_next(&d->reader, buf_slice(&d->input), &used,
+                                                      d->creation->session.msg)) == 0) {
+        d->err = add_message(d, slice_of(d->input.data, used));
+        buf_consume(&d->input, used);
+    }
+    if (d->err == TG_INCOMPLETE)
+        d->err = 0;
+    return d->err == 0;
+}
+
+static int check_download(const struct download *d, const struct json_value *table,
+                          const struct http_reply *reply)
+{
+    struct backup_session *s = &d->creation->session;
+    char time[24] = "";
+    int err;
+
+    if ((reply->status != 200 || reply->body.len > 0) &&
+        (err = backup_session_parse(s, reply)) != 0)
+        return err;
+    if (d->schema_len == 0 || d->reader.in_stream || d->input.len > 0)
+        return tg_fail(s->msg, TG_CLOSED, "the response is truncated");
+    /* Another table under this name would have the same version numbers, but not the same times. */
+    http_reply_header(reply, "X-Tidegate-As-Of", time, sizeof time);
+    if (strtoull(time, NULL, 10) != client_json_uint(table, "version_us"))
+        return tg_fail(s->msg, TG_CONFLICT, "it was replaced during the backup; start again");
+    return 0;
+}
+
+static int copy_partition(struct creation *c, const struct json_value *table,
+                          const struct json_value *partition, uint64_t *rows)
+{
+    const struct backup_files before = c->files;
+    struct download d = {.creation = c, .table = backup_text(table, "name")};
+    struct http_reply reply;
+    struct tg_errmsg msg;
+
+    backup_session_target(&c->session, d.table,
+                          "_scan?format=arrow&version=%" PRIu64 "&for_backup=true",
+                          client_json_uint(table, "version"));
+    struct buf target = c->session.target; /* renewing holds needs the session */
+    buf_init(&c->session.target);
+    if (backup_text(partition, "definition")[0] != '\0') {
+        buf_append_str(&target, "&partitions=");
+        client_url_encode(backup_text(partition, "name"), &target);
+    }
+    TG_CHECK_MEMORY(buf_cstr(&target) != NULL);
+    int err = client_download(c->reader, buf_cstr(&target), on_bytes, &d, &reply, &msg);
+    if (d.err != 0)
+        err = d.err;
+    else if (err != 0)
+        *c->session.msg = msg;
+    else
+        err = check_download(&d, table, &reply);
+    if (err == 0) {
+        *rows += d.rows;
+    } else { /* the next attempt replaces its files */
+        c->files.count = before.count;
+        c->files.entries.len = before.entries.len;
+    }
+    http_reply_close(&reply);
+    arrow_reader_close(&d.reader);
+    buf_close(&d.input);
+    buf_close(&d.file);
+    buf_close(&target);
+    return err;
+}
+
+static int copy_table(struct creation *c, const struct json_value *table)
+{
+    struct json_iter partitions;
+    uint64_t rows = 0;
+
+    json_iter_init(&partitions, json_value_get(table, "partitions"));
+    for (const struct json_value *partition; json_iter_element(&partitions, &partition);) {
+        uint64_t since_ms = 0;
+        int err;
+
+        if (client_json_uint(partition, "written_version") == 0)
+            continue;
+        do
+            err = copy_partition(c, table, partition, &rows);
+        while (backup_session_retry(&c->session, err, &since_ms));
+        if (err != 0)
+            return tg_wrap(c->session.msg, err, "could not back up table %s",
+                           backup_text(table, "name"));
+    }
+    c->options->progress(backup_text(table, "name"), rows,
+                         client_json_uint(table, "replication_num"));
+    return 0;
+}
+
+int backup_create(struct client *control, struct client *reader,
+                  const struct backup_options *options, struct storage *storage,
+                  struct tg_errmsg *msg)
+{
+    struct creation c = {
+        .session = {.client = control, .db = options->db, .retry_s = options->retry_s, .msg = msg},
+        .reader = reader,
+        .options = options,
+        .storage = storage};
+    int err = TG_EXPIRED;
+
+    snprintf(c.hold, sizeof c.hold, "backup-%016" PRIx64, random_u64(random_system()));
+    for (int attempt = 0; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
+        err = take_snapshot(&c);
+    if (err == 0 && !options->without_labels)
+        err = copy_labels(&c); /* first, because they expire */
+    struct json_iter tables = c.held;
+    for (const struct json_value *table; err == 0 && json_iter_element(&tables, &table);) {
+        err = copy_table(&c, table);
+        release_table(&c);
+    }
+    if (err == 0)
+        err = backup_put_manifest(storage, c.snapshot, &c.files, msg);
+    while (release_table(&c))
+        continue;
+    backup_session_close(&c.session);
+    json_doc_close(c.doc);
+    buf_close(&c.files.entries);
+    return err;
+}

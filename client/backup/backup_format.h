@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The files of a backup and its manifest. See "Format" in docs/backup.md. */
+#ifndef TG_CLIENT_BACKUP_BACKUP_FORMAT_H
+#define TG_CLIENT_BACKUP_BACKUP_FORMAT_H
+
+#include "client/backup/storage.h"
+#include "common/base/json.h"
+
+#define BACKUP_MANIFEST "manifest.json"
+
+/* The files written so far. It starts zeroed; a copy of `count` and `entries.len` rolls it back. */
+struct backup_files {
+    uint64_t count;
+    struct buf entries;
+};
+
+/* Compresses and stores rows of a table, or labels if `table` is "". */
+int backup_put_file(struct storage *storage, struct backup_files *files, const char *table,
+                    struct slice contents, uint64_t rows, struct tg_errmsg *msg);
+/* Completes the backup. `snapshot` is the data of a _backup response. */
+int backup_put_manifest(struct storage *storage, const struct json_value *snapshot,
+                        const struct backup_files *files, struct tg_errmsg *msg);
+
+struct backup_manifest {
+    struct json_doc *doc;
+    const struct json_value *snapshot, *tables, *files;
+    uint64_t rows, labels, bytes; /* over all files */
+};
+
+/* Errors: TG_CORRUPT, TG_UNSUPPORTED and the storage's. Close manifest->doc even on failure. */
+int backup_get_manifest(struct storage *storage, struct backup_manifest *manifest,
+                        struct tg_errmsg *msg);
+/* Reads an element of manifest->files and checks its size and checksum. It stays compressed. */
+int backup_get_file(struct storage *storage, const struct json_value *file, struct buf *out,
+                    struct tg_errmsg *msg);
+int backup_decompress(struct slice file, struct buf *out, struct tg_errmsg *msg);
+/* Checks every file. */
+int backup_verify(struct storage *storage, const struct backup_manifest *manifest,
+                  struct tg_errmsg *msg);
+
+/* A string member of an object, or "". */
+const char *backup_text(const struct json_value *object, const char *key);
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes the reader of backups. The input is every file, and with a valid checksum the manifest. */
+#include <openssl/sha.h>
+#include <string.h>
+
+#include "client/backup/backup_format.h"
+#include "common/base/check.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static struct slice input;
+
+static int get(struct storage *storage, const char *name, struct buf *out, struct tg_errmsg *msg)
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH];
+
+    (void)storage;
+    (void)msg;
+    TG_CHECK(name[0] != '.' && strchr(name, '/') == NULL);
+    buf_clear(out);
+    buf_append(out, input.data, input.len);
+    if (strcmp(name, BACKUP_MANIFEST) == 0) {
+        SHA256(input.data, input.len, digest);
+        buf_append_str(out, "\"sha256\":\"");
+        for (size_t i = 0; i < sizeof digest; i++)
+            buf_printf(out, "%02x", digest[i]);
+        buf_append_str(out, "\"}\n");
+    }
+    return 0;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct storage storage = {.get = get};
+    struct backup_manifest manifest;
+
+    input = slice_of(data, size);
+    if (backup_get_manifest(&storage, &manifest, NULL) == 0)
+        backup_verify(&storage, &manifest, NULL);
+    json_doc_close(manifest.doc);
+    return 0;
+}

@@ -1,0 +1,291 @@
+# SPDX-License-Identifier: Apache-2.0
+"""tidegate backup: what is restored, and what happens when something fails on the way."""
+
+import contextlib
+import http.server
+import json
+import re
+import subprocess
+import threading
+from pathlib import Path
+
+import pyarrow as pa
+
+import background
+import tide
+
+VALUES = {
+    "BOOLEAN": ["0", "1"],
+    "TINYINT": ["-128", "127"],
+    "SMALLINT": ["-32768"],
+    "BIGINT": [str(-(2**63))],
+    "LARGEINT": [str(-(2**127)), str(2**127 - 1)],
+    "FLOAT": ["0.1", "nan", "-inf", "-0", "1e-45", "3.4028235e38"],
+    "DOUBLE": ["0.30000000000000004", "nan", "inf", "-0", "5e-324"],
+    "DECIMAL(38,38)": ["-0." + "9" * 38],
+    "DECIMAL(9,2)": ["0.10"],
+    "DATE": ["0000-01-01", "0000-03-01", "9999-12-31"],
+    "DATETIME(6)": ["0000-01-01 00:00:00.000001", "9999-12-31 23:59:59.999999"],
+    "CHAR(4)": ["", " a  ", "\0"],
+    "STRING": ["", "\\N", "null", '\ufeff"\t\r\n\0\\', "😀" * 262144],
+    "JSON": ["null", '"x"', '{"a": 1e999, "a":0.10}'],
+    "VARIANT": ["null", '"12"', "[1.0]"],
+    "IPV4": ["255.255.255.255"],
+    "IPV6": ["::", "::ffff:1.2.3.4"],
+    "ARRAY<DOUBLE>": ["[]", '[null,"nan",-0,0.1]'],
+    "ARRAY<ARRAY<STRING>>": ['[null,[],["null",null,"\\\\N"," \\u0000\\""]]'],
+    "MAP<STRING,LARGEINT>": ["{}", f'{{"null":null,"":{2**127 - 1}}}'],
+    "STRUCT<a:BOOLEAN,b:DATETIME(3)>": ['{"a":true,"b":"2026-01-01 00:00:00.5"}', '{"a":null}'],
+}
+
+
+def backup(url, verb, folder, *flags, **kwargs):
+    return tide.run("tidegate", "backup", verb, "--url", url, *flags, folder, **kwargs)
+
+
+def call(c, method, path, body=None):
+    response = tide.request(c.address(), method, f"/api/{path}", body)
+    assert response.status == 200, response.text()
+    return response
+
+
+def databases(c):
+    return {name for (name,) in c.sql("SHOW DATABASES")["data"]} - {"information_schema"}
+
+
+def contents(c, db):
+    def describe(table):
+        quoted = "`" + table.replace("`", "``") + "`"
+        definition = c.sql(f"SHOW CREATE TABLE {quoted}", db)["data"][0][1]
+        rows = c.sql(f"SELECT * FROM {quoted}", db)["data"]
+        if table.isalpha():  # the text shows what parsed JSON would hide, such as -0
+            rows += call(c, "GET", f"{db}/{table}/_scan?format=csv").body.split(b"\n")
+        return re.sub(r'_num" = "\d|INCREMENT\(\d+', "", definition), sorted(map(repr, rows))
+
+    return {table: describe(table) for (table,) in c.sql("SHOW TABLES", db)["data"]}
+
+
+@contextlib.contextmanager
+def proxy(c, intercept):
+    """Calls intercept(request text) once the cluster has responded; true cuts the response short."""
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def relay(self):
+            body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            response = tide.request(c.address(), self.command, self.path, body, self.headers)
+            cut = intercept(f"{self.command} {self.path} {body[:100]}")
+            with contextlib.suppress(OSError):
+                self.send_response_only(response.status)
+                for name in ("content-type", "x-tidegate-as-of"):
+                    self.send_header(name, response.headers.get(name))
+                self.send_header("Content-Length", len(response.body))
+                self.end_headers()
+                self.wfile.write(response.body[:-9] if cut else response.body)
+
+        do_GET = do_PUT = do_POST = do_DELETE = relay
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
+
+
+def once(text, action):
+    pending = [action]
+    return lambda request: text in request and pending and pending.pop()() and False
+
+
+def start(cluster, *args, **kwargs):
+    c = cluster(*args, **kwargs)
+    c.sql("CREATE DATABASE d")
+    return c, Path(c.top, "backup")
+
+
+def test_tables_survive_a_move_to_a_smaller_cluster(cluster):
+    c, folder = start(cluster, 1, 2, tide.AGGRESSIVE_EXPIRY, tide.AGGRESSIVE_COMPACTION)
+    columns = [f"c{i} {name}" for i, name in enumerate(VALUES)]
+    c.create_table("types", "k INT, " + ", ".join(columns))
+    cells = {f"c{i}": (texts + [None] * 7)[:7] for i, texts in enumerate(VALUES.values())}
+    table, sink = pa.table({"k": range(7), **cells}), pa.BufferOutputStream()
+    with pa.ipc.new_stream(sink, table.schema) as writer:
+        writer.write_table(table)
+    c.load_ok("types", sink.getvalue().to_pybytes(), {"format": "arrow", "strict_mode": "true"})
+    required = ", ".join(f"{column} NOT NULL" for column in columns)
+    script = f"""
+        CREATE TABLE `odd``/ name` (`a,b` VARCHAR(9) DEFAULT 'x"\\\\' COMMENT 'é\\n', n INT,
+            INDEX i (n) USING INVERTED) DUPLICATE KEY(`a,b`) COMMENT 'c'
+            AUTO PARTITION BY LIST (`a,b`) () PROPERTIES ("bloom_filter_columns" = "n");
+        INSERT INTO `odd``/ name` VALUES ('"', 1), ('"', 1), (NULL, 2), ('', 3);
+        CREATE TABLE sums (k INT, n BIGINT SUM, m STRING REPLACE_IF_NOT_NULL) AGGREGATE KEY(k)
+            PARTITION BY RANGE(k) (PARTITION `a&b` VALUES LESS THAN (5) BUCKETS 2,
+            PARTITION a VALUES LESS THAN (9), PARTITION b VALUES LESS THAN MAXVALUE);
+        INSERT INTO sums VALUES (NULL, 1, 'a'), (6, 2, 'b'), (6, 3, NULL);
+        CREATE TABLE days (day DATE NOT NULL) AUTO PARTITION BY RANGE (date_trunc(day, 'year')) ()
+            PROPERTIES ("dynamic_partition.enable" = "false", "dynamic_partition.end" = "1",
+            "dynamic_partition.time_unit" = "YEAR", "retention_versions" = "4");
+        INSERT INTO days VALUES ('0000-01-01'), ('2001-02-03'), ('9999-12-31');
+        ALTER TABLE days ADD COLUMN added DATETIME(3) DEFAULT CURRENT_TIMESTAMP(3);
+        CREATE TABLE ids (id BIGINT NOT NULL AUTO_INCREMENT, seen DATE) UNIQUE KEY(id)
+            PROPERTIES ("row_ttl.column" = "seen", "row_ttl.seconds" = "1");
+        INSERT INTO ids (seen) VALUES ('2001-01-01'), (NULL), (NULL);
+        DELETE FROM ids WHERE id = 3;
+        CREATE TABLE seq (k INT, _deleted INT) UNIQUE KEY(k) PROPERTIES (
+            "function_column.sequence_type" = "INT", "enable_unique_key_merge_on_write" = "true");
+        CREATE TABLE gone (k INT, s INT, {required}) UNIQUE KEY(k)
+            PROPERTIES ("function_column.sequence_col" = "s");
+        CREATE TABLE unused (k INT)"""
+    for statement in script.split(";"):
+        c.sql(statement, "d")
+    c.load_ok("gone", "1\t1\n", {"columns": "k,s", "merge_type": "DELETE"})
+    seq = {"columns": "k,_deleted,__DORIS_SEQUENCE_COL__"}
+    c.load_ok("seq", "1\t0\t10\n", {**seq, "merge_type": "DELETE"})
+    c.load_ok("seq", "2\t0\t10\n3\t0\t1\n", seq)
+    call(c, "POST", "d/seq/_clean?keep=1")
+
+    backup(c.address(), "create", folder, "-D", "d")
+    other = cluster()
+    assert "gone: 1 row, replication_num 1" in backup(other.address(), "restore", folder, "-D", "e")
+    assert contents(other, "e") == contents(c, "d")
+    for each, db in ((c, "d"), (other, "e")):
+        each.load_ok("seq", "1\t5\t5\n2\t5\t5\n3\t5\t5\n", seq, db=db)
+        assert each.scan("seq", db=db) == [["2", "0"], ["3", "5"]]
+        each.sql("INSERT INTO sums VALUES (6, 1, NULL)", db)
+        each.sql("INSERT INTO ids (seen) VALUES (NULL)", db)
+        each.sql('ALTER TABLE ids SET ("row_ttl.seconds" = "0")', db)
+        assert each.scan("ids", "&columns=id", db) == [["1"], ["2"], ["4"]]
+    assert contents(other, "e") == contents(c, "d")
+    first = pa.input_stream(str(min(folder.glob("*.arrows.zst"))))
+    assert pa.ipc.open_stream(first).read_all().num_rows == 7
+
+
+def test_labels_match_the_rows(cluster):
+    c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
+    c.create_table("t", "k INT")
+    c.sql('ALTER TABLE d.t SET ("retention_seconds" = "0")')
+    old = [f"old-{i}" for i in range(9000)]  # more than a page
+    for i in range(0, len(old), 1000):
+        call(c, "POST", "d/_labels", "\n".join(old[i : i + 1000]))
+    lookups = "tidegate_archive_lookups_total"
+    tide.wait_until(
+        "labels are archived", lambda: c.load_state("old-0") and c.leader().metrics().get(lookups)
+    )
+    c.load_ok("t", "-1\n", {"label": "pending", "two_phase_commit": "true"})
+    assert c.load("t", "a\tb\n", {"label": "aborted"})["Status"] == "Fail"
+    with background.Loads(c, "t", threads=1) as loads:
+        loads.wait_progress()
+        with proxy(c, once("_hold", loads.wait_progress)) as url:
+            assert "not visible yet: pending" in backup(url, "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e")
+
+    restored = {int(k) for (k,) in c.scan("t", db="e")}
+    assert len(restored) >= 10
+    for k in range(max(restored) + 5):
+        status = c.load("t", f"{k}\n", {"label": loads.label(k)}, "e")["Status"]
+        assert status == ("Label Already Exists" if k in restored else "Success")
+    for label in ("pending", "aborted"):
+        c.load_ok("t", "-1\n", {"label": label}, db="e")
+    found = c.sql("SHOW TRANSACTION WHERE label LIKE 'old-%'", "e")["data"]
+    assert sorted(row[1] for row in found) == sorted(old)
+
+
+def test_changes_during_a_backup(cluster):
+    c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
+    c.create_table("a", "k INT, v INT")
+    c.sql("CREATE TABLE d.b (k INT, v INT) PARTITION BY LIST(k) (PARTITION p VALUES IN (1))")
+
+    def write_both(label):
+        headers = {"txn_operation": "begin", "label": label}
+        txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers).json()
+        for table in "ab":
+            c.load_ok(table, "1\t1\n", {"txn_id": txn["txn_id"], "two_phase_commit": "true"})
+        c.commit(txn["txn_id"])
+        call(c, "POST", "d/b/_clean?keep=1")
+
+    def change():
+        c.sql("ALTER TABLE d.b DROP PARTITION p")
+        c.sql("ALTER TABLE d.b ADD PARTITION p VALUES IN (1)")
+        c.sql("ALTER TABLE d.b RENAME COLUMN v w")
+        write_both("third")
+
+    write_both("first")
+    expire, later = once("/_backup", lambda: write_both("second")), once("/_labels", change)
+    with proxy(c, lambda request: expire(request) or later(request)) as url:
+        backup(url, "create", folder, "-D", "d")
+    assert call(c, "GET", "d/b/_hold").json()["data"]["holds"] == []
+    backup(c.address(), "restore", folder, "-D", "e")
+    assert c.scan("a", db="e") == c.scan("b", "&columns=k,v", "e") == [["1", "1"]] * 2
+    assert [c.load_state(label, "e") for label in ("second", "third")] == ["VISIBLE", "UNKNOWN"]
+
+    def replace():
+        c.sql("DROP TABLE e.a")
+        c.create_table("a", "k INT", db="e")
+        c.load_ok("a", "1\n", db="e")
+
+    with proxy(c, once("/_labels", replace)) as url:
+        assert "was replaced" in backup(url, "create", f"{folder}2", "-D", "e", status=1)
+    assert "not a complete backup" in backup(c.address(), "verify", f"{folder}2", status=1)
+    assert call(c, "GET", "e/b/_hold").json()["data"]["holds"] == []
+
+
+def test_failures(cluster):
+    c, folder = start(cluster)
+    c.create_table("t", "k INT, v STRING", buckets=4)
+    c.load_ok("t", "".join(f"{k}\t{'x' * 4000}\n" for k in range(1000)))
+    expected = contents(c, "d")
+    seen = set()
+
+    def lose_first_response(request):
+        is_new = request not in seen
+        seen.add(request)
+        return is_new and "/_backup" not in request and "SHOW DATABASES" not in request
+
+    with proxy(c, lose_first_response) as url:
+        backup(url, "create", folder, "-D", "d", "--file-mb", 1)
+        backup(url, "restore", folder, "-D", "e")
+    assert contents(c, "e") == expected
+    assert "is not empty" in backup(c.address(), "create", folder, "-D", "d", status=1)
+    assert "database d exists" in backup(c.address(), "restore", folder, status=1)
+    backup(c.address(), "restore", folder, "-D", "f", "--replication-num", 3, status=1)
+    assert databases(c) == {"d", "e"}
+
+    files = json.loads((folder / "manifest.json").read_text())["files"]
+    assert sum(file["table"] == "t" for file in files) > 1
+    last = folder / files[-1]["name"]
+    intact, requests = last.read_bytes(), []
+    last.write_bytes(intact[:-1])
+    with proxy(c, requests.append) as url:
+        for verb in ("verify", "restore"):
+            assert f"{last.name} is corrupt" in backup(url, verb, folder, "-D", "f", status=1)
+    assert not requests
+    last.write_bytes(intact)
+
+    with proxy(c, once("_stream_load", lambda: process.kill())) as url:
+        command = [f"{tide.BIN}/tidegate", "backup", "restore", "--url", url, "-D", "f", folder]
+        process = subprocess.Popen(command)
+        assert process.wait(tide.DEADLINE_S) < 0
+    assert [name[:10] for name in databases(c) - {"d", "e"}] == ["__restore_"]
+    overtake = once("_stream_load", lambda: backup(c.address(), "restore", folder, "-D", "f"))
+    with proxy(c, overtake) as url:
+        backup(url, "restore", folder, "-D", "f", status=1)
+    assert databases(c) == {"d", "e", "f"}
+    assert contents(c, "f") == expected
+
+
+def test_with_tls_and_grants(cluster):
+    c, folder = start(cluster, tls=True)
+    c.create_table("t", "k INT")
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.* TO ann")
+    ann = {"Authorization": tide.basic_auth("ann", "pw")}
+    c.load_eventually("t", "1\n", {**ann, "label": "hers"})
+    ca = "--ca-file", c.certs / "ca.crt"
+    backup(c.address(), "create", folder, "-D", "d", "-u", "ann", "-p", "pw", *ca)
+    backup(c.address(), "restore", folder, "-D", "e", *ca)
+
+    def state():
+        return tide.request(c.address(), "GET", "/api/e/get_load_state?label=hers", None, ann)
+
+    c.sql("GRANT LOAD_PRIV ON e.t TO ann")
+    tide.wait_until("she sees her label", lambda: state().json()["data"] == "VISIBLE")
