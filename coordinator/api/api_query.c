@@ -160,6 +160,14 @@ void api_query(struct api_request *request)
     struct json_doc *doc = NULL;
     struct tg_errmsg msg = {{0}};
 
+    /* The client may have held the body back while its password was changed. */
+    int err =
+        guard_login(request->api->options.login.guard, request->user.user, request->user.password,
+                    http_exchange_request(request->exchange)->peer, &msg);
+    if (err != 0) {
+        http_login_refuse(request->exchange, err, msg.text);
+        return;
+    }
     if (json_doc_parse(request->body.data, request->body.len, NULL, &doc, &msg) != 0) {
         api_respond_error(request, 403, msg.text);
         return;

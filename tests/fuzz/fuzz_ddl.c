@@ -48,6 +48,19 @@ static void check_change(const struct ddl *ddl)
     buf_close(&bytes);
 }
 
+static void check_user(const struct ddl *ddl)
+{
+    struct users users = {0};
+    struct buf bytes = BUF_INIT;
+    TG_CHECK(user_change_apply(&users, &(struct user_change){.name = "u"}, 1, NULL) == 0);
+    (void)user_change_apply(&users, &ddl->user, 2, NULL);
+    record_encode(users_record, &users, &bytes);
+    record_close(users_record, &users);
+    TG_CHECK(record_decode(users_record, buf_slice(&bytes), &users) == 0);
+    record_close(users_record, &users);
+    buf_close(&bytes);
+}
+
 static void check(const struct ddl *ddl)
 {
     TG_CHECK(memchr(ddl->db, 0, sizeof ddl->db) != NULL);
@@ -67,6 +80,7 @@ static void check(const struct ddl *ddl)
     }
     check_partitions(ddl);
     check_change(ddl);
+    check_user(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
         (void)ddl_like(ddl->pattern, "a_b%c\\d");
 }

@@ -65,6 +65,10 @@ def test_backup(cluster):
     run_commands(commands("docs/backup.md"), cluster(start=False))
 
 
+def test_security(cluster):
+    run_commands(commands("docs/security.md"), cluster(start=False))
+
+
 def test_operations(cluster):
     run_commands(commands("docs/operations.md"), cluster(start=False))
 

@@ -63,7 +63,10 @@ def test_login(cluster):
     node = cluster(1, 1, coordinator=password, participant=password).coordinators[0]
     assert error_of(connect, node) == 1045
     assert error_of(connect, node, password="s3creT", database="missing") == 1045
-    assert error_of(connect, node, user="admin", password="s3cret") == 1045
+    tide.wait_until(
+        "the node knows the users",
+        lambda: error_of(connect, node, user="admin", password="s3cret") == 1045,
+    )
     assert error_of(connect, node, password="s3cret", database="missing") == 1049
     script = "CREATE DATABASE d; USE d; SELECT DATABASE(), USER()"
     assert mariadb(node, "-ps3cret", "-e", script) == "d\troot@%\n"

@@ -18,6 +18,7 @@ import tide
 PASSWORD = "s3:cr@t-pw"
 PRIVILEGES = "SELECT", "LOAD", "ALTER", "CREATE", "DROP"
 COLUMNS = "(k INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+NOBODY = tide.basic_auth("nobody", "")
 NO_LEASE = "no contact with the leader"
 
 
@@ -56,7 +57,13 @@ class User:
 
     def mysql(self, password=PASSWORD, **options):
         host, port = tide.split_address(self.c.coordinators[0].mysql)
-        return pymysql.connect(host=host, port=port, user=self.name, password=password, **options)
+        tide.wait_until(
+            "a lease",
+            lambda: tide.request(self.c.address(), "GET", "/api/nodes", auth=NOBODY).status == 401,
+        )
+        return pymysql.connect(
+            ssl_disabled=True, host=host, port=port, user=self.name, password=password, **options
+        )
 
 
 def denied(response):
@@ -297,6 +304,15 @@ def test_revoke_stops_waiting_requests(c):
         assert tide.read_response(feed).status == 403
     c.wait_load_state("slow", "ABORTED")
 
+    with tide.connect(c.address()) as query:
+        body = json.dumps({"stmt": "SET PASSWORD = PASSWORD('stolen')"}).encode()
+        headers = {"Content-Length": len(body), "Expect": "100-continue"}
+        query.sendall(tide.request_header("POST", "/api/query/internal", headers, ann.auth))
+        assert b"100 Continue" in query.recv(100)
+        c.sql("ALTER USER ann IDENTIFIED BY 'new'")
+        query.sendall(body)
+        assert denied(tide.read_response(query))
+
 
 def mysql_error(function, *args, **kwargs):
     with pytest.raises(pymysql.Error) as caught:
@@ -337,7 +353,6 @@ def test_changes_reach_every_node(cluster):
     c.sql("REVOKE SELECT_PRIV ON d.* FROM ann")
     c.leader().kill()
     paused.signal(signal.SIGCONT)
-    # It cannot learn of the REVOKE now, unless a response was already on its way.
     for address in paused.http, c.address():
         tide.wait_until(
             "the lease expires",

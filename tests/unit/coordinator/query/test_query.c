@@ -18,6 +18,8 @@ struct fixture {
     struct coordinator_scene scene;
     struct health health;
     struct query_waits waits;
+    const char *user; /* root if NULL */
+    struct users_poll poll;
 };
 
 struct response {
@@ -84,6 +86,9 @@ static void start(struct fixture *f, enum query_kind kind, const char *table, co
                                     .self = FAKE_CONSENSUS_ID};
     struct msg_query message = {.kind = kind, .user = "root", .db = "d"};
 
+    if (f->user != NULL)
+        strcpy(message.user, f->user);
+    message.poll = f->poll;
     strcpy(message.table, table);
     strcpy(message.label, label);
     buf_append_str(&message.text, text);
@@ -291,7 +296,7 @@ static void test_show_transaction(void **state)
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE label = 'l_1'",
                 "\"data\":[[1,\"l_1\",\"BE: 127.0.0.1\",\"VISIBLE\",\"BACKEND_STREAMING\","
                 "\"2026-01-31 12:00:00\",null,\"2026-01-31 12:00:00\",\"2026-01-31 12:00:00\","
-                "\"2026-01-31 12:00:00\",\"\",0,-1,600000,\"\"]]");
+                "\"2026-01-31 12:00:00\",\"\",0,-1,600000,\"\",\"root\"]]");
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE label LIKE 'm%'",
                 "\"data\":[[2,\"m_1\",\"BE: 127.0.0.1\",\"PRECOMMITTED\"");
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE status = 'precommitted'",
@@ -514,6 +519,55 @@ static void test_load_state_waits_for_barrier(void **state)
     assert_null(response.data);
 }
 
+static void poll_users(struct fixture *f, bool is_coordinator, uint64_t id, uint64_t version)
+{
+    f->poll = (struct users_poll){is_coordinator, id, version, .wait = false};
+    free(run_query(f, QUERY_USERS, "", "", ""));
+    on_applied(f);
+}
+
+static void test_user_change_waits_for_every_lease(void **state)
+{
+    struct fixture *f = *state;
+    struct response response;
+
+    poll_users(f, false, 3, 0);
+    fake_clock_advance_ms(&f->scene.clock, USERS_LEASE_MS - 1);
+    start(f, QUERY_STATEMENT, "", "", "CREATE USER ann IDENTIFIED BY ''", &response);
+    const uint64_t version = coordinator_scene_state(&f->scene)->users.version;
+    poll_users(f, true, FAKE_CONSENSUS_ID, version);
+    poll_users(f, false, 1, version);
+    poll_users(f, false, 2, version);
+    const unsigned early = response.count;
+    fake_clock_advance_ms(&f->scene.clock, 1);
+    on_applied(f);
+    assert_int_equal(early, 0);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, 0);
+    free(response.data);
+}
+
+static int run_as(struct fixture *f, const char *user, const char *statement)
+{
+    struct response response;
+
+    f->user = user;
+    start(f, QUERY_STATEMENT, "", "", statement, &response);
+    query_waits_end(&f->waits);
+    assert_int_equal(response.count, 1);
+    free(response.data);
+    return response.err;
+}
+
+static void test_rename_gains_no_access(void **state)
+{
+    assert_int_equal(run_as(*state, "root", "CREATE USER ann IDENTIFIED BY ''"), 0);
+    assert_int_equal(run_as(*state, "root", "GRANT ALTER_PRIV, CREATE_PRIV ON d.* TO ann"), 0);
+    assert_int_equal(run_as(*state, "root", "GRANT SELECT_PRIV ON d.mine TO ann"), 0);
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE t RENAME mine"), TG_REFUSED);
+    assert_int_equal(run_as(*state, "ann", "ALTER TABLE t RENAME other"), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -524,6 +578,8 @@ int main(void)
         TEST(test_placement_on_live_nodes),
         TEST(test_show_create_table_round_trip),
         TEST(test_describe),
+        TEST(test_user_change_waits_for_every_lease),
+        TEST(test_rename_gains_no_access),
         TEST(test_truncate_waits_for_visibility),
         TEST(test_unknown_outcome),
         TEST(test_show_transaction),

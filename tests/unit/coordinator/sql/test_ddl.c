@@ -119,9 +119,9 @@ static void test_error_positions(void **state)
         {"", TG_SYNTAX,
          "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, "
          "found the end of the statement"},
-        {"GRANT 1", TG_SYNTAX,
+        {"MERGE 1", TG_SYNTAX,
          "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, found "
-         "'GRANT'"},
+         "'MERGE'"},
         {"CREATE TABLE t (a INT,\n b WRONG) DISTRIBUTED BY HASH(a)", TG_SYNTAX,
          "line 2, column 4: expected a column type, found 'WRONG'"},
         {"CREATE TABLE t (a INT,\n b HLL) DISTRIBUTED BY HASH(a)", TG_UNSUPPORTED,

@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Logins, the throttle and the lease, on a fake clock. */
+#include "common/login/guard.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/access/user_change.h"
+#include "common/base/log.h"
+#include "common/login/throttle.h"
+#include "common/proto/msg_query.h"
+#include "tests/lib/fake_clock.h"
+
+static struct fake_clock fake;
+
+/* Delivers a table with the single user "ann". */
+static uint64_t deliver(struct guard *guard, const char *password, uint64_t version)
+{
+    struct user_change change = {.name = "ann", .password = password_hash_of(password)};
+    struct users users = {0};
+
+    assert_int_equal(user_change_apply(&users, &change, version, NULL), 0);
+    return guard_confirm(guard, &users, clock_monotonic_ms(&fake.clock));
+}
+
+static int setup(void **state)
+{
+    log_set_level(LOG_ERROR);
+    fake_clock_init(&fake);
+    /* PASSWORD('mypass') in MySQL's manual. */
+    *state = guard_open("*6C8989366EAF75BB670AD8EA7A7FC1176A95CEF4", &fake.clock);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    guard_close(*state);
+    return 0;
+}
+
+static int log_in(void **state, const char *user, const char *password)
+{
+    return guard_login(*state, user, password, "::1", NULL);
+}
+
+static void test_lease(void **state)
+{
+    assert_int_equal(log_in(state, "ann", "pw"), TG_STALE);
+    deliver(*state, "pw", 5);
+    fake_clock_advance_ms(&fake, USERS_LEASE_MS - 1);
+    assert_int_equal(log_in(state, "ann", "pw"), 0);
+    assert_int_equal(log_in(state, "bob", ""), TG_DENIED);
+    assert_int_equal(deliver(*state, "old", 4), 5);
+    fake_clock_advance_ms(&fake, 1);
+    assert_int_equal(log_in(state, "ann", "pw"), TG_STALE);
+    assert_int_equal(guard_check(*state, "ann", NEED_LOGIN, "", "", NULL), TG_STALE);
+    assert_int_equal(log_in(state, "root", "mypass"), 0);
+    /* The log was recovered without its end. */
+    assert_int_equal(deliver(*state, "old", 4), 4);
+    assert_int_equal(log_in(state, "ann", "old"), 0);
+}
+
+static void test_session_ends_with_its_user(void **state)
+{
+    const uint8_t nonce[PASSWORD_NONCE_BYTES] = {0};
+    uint64_t id;
+
+    deliver(*state, "", 1);
+    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str("x"), "::1", &id, NULL),
+                     TG_DENIED);
+    assert_int_equal(guard_login_mysql(*state, "ann", nonce, slice_str(""), "::1", &id, NULL), 0);
+    assert_int_equal(guard_check_session(*state, "ann", id, NULL), 0);
+    deliver(*state, "", 2);
+    assert_int_equal(guard_check_session(*state, "ann", id, NULL), TG_DENIED);
+}
+
+static void test_undeclared_need_denies(void **state)
+{
+    assert_int_equal(guard_check(*state, "root", 0, "d", "t", NULL), TG_REFUSED);
+}
+
+static void test_throttle(void **state)
+{
+    char text[16];
+
+    deliver(*state, "pw", 1);
+    for (int i = 0; i < THROTTLE_BURST; i++) {
+        snprintf(text, sizeof text, "%d", i);
+        assert_int_equal(log_in(state, "root", "mypass"), 0);
+        assert_int_equal(log_in(state, "root", text), TG_DENIED);
+        assert_int_equal(log_in(state, "ann", "outdated"), TG_DENIED);
+    }
+    assert_int_equal(log_in(state, "ann", "pw"), 0);
+    /* Filling the table neither frees the attacker nor blocks others. */
+    for (int i = 0; i < 2 * THROTTLE_KEYS_MAX; i++) {
+        snprintf(text, sizeof text, "u%d", i);
+        assert_int_equal(log_in(state, text, ""), TG_DENIED);
+    }
+    assert_int_equal(log_in(state, "root", "mypass"), TG_LIMIT);
+    assert_int_equal(guard_login(*state, "root", "mypass", "::2", NULL), 0);
+    fake_clock_advance_ms(&fake, THROTTLE_INTERVAL_MS);
+    assert_int_equal(log_in(state, "root", "one more"), TG_DENIED);
+    assert_int_equal(log_in(state, "root", "mypass"), TG_LIMIT);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_lease, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_session_ends_with_its_user, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_undeclared_need_denies, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_throttle, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
