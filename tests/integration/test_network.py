@@ -105,7 +105,14 @@ def test_long_names_in_urls(named):
     node = c.participants[0]
     authority = f"{name(node)}:{port(node.http)}"
     for coordinator in c.coordinators:
-        response = request(coordinator.http, "PUT", "/api/d/t/_stream_load", b"", follow=False)
+        response = request(
+            coordinator.http,
+            "PUT",
+            "/api/d/t/_stream_load",
+            b"",
+            {"Expect": "100-continue"},
+            follow=False,
+        )
         assert f"@{authority}/api/d/t/_stream_load" in response.headers["location"]
     url = c.load("t", b"too\tmany\tcolumns\n", node=node.http)["ErrorURL"]
     assert "many" in node.get(url.removeprefix(f"http://{authority}")).text()
