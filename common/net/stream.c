@@ -21,7 +21,8 @@ enum { BATCH_BYTES = 112 * 1024 };
 struct stream_tls {
     struct tls_session session;
     struct loop_turn_hook hook;
-    struct loop_timer *handshake; /* its timeout; NULL once on_ready has been called */
+    struct loop_timer *handshake; /* NULL once on_ready has been called */
+    uint64_t handshake_deadline_ms;
     char peer[ADDRESS_BYTES];
     uv_buf_t *parts; /* the pending write */
     unsigned part;   /* the first that is not fully encrypted */
@@ -38,8 +39,10 @@ static uv_stream_t *socket_of(struct stream *stream)
     return (uv_stream_t *)&stream->tcp;
 }
 
-static void wake(struct stream *stream)
+static void wake(void *data)
 {
+    struct stream *stream = data;
+
     if (!stream->closing)
         loop_turn_hook_arm(stream->loop, &stream->tls->hook);
 }
@@ -352,8 +355,20 @@ static void advance_handshake(struct stream *stream)
 {
     struct stream_tls *tls = stream->tls;
     struct tls_session *session = &tls->session;
+    uint64_t now_ms = loop_now_ms(stream->loop);
 
-    tls_session_handshake(session);
+    if (now_ms >= tls->handshake_deadline_ms) {
+        tls_session_fail(session,
+                         session->received || session->in.len > 0
+                             ? "TLS handshake timed out"
+                             : "TLS handshake timed out; the peer is stalled or does not use TLS");
+    } else if (tls_admit_handshake_step(loop_tls(stream->loop), now_ms)) {
+        loop_timer_start(tls->handshake, tls->handshake_deadline_ms - now_ms, 0);
+        tls_session_handshake(session);
+    } else {
+        loop_timer_start(tls->handshake, 1, 0);
+        return;
+    }
     flush(stream);
     if (!session->established && !session->failed) {
         if (tls->read_status == 0)
@@ -389,18 +404,6 @@ static void advance(struct loop_turn_hook *hook)
         finish_write(stream, write_state);
 }
 
-static void on_handshake_timeout(void *data)
-{
-    struct stream *stream = data;
-    struct tls_session *session = &stream->tls->session;
-
-    tls_session_fail(session,
-                     session->received
-                         ? "TLS handshake timed out"
-                         : "TLS handshake timed out; the peer is stalled or does not use TLS");
-    wake(stream);
-}
-
 static void open_tls(struct stream *stream, enum tls_role role, const char *host)
 {
     struct stream_tls *tls = tg_must_calloc(1, sizeof *tls);
@@ -410,14 +413,14 @@ static void open_tls(struct stream *stream, enum tls_role role, const char *host
     tls_session_init(&tls->session, loop_tls(stream->loop), role, host);
     tls->hook = (struct loop_turn_hook){.run = advance, .data = stream};
     loop_turn_hook_add(stream->loop, &tls->hook);
-    tls->handshake = loop_timer_open(stream->loop, on_handshake_timeout, stream);
+    tls->handshake = loop_timer_open(stream->loop, wake, stream);
     TG_CHECK_MEMORY(tls->handshake != NULL);
 }
 
 static void start_handshake(struct stream *stream, uint64_t timeout_ms)
 {
     tcp_prepare(&stream->tcp);
-    loop_timer_start(stream->tls->handshake, timeout_ms, 0);
+    stream->tls->handshake_deadline_ms = loop_now_ms(stream->loop) + timeout_ms;
     wake(stream);
 }
 

@@ -27,7 +27,7 @@
 #define CIPHERS_1_2 "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CHACHA20"
 #define CIPHERS_1_3 "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
 
-enum { EXPIRY_WARNING_S = 30 * 86400 };
+enum { EXPIRY_WARNING_S = 30 * 86400, HANDSHAKE_STEPS_PER_TURN = 8 };
 
 /* Open connections hold references to the contexts, so they outlive a reload. */
 struct credentials {
@@ -41,6 +41,8 @@ struct tls {
     char host[HOST_BYTES];
     struct credentials current;
     struct metric *handshake_failures;
+    uint64_t turn_ms;
+    unsigned turn_steps;
 };
 
 const char *tls_take_error(void)
@@ -86,6 +88,14 @@ SSL *tls_new_connection(struct tls *tls, enum tls_role role, const char *host)
         SSL_set_accept_state(ssl);
     }
     return ssl;
+}
+
+bool tls_admit_handshake_step(struct tls *tls, uint64_t turn_ms)
+{
+    if (turn_ms != tls->turn_ms)
+        tls->turn_steps = 0;
+    tls->turn_ms = turn_ms;
+    return ++tls->turn_steps <= HANDSHAKE_STEPS_PER_TURN;
 }
 
 void tls_count_handshake_failure(struct tls *tls)

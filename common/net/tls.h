@@ -53,6 +53,9 @@ void tls_close(struct tls *tls);
 
 /* Returns an OpenSSL connection, which the caller frees. host is for TLS_CONNECT_NODE. */
 struct ssl_st *tls_new_connection(struct tls *tls, enum tls_role role, const char *host);
+/* A step of a handshake takes about a millisecond, so a burst of connections could hold up Raft for
+ * longer than the election timeout. Returns true only a few times for each value of loop_now_ms. */
+bool tls_admit_handshake_step(struct tls *tls, uint64_t turn_ms);
 void tls_count_handshake_failure(struct tls *tls);
 /* Describes the first error in this thread's OpenSSL queue, and clears the queue. */
 const char *tls_take_error(void);

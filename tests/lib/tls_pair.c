@@ -52,7 +52,7 @@ const struct stream_handlers tls_end_handlers = {.on_ready = on_ready,
                                                  .on_written = on_written,
                                                  .on_closed = on_closed};
 
-static struct stream *open_end(struct tls_pair *pair, struct tls_end *end)
+struct stream *tls_end_open(struct tls_pair *pair, struct tls_end *end)
 {
     end->stream = tg_must_malloc(sizeof *end->stream);
     stream_init(end->stream, pair->loop, &tls_end_handlers, end);
@@ -62,7 +62,7 @@ static struct stream *open_end(struct tls_pair *pair, struct tls_end *end)
 static void on_connection(uv_stream_t *listener, int status)
 {
     struct tls_pair *pair = listener->data;
-    struct stream *stream = open_end(pair, &pair->server);
+    struct stream *stream = tls_end_open(pair, &pair->server);
 
     TG_CHECK(status == 0 && uv_accept(listener, (uv_stream_t *)&stream->tcp) == 0);
     stream_accept_tls(stream, TLS_ACCEPT_NODE, slice_of(NULL, 0));
@@ -94,7 +94,7 @@ void tls_pair_open(struct tls_pair *pair, const char *host)
     TG_CHECK(tls_open(pair->loop, &options, own, &pair->tls, NULL) == 0);
     TG_CHECK(tcp_listen(pair->loop, &pair->listener, own, 0, on_connection, NULL, &port, NULL) ==
              0);
-    stream_connect(open_end(pair, &pair->client), address_format(address, host, port), 60000);
+    stream_connect(tls_end_open(pair, &pair->client), address_format(address, host, port), 60000);
     while (!pair->client.ready || !pair->server.ready)
         tls_pair_turn(pair);
     uv_send_buffer_size((uv_handle_t *)&pair->client.stream->tcp, &(int){128 * 1024});

@@ -29,6 +29,8 @@ extern const struct stream_handlers tls_end_handlers;
 /* Dials host, with a certificate for 127.0.0.1, and waits for the outcome. Neither end reads yet. */
 void tls_pair_open(struct tls_pair *pair, const char *host);
 void tls_pair_close(struct tls_pair *pair);
+/* Gives a zeroed end a stream without a socket. */
+struct stream *tls_end_open(struct tls_pair *pair, struct tls_end *end);
 void tls_pair_turn(struct tls_pair *pair);
 /* Random bytes, more than the socket buffers hold. */
 uv_buf_t tls_pair_bulk(void);

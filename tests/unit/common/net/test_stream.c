@@ -105,6 +105,30 @@ static void test_the_dialed_name_is_checked(void **state)
     tls_pair_close(&pair);
 }
 
+static void test_handshakes_do_not_hold_up_the_loop(void **state)
+{
+    static struct tls_end ends[200];
+    struct tls_pair pair;
+    size_t done = 0;
+
+    (void)state;
+    tls_pair_open(&pair, "127.0.0.1");
+    for (size_t i = 0; i < 200; i++)
+        stream_accept_tls(tls_end_open(&pair, &ends[i]), TLS_ACCEPT_CLIENT, slice_str("GET"));
+    loop_stop(pair.loop); /* loop_run then runs only the armed hooks */
+    loop_run(pair.loop);
+    for (size_t i = 0; i < 200; i++)
+        done += ends[i].ready;
+    assert_true(done < 100);
+    for (size_t i = 0; i < 200; i++) {
+        while (!ends[i].ready)
+            tls_pair_turn(&pair);
+        assert_non_null(strstr(ends[i].reason.text, "set tls_cert_file"));
+        stream_close(ends[i].stream);
+    }
+    tls_pair_close(&pair);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -112,6 +136,7 @@ int main(void)
         cmocka_unit_test(test_truncation_is_not_an_end),
         cmocka_unit_test(test_nothing_is_read_after_a_forged_record),
         cmocka_unit_test(test_the_dialed_name_is_checked),
+        cmocka_unit_test(test_handshakes_do_not_hold_up_the_loop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
