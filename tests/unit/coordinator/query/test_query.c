@@ -296,7 +296,7 @@ static void test_show_transaction(void **state)
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE label = 'l_1'",
                 "\"data\":[[1,\"l_1\",\"BE: 127.0.0.1\",\"VISIBLE\",\"BACKEND_STREAMING\","
                 "\"2026-01-31 12:00:00\",null,\"2026-01-31 12:00:00\",\"2026-01-31 12:00:00\","
-                "\"2026-01-31 12:00:00\",\"\",0,-1,600000,\"\",\"root\"]]");
+                "\"2026-01-31 12:00:00\",\"\",0,-1,600000,\"\",\"\"]]");
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE label LIKE 'm%'",
                 "\"data\":[[2,\"m_1\",\"BE: 127.0.0.1\",\"PRECOMMITTED\"");
     expect_part(f, QUERY_STATEMENT, "", "SHOW TRANSACTION WHERE status = 'precommitted'",
