@@ -194,7 +194,7 @@ def test_credentials_across_redirect(cluster):
     assert response["Status"] == "Success", response
     # A client that uses only the Location header.
     location = request(
-        coordinator, "PUT", path, b"", {"label": "b"}, auth=good, follow=False
+        coordinator, "PUT", path, b"", {"Expect": "100-continue"}, auth=good, follow=False
     ).headers["location"]
     user, _, host = location.split("//", 1)[1].split("/", 1)[0].rpartition("@")
     if user:
