@@ -40,7 +40,7 @@ static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_tab
     struct msg_query request = {.kind = QUERY_HOLD_SET};
     struct msg_query_reply reply = {0};
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg;
+    struct tg_errmsg msg = {{0}};
 
     memcpy(request.user, job->ctx.session->user, sizeof request.user);
     memcpy(request.db, name->db, sizeof request.db);
@@ -116,7 +116,7 @@ struct planner {
 static bool list_backends(struct planner *p)
 {
     struct buf header = BUF_INIT;
-    struct tg_errmsg msg;
+    struct tg_errmsg msg = {{0}};
     uint32_t usable = 0;
 
     p->backends = dml_calloc(&p->job->ctx, 1, sizeof *p->backends);
