@@ -31,6 +31,7 @@ tidegate_grammar(common/expr sql_grammar)
 tidegate_module(common/arrow USES common/model FOREIGN dep_nanoarrow)
 tidegate_module(common/proto USES common/model)
 tidegate_module(common/access USES common/proto FOREIGN dep_crypto)
+tidegate_module(common/source USES common/model)
 tidegate_module(common/dml   USES common/expr common/proto)
 # At -O2, gcc vectorizes only loops of known length.
 set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
@@ -85,7 +86,8 @@ tidegate_module(participant/sql      USES common/dml participant/ingest particip
 tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
 tidegate_module(participant/maintain USES participant/tablet participant/link)
 tidegate_module(participant/api      USES participant/connector participant/maintain)
-tidegate_module(participant          USES participant/api participant/compact FOREIGN dep_uv)
+tidegate_module(participant          USES participant/api participant/compact common/source
+                                     FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------

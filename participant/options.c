@@ -104,6 +104,12 @@ const struct config_option participant_option_table[] = {
            NULL),
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
+    {"job_allowed_hosts", CONFIG_STRING, FIELD(job_hosts.allowed), HOST_LIST_BYTES, 0, 0, "",
+     "Comma-separated names, *.domains, addresses and CIDR ranges that Routine Load and Broker "
+     "Load may reach. Empty means all but link-local addresses.",
+     NULL},
+    {"job_denied_hosts", CONFIG_STRING, FIELD(job_hosts.denied), HOST_LIST_BYTES, 0, 0, "",
+     "Hosts that they may not reach, even if job_allowed_hosts includes them.", NULL},
 
     NUMBER(scans_max, 1, 4096, "64", "Maximum concurrent reads; further ones are queued.", "Reads"),
     NUMBER(sql_statements_max, 1, 4096, "32",
@@ -188,7 +194,8 @@ int participant_options_check(struct participant_options *options, struct tg_err
                            options->zone);
     if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "host");
-    if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
+    if (http_login_check_proxies(options->trusted_proxies, msg) != 0 ||
+        host_policy_validate(&options->job_hosts, msg) != 0)
         return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret,
                            options->root_password[0] != '\0' || options->allow_empty_password,

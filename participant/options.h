@@ -9,6 +9,7 @@
 #include "common/base/config.h"
 #include "common/model/ids.h"
 #include "common/net/tls.h"
+#include "common/source/host_policy.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
@@ -52,6 +53,7 @@ struct participant_options {
     uint64_t streaming_load_json_max_mb;
     uint64_t publish_timeout_ms;
     uint64_t commit_visible_wait_ms;
+    struct host_policy job_hosts;
 
     uint64_t sql_statements_max;
     uint64_t sql_memory_bytes;

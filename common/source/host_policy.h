@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Which hosts a load job may connect to. Pure. See "Restrict hosts" in docs/broker-load.md. */
+#ifndef TG_COMMON_SOURCE_HOST_POLICY_H
+#define TG_COMMON_SOURCE_HOST_POLICY_H
+
+#include <sys/socket.h>
+
+#include "common/base/err.h"
+
+enum { HOST_LIST_BYTES = 4096 };
+
+/* Both are comma-separated lists of names, *.domains, IP addresses and CIDR ranges. */
+struct host_policy {
+    char allowed[HOST_LIST_BYTES]; /* empty for all but link-local and cloud metadata addresses */
+    char denied[HOST_LIST_BYTES];  /* takes precedence */
+};
+
+/* Returns 0 or TG_INVALID. */
+int host_policy_validate(const struct host_policy *policy, struct tg_errmsg *msg);
+
+/* Returns 0 or TG_REFUSED. Pass the very address that is about to be connected, since a name may resolve
+ * differently each time. `name` has no port, and is NULL if unknown. */
+int host_policy_check(const struct host_policy *policy, const char *name,
+                      const struct sockaddr *resolved, struct tg_errmsg *msg);
+
+#endif
