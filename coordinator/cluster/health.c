@@ -286,6 +286,15 @@ static void list_visible(const struct state *state, const struct msg_heartbeat *
     }
 }
 
+void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
+                              struct rebucket_order *order)
+{
+    struct health_node *entry = (struct health_node *)health_find(health, node);
+
+    if (entry != NULL)
+        rebucket_offer(state, &entry->offered, order);
+}
+
 int health_build_response(const struct state *state, const struct msg_heartbeat *message,
                           bool after_barrier, struct msg_heartbeat_reply *reply)
 {
@@ -312,7 +321,6 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
             (after_barrier && is_retired(state, message->tablets[i], message->node)))
             reply->dropped[reply->dropped_count++] = message->tablets[i];
     list_visible(state, message, reply);
-    rebucket_offer(state, &reply->rebucket);
     reply->txn_low_water = state->txn_low_water;
     reply->read_epoch = state->read_epoch;
     reply->closed_us = state->timestamp_us;

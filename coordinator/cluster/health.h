@@ -32,6 +32,7 @@ struct health_node {
     bool suspect;        /* an RPC failed since the last heartbeat */
     bool unreachable;    /* it sends heartbeats, but probes fail */
     uint64_t reached_ms; /* last successful probe, or when the node came up */
+    table_id offered;    /* the last table that it was asked to rebucket */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
     uint64_t excluded_until_ms; /* receives no new replicas until then */
@@ -98,6 +99,9 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
  * TG_NOMEM. */
 int health_build_response(const struct state *state, const struct msg_heartbeat *message,
                           bool after_barrier, struct msg_heartbeat_reply *reply);
+/* Fills in the next copy for a node to begin, if any. Its heartbeat must have been recorded. */
+void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
+                              struct rebucket_order *order);
 
 /* ---- targets for new replicas ---- */
 

@@ -75,6 +75,7 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
         dispatch_fail(request, err, "");
         return;
     }
+    health_offer_rebucketing(dispatch->health, request->state, message->node, &reply->rebucket);
     replica_reports_record(&dispatch->health->reports, request->state, message,
                            clock_monotonic_ms(dispatch->clock));
     reply->closed_position = dispatch->consensus->ops->applied_index(dispatch->consensus);

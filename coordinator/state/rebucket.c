@@ -111,18 +111,28 @@ int rebucket_status(const struct state *state, const struct table *table,
                    "no participant could begin the copy; check their logs and retry");
 }
 
-void rebucket_offer(const struct state *state, struct rebucket_order *order)
+static bool is_ready(const struct state *state, const struct table *table)
 {
-    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        const struct table_job *job = rebucket_job(table);
+    const struct table_job *job = rebucket_job(table);
 
-        if (job == NULL || job->copy.staged == 0 || job->copy.txn != 0 ||
-            table->visible < job->version ||
-            rebucket_check_swap(state, table, &job->copy, NULL) != 0)
-            continue;
-        *order = (struct rebucket_order){.source = job->copy.source, .staged = job->copy.staged};
-        memcpy(order->db, catalog_database_by_id(&state->catalog, table->db)->name, NAME_BYTES);
-        memcpy(order->table, table->name, NAME_BYTES);
+    return job != NULL && job->copy.staged != 0 && job->copy.txn == 0 &&
+           table->visible >= job->version &&
+           rebucket_check_swap(state, table, &job->copy, NULL) == 0;
+}
+
+void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order)
+{
+    const struct table *next = NULL;
+    table_id from = *previous + 1; /* the distance to a lower id wraps around */
+
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        if ((next == NULL || table->id - from < next->id - from) && is_ready(state, table))
+            next = table;
+    if (next == NULL)
         return;
-    }
+    const struct rebucket *copy = &rebucket_job(next)->copy;
+    *previous = next->id;
+    *order = (struct rebucket_order){.source = copy->source, .staged = copy->staged};
+    memcpy(order->db, catalog_database_by_id(&state->catalog, next->db)->name, NAME_BYTES);
+    memcpy(order->table, next->name, NAME_BYTES);
 }

@@ -27,7 +27,8 @@ int rebucket_check_swap(const struct state *state, const struct table *table,
  * it has failed. */
 int rebucket_status(const struct state *state, const struct table *table,
                     const struct table_job *job, uint64_t elapsed_ms, struct tg_errmsg *msg);
-/* Fills in the order if some copy is ready to begin. */
-void rebucket_offer(const struct state *state, struct rebucket_order *order);
+/* Fills in the order if some copy is ready to begin. Tables take turns, so that one whose copy keeps
+ * failing to begin delays no other: *previous is the last one offered to the participant, or 0. */
+void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order);
 
 #endif

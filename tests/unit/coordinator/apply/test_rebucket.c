@@ -121,7 +121,7 @@ static void start_copy(void)
     struct rebucket_order order = {0};
 
     assert_int_equal(step(), 0);
-    rebucket_offer(&b.state, &order);
+    rebucket_offer(&b.state, &(table_id){0}, &order);
     assert_int_equal(begin('c', (struct load_intent){.staged = order.staged}, false), 0);
     copy = b.last;
     assert_int_equal(begin('x', (struct load_intent){.staged = order.staged}, false), TG_REFUSED);
@@ -199,11 +199,32 @@ static void test_waits_for_earlier_loads_but_not_forever(void **state)
     (void)state;
     start_load(false, false);
     assert_int_equal(step(), 0);
-    rebucket_offer(&b.state, &order);
+    rebucket_offer(&b.state, &(table_id){0}, &order);
     assert_int_equal(order.staged, 0);
     assert_int_equal(step(), TG_STALE);
     state_builder_elapse(&b, REBUCKET_BEGIN_MS);
     assert_rolls_back();
+}
+
+static void test_tables_take_turns(void **state)
+{
+    table_id other = state_builder_find(&b, "d", "like")->id;
+    struct command request = {.type = COMMAND_JOB_REQUEST,
+                              .job_request = {.table = other, .kind = JOB_REBUCKET, .buckets = 2}};
+    struct command stage = {.type = COMMAND_REBUCKET_STEP,
+                            .rebucket = {.table = other, .candidate_count = 1, .candidates = {1}}};
+    table_id previous = 0;
+
+    (void)state;
+    assert_int_equal(state_builder_apply(&b, &request), 0);
+    assert_int_equal(state_builder_apply(&b, &stage), 0);
+    assert_int_equal(step(), 0);
+    for (int i = 0; i < 4; i++) {
+        struct rebucket_order order = {0};
+
+        rebucket_offer(&b.state, &previous, &order);
+        assert_string_equal(order.table, i % 2 == 0 ? "like" : "t");
+    }
 }
 
 int main(void)
@@ -216,6 +237,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
         cmocka_unit_test_setup_teardown(test_waits_for_earlier_loads_but_not_forever, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_tables_take_turns, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
