@@ -55,7 +55,8 @@ enum { REPORT_SPANS_MAX = 16 };
     /* The adopted clustering mark, and how far it may rise next: not at all while work remains. */ \
     F(ADDED(UINT(version_t)), clustered)                                                            \
     F(ADDED(UINT(version_t)), cluster_limit)                                                        \
-    F(ADDED(UINT(uint64_t)), bulk_versions) /* flushed, but in no run */
+    F(ADDED(UINT(uint64_t)), bulk_versions) /* flushed, but in no run */                            \
+    F(ADDED(RECORD(work_totals)), indexing)
 RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
 
 /* The indexes that a replica is to keep. */

@@ -115,6 +115,8 @@ static void add_work(struct replica_reports *reports, const struct table *table,
                    now->compaction);
     add_difference(cleans ? &work->requested[JOB_CLEAN] : &work->clean, before->clean, now->clean);
     add_difference(&work->logcompaction, before->logcompaction, now->logcompaction);
+    if (table_job_count(&table->retention, JOB_INDEX) > 0)
+        add_difference(&work->requested[JOB_INDEX], before->indexing, now->indexing);
 }
 
 static void record(struct replica_reports *reports, const struct member *member,

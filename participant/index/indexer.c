@@ -27,6 +27,7 @@ struct indexed_tablet {
     struct shared_plan *plan;
     uint64_t layout; /* see index_build_tablet; 0 until the plan is carried out */
     uint64_t backoff_ms, retry_at_ms;
+    struct work_totals work;
     UT_hash_handle hh;
 };
 
@@ -91,6 +92,7 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
 {
     struct shared_plan *shared = tablet->plan;
     uint64_t layout = tablet->layout;
+    uint64_t bytes_before = atomic_load(&x->build.written_bytes); /* only this thread adds to it */
     struct tg_errmsg msg = {{0}};
 
     shared->refs++;
@@ -103,7 +105,10 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
     }
     if (err == TG_CORRUPT)
         tablet_set_suspect(x->build.tablets, tablet->id);
+    uint64_t bytes = atomic_load(&x->build.written_bytes) - bytes_before;
     pthread_mutex_lock(&x->lock);
+    tablet->work.jobs += bytes > 0;
+    tablet->work.bytes_out += bytes;
     if (tablet->plan == shared) {
         tablet->layout = layout;
         tablet->backoff_ms = err != 0 ? MIN(2 * tablet->backoff_ms + POLL_MS, RETRY_MAX_MS) : 0;
@@ -175,6 +180,8 @@ void indexer_report(struct indexer *x, struct msg_heartbeat *heartbeat)
         struct replica_report *report = &heartbeat->reports[i];
         const struct indexed_tablet *tablet = find(x, report->tablet);
 
+        if (tablet != NULL)
+            report->indexing = tablet->work;
         if (tablet != NULL && tablet->layout != 0) {
             report->index_job = tablet->plan->plan.indexes.changed_us;
             report->index_schema = tablet->plan->plan.schema.id;

@@ -184,6 +184,9 @@ def test_equality_reads_few_blocks(cluster, model):
         call(c, "_compact", "POST")  # a match costs two blocks, which is 4 % of so small a load
     conditions = [f"v = {k * 2654435761 % 2**32}" for k in range(count - 1, 0, -count // 20)]
     build(c, "CREATE INDEX useless ON t (v) USING MINMAX")
+    work = call(c, "_timeline", action="indexing")[0]["data"]["instants"][0]["statistics"]
+    written = sum(node.metric("tidegate_index_written_bytes_total") for node in c.participants)
+    assert work["jobs"] > 0 and 0 < work["bytes_written"] <= written
     for node in c.participants:  # a peer responds several times without rows
         assert explain(c, node=node.http, where=conditions[0])["rows"] == 1
     assert explain(c, where="v > 0")["rows"] == count - 1
