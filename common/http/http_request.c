@@ -7,12 +7,19 @@
 
 enum { HTTP_QUERY_NAME_BYTES = 128 };
 
-const char *http_request_header(const struct http_request *request, const char *name)
+const char *http_request_raw_header(const struct http_request *request, const char *name)
 {
     for (size_t i = 0; i < request->header_count; i++)
         if (strcmp(request->headers[i].name, name) == 0)
-            return request->headers[i].value[0] == '\0' ? NULL : request->headers[i].value;
+            return request->headers[i].value;
     return NULL;
+}
+
+const char *http_request_header(const struct http_request *request, const char *name)
+{
+    const char *value = http_request_raw_header(request, name);
+
+    return value != NULL && value[0] != '\0' ? value : NULL;
 }
 
 static bool has_conflicting_values(const struct http_request *request, const char *name)
@@ -100,7 +107,7 @@ int http_request_read_headers(const struct http_request *request, const char *co
     const char *name;
 
     for (size_t i = 0; i < count; i++)
-        values[i] = http_request_header(request, names[i]);
+        values[i] = http_request_raw_header(request, names[i]);
     if ((name = http_request_misspelled_header(request, names, count)) != NULL)
         return tg_fail(msg, TG_INVALID, "header '%s' must be spelled with '_', not '-'", name);
     if ((name = http_request_conflicting_header(request, names, count)) != NULL)

@@ -65,13 +65,15 @@ struct http_request {
 
 /* Returns NULL if the header is absent or empty (Doris treats both alike). name is lower case. */
 const char *http_request_header(const struct http_request *request, const char *name);
+/* The same, but an empty header is "". */
+const char *http_request_raw_header(const struct http_request *request, const char *name);
 /* Returns the first of names that occurs more than once with different values, or NULL. */
 const char *http_request_conflicting_header(const struct http_request *request,
                                             const char *const *names, size_t count);
 /* Returns the first of names that was sent with '-' in place of '_', or NULL. */
 const char *http_request_misspelled_header(const struct http_request *request,
                                            const char *const *names, size_t count);
-/* Sets values[i] to the header names[i]. Returns TG_INVALID if one is conflicting or misspelled. */
+/* Sets values[i] to the raw header names[i]. TG_INVALID if one is conflicting or misspelled. */
 int http_request_read_headers(const struct http_request *request, const char *const *names,
                               size_t count, const char **values, struct tg_errmsg *msg);
 /* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns

@@ -52,6 +52,12 @@ static void copy(char *out, size_t cap, const char *value)
     snprintf(out, cap, "%s", value != NULL ? value : "");
 }
 
+/* Doris treats its own headers as absent if they are empty. */
+static const char *nonempty(const char *value)
+{
+    return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
 static bool parse_timeout(const char *value, struct msg_txn_2pc *message,
                           struct msg_txn_2pc_reply *reply)
 {
@@ -92,7 +98,7 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
 {
     const char *const *values = headers->values;
     const char *operation = values[TXN_HEADER_OPERATION];
-    const char *id = values[TXN_HEADER_ID];
+    const char *id = nonempty(values[TXN_HEADER_ID]);
     const char *label = values[TXN_HEADER_LABEL] != NULL ? values[TXN_HEADER_LABEL] : "";
     bool is_begin = operation != NULL && strcmp(operation, "begin") == 0;
 
@@ -119,7 +125,7 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     copy(message->txn_text, sizeof message->txn_text, id);
     copy(message->label, sizeof message->label, label);
     return parse_intent(values, message, reply) &&
-           (!is_begin || parse_timeout(values[TXN_HEADER_TIMEOUT], message, reply));
+           (!is_begin || parse_timeout(nonempty(values[TXN_HEADER_TIMEOUT]), message, reply));
 }
 
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,

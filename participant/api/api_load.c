@@ -66,7 +66,7 @@ static const char *lookup(void *ctx, const char *name)
         headers->contradicted = http_request_conflicting_header(headers->request, &name, 1);
     if (headers->misspelled == NULL)
         headers->misspelled = http_request_misspelled_header(headers->request, &name, 1);
-    return http_request_header(headers->request, name);
+    return http_request_raw_header(headers->request, name);
 }
 
 /* Misspellings and conflicting duplicates are errors only for headers that the load uses. */

@@ -469,6 +469,28 @@ static int refuse_unsupported(const struct reader *r)
     return 0;
 }
 
+/* Doris treats an empty header as absent. Here an unset variable in a client would then drop a
+ * condition, leave a transaction, or widen what the load removes. */
+static int refuse_empty(const struct reader *r)
+{
+    bool removes = r->options->intent.overwrite || r->options->delete_rows;
+    const struct {
+        const char *name;
+        bool needs_value;
+    } headers[] = {{"if_version", true}, {"if_unchanged_since", true}, {"overwrite", true},
+                   {"txn_id", true},     {"partitions", removes},      {"where", removes}};
+
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
+        const char *value = headers[i].needs_value ? r->lookup(r->ctx, headers[i].name) : NULL;
+
+        if (value != NULL && *value == 0)
+            return tg_fail(r->msg, TG_INVALID,
+                           INVALID "header '%s' is empty; give it a value or omit it",
+                           headers[i].name);
+    }
+    return 0;
+}
+
 /* Validates headers that have no effect here. */
 static int check_ignored(const struct reader *r)
 {
@@ -490,10 +512,10 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,   read_group_commit,  read_format,
-        read_compression, read_limits,  read_time_zone,     read_csv,
-        read_json,        read_columns, read_merge,         read_rules,
-        read_partitions,  read_intent,  refuse_unsupported, check_ignored};
+        read_transaction, read_label,     read_group_commit, read_format, read_compression,
+        read_limits,      read_time_zone, read_csv,          read_json,   read_columns,
+        read_merge,       read_rules,     read_partitions,   read_intent, refuse_unsupported,
+        refuse_empty,     check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};

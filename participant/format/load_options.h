@@ -79,7 +79,7 @@ struct load_options {
     char *jsonpaths_text; /* for error messages; owned, may be NULL */
 };
 
-/* The value of a header (name in lower case), NULL if absent or empty. */
+/* The value of a header (name in lower case), NULL if absent. It may be empty. */
 typedef const char *load_header_lookup(void *ctx, const char *name);
 
 /* Returns 0, or TG_INVALID, TG_UNSUPPORTED, TG_LIMIT, TG_IO or TG_NOMEM with the client's message
