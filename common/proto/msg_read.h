@@ -156,10 +156,11 @@ enum { READ_CONDITION_BYTES_MAX = 1024 * 1024 };
     F(RECORD(index_list), indexes) /* that the replica may use */
 RECORD_DECLARE(read_condition, READ_CONDITION_FIELDS);
 
-#define READ_STATS_FIELDS(F)                                      \
-    F(UINT(uint64_t), blocks_read)                                \
-    F(UINT(uint64_t), blocks_skipped) /* by key range or index */ \
-    F(UINT(uint64_t), rows_examined)  /* by the condition */
+#define READ_STATS_FIELDS(F)                                           \
+    F(UINT(uint64_t), blocks_read)                                     \
+    F(UINT(uint64_t), blocks_skipped)      /* by key range or index */ \
+    F(UINT(uint64_t), rows_examined)       /* by the condition */      \
+    F(ADDED(UINT(uint64_t)), rows_skipped) /* of skip_rows */
 RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
 
 #define MSG_READ_TABLET_FIELDS(F)                                                                      \
@@ -184,7 +185,10 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(UINT(version_t)), written_after)                                                           \
     F(ADDED(UINT(version_t)), written_until)                                                           \
     F(ADDED(RECORD(read_condition)), condition) /* ROWS only */                                        \
-    F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */
+    F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */     \
+    /* CHANGES, without a position or key range: up to this many leading rows of version after + 1     \
+     * may be left out. The reply's statistics say how many were. */                                   \
+    F(ADDED(UINT(uint64_t)), skip_rows)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may

@@ -41,6 +41,7 @@ struct tablet_scan {
     struct scan_plan plan;
     struct stream merged;
     bool at_end; /* no batch follows the current one */
+    uint64_t rows_skipped;
     struct read_stats reported;
 
     /* Only with a condition. */
@@ -323,11 +324,13 @@ void tablet_scan_take_stats(struct tablet_scan *s, struct read_stats *stats)
     const struct read_stats total = {
         .blocks_read = s->merged.filter.read + s->candidates.filter.read,
         .blocks_skipped = MAX(s->merged.filter.skipped, s->candidates.filter.skipped),
-        .rows_examined = s->rows_examined};
+        .rows_examined = s->rows_examined,
+        .rows_skipped = s->rows_skipped};
 
     stats->blocks_read += total.blocks_read - s->reported.blocks_read;
     stats->blocks_skipped += total.blocks_skipped - s->reported.blocks_skipped;
     stats->rows_examined += total.rows_examined - s->reported.rows_examined;
+    stats->rows_skipped += total.rows_skipped - s->reported.rows_skipped;
     s->reported = total;
 }
 
@@ -402,6 +405,8 @@ int tablet_scan_open(struct store *store, struct tablet_set *tablets,
     else if ((err = scan_plan_open(&s->plan, store, &s->request, NULL, NULL)) == 0)
         err = tablet_cursor_open_filtered(store, tablets, request, &s->merged.filter, false,
                                           &s->merged.cursor, msg);
+    if (err == 0 && request->skip_rows > 0 && request->condition.where == NULL)
+        err = tablet_cursor_skip_rows(s->merged.cursor, &s->rows_skipped, msg);
     if (err != 0)
         tablet_scan_close(s);
     else

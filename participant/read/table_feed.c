@@ -44,8 +44,9 @@ struct table_feed {
     version_t before;
     const struct read_point_version *version;
     const char *action;
-    uint64_t ordinal;    /* loaded rows of the version so far */
-    struct buf last_key; /* FEED_KEYS */
+    uint64_t ordinal;        /* loaded rows of the version so far */
+    struct read_stats stats; /* rows_skipped are not yet in `ordinal` */
+    struct buf last_key;     /* FEED_KEYS */
 };
 
 static struct table_read read_of(const struct table_feed *f, const struct view *view,
@@ -195,6 +196,8 @@ static int write_loaded_rows(void *data, const struct vector *columns,
     struct table_feed *f = data;
     int err = (f->rows_read += rows) > SMALL_READ_ROWS ? feed_page_may_block(f->page) : 0;
 
+    f->ordinal += f->stats.rows_skipped;
+    f->stats.rows_skipped = 0;
     if (err == 0)
         err = read_filter_run(f->loaded.filter, columns, rows);
     for (uint32_t row = 0; row < rows && err == 0; row++)
@@ -204,12 +207,14 @@ static int write_loaded_rows(void *data, const struct vector *columns,
 
 static int write_loaded(struct table_feed *f, version_t until, bool only_written)
 {
+    struct table_read read = read_of(f, &f->loaded, only_written);
     int err = check_token(f, TOKEN_ROWS);
 
     f->ordinal = 0;
-    return err != 0 ? err
-                    : read_changelog(f, read_of(f, &f->loaded, only_written), f->before, until,
-                                     write_loaded_rows, f);
+    f->stats = (struct read_stats){0};
+    read.stats = &f->stats;
+    read.skip_rows = f->before == f->point->after ? f->request->token.skip : 0;
+    return err != 0 ? err : read_changelog(f, read, f->before, until, write_loaded_rows, f);
 }
 
 /* ---- Differences ---- */

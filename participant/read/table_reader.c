@@ -200,18 +200,34 @@ static void sift_down(struct reader *r, uint32_t at)
     r->heap[at] = input;
 }
 
+/* The first version's rows come tablet by tablet, so skipping ends in the first that returns one. */
+static uint64_t rows_left_to_skip(const struct reader *r, const struct input *started)
+{
+    version_t first = 0;
+
+    if (started->rows > 0)
+        memcpy(&first, vector_fixed(&started->vectors[r->columns.count], 0), sizeof first);
+    return first == r->read->point->after + 1 ? 0
+                                              : r->read->skip_rows - r->read->stats->rows_skipped;
+}
+
 static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
 {
+    uint64_t skip = r->read->skip_rows;
+
     r->merged = new_vectors(&r->columns);
     r->heap = calloc(r->input_count + 1, sizeof(struct input *));
     if (r->merged == NULL || r->heap == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; i < r->input_count; i++) {
+        r->inputs[i].source.message.skip_rows = skip;
         r->inputs[i].vectors = new_vectors(&r->columns);
         int err = r->inputs[i].vectors == NULL ? TG_NOMEM : refill(r, &r->inputs[i], batch, msg);
 
         if (err != 0)
             return err;
+        if (skip > 0)
+            skip = rows_left_to_skip(r, &r->inputs[i]);
         if (r->inputs[i].rows > 0)
             r->heap[r->heap_count++] = &r->inputs[i];
     }

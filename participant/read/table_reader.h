@@ -57,6 +57,9 @@ struct table_read {
     /* Optional, per tablet of the point: whether this range applies. See MSG_READ_TABLET. */
     const bool *only_written;
     version_t written_after, written_until;
+    /* READ_TABLET_CHANGES: up to this many leading rows of the first version may be left out unread.
+     * Needs zeroed stats, whose rows_skipped says how many were by the time of the first batch. */
+    uint64_t skip_rows;
 };
 
 /* Receives a batch, valid during the call. versions is set only for READ_TABLET_CHANGES, whose rows

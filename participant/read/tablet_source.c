@@ -187,7 +187,8 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         *rows > 0 || reply.done ||
         (source->message.condition.where != NULL &&
          !slice_equal(buf_slice(&reply.position), buf_slice(&source->message.position)));
-    if (err == 0 && (reply.rows != *rows || *rows > max || !advanced))
+    if (err == 0 && (reply.rows != *rows || *rows > max || !advanced ||
+                     reply.stats.rows_skipped > source->message.skip_rows))
         err = tg_fail(msg, TG_CORRUPT,
                       "participant %u sent an invalid block: %u rows, limit %u, header says %lu",
                       node, *rows, max, reply.rows);
@@ -195,6 +196,7 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         source->stats->blocks_read += reply.stats.blocks_read;
         source->stats->blocks_skipped += reply.stats.blocks_skipped;
         source->stats->rows_examined += reply.stats.rows_examined;
+        source->stats->rows_skipped += reply.stats.rows_skipped;
     }
     if (err == 0) {
         source->done = reply.done;

@@ -1198,6 +1198,29 @@ int merge_cursor_skip_to(struct merge_cursor *c, struct slice key)
     return err != 0 ? err : 1;
 }
 
+int merge_cursor_skip_blocks(struct merge_cursor *c, version_t version, uint64_t max,
+                             uint64_t *rows, struct tg_errmsg *msg)
+{
+    TG_CHECK(!c->options.merge && c->reader_count == 0 && *rows == 0);
+    for (; c->input < c->input_count && c->inputs[c->input].version == version; c->input++) {
+        int err = open_reader(c, c->input, &c->readers[0], msg);
+
+        if (err != 0)
+            return err;
+        const struct rowset_meta *meta = c->readers[0].meta;
+        uint32_t block = 0;
+        while (block < meta->block_count && meta->blocks[block].rows <= max - *rows)
+            *rows += meta->blocks[block++].rows;
+        if (block < meta->block_count) {
+            c->reader_count = 1;
+            err = open_segment(c, block, msg);
+            return err != 0 ? err : run_cursor_seek(&c->runs[0], block, 0);
+        }
+        rowset_reader_close(&c->readers[0]);
+    }
+    return 0;
+}
+
 bool merge_cursor_is_done(const struct merge_cursor *c)
 {
     return c->options.merge ? c->primed && c->heap_count == 0 : c->input == c->input_count;

@@ -76,6 +76,11 @@ int merge_cursor_next(struct merge_cursor *cursor, uint32_t max, struct vector *
 /* With newest_wins: leaves out the keys below `key`. Returns 1, or 0 if the position is already past
  * that key, or TG_NOMEM. No I/O. */
 int merge_cursor_skip_to(struct merge_cursor *cursor, struct slice key);
+/* For a sequential cursor at its start, without a key range: passes over the leading blocks of
+ * `version` that have at most `max` rows together, without reading them. Adds those rows to *rows,
+ * which must be 0. Fails as merge_cursor_next does. */
+int merge_cursor_skip_blocks(struct merge_cursor *cursor, version_t version, uint64_t max,
+                             uint64_t *rows, struct tg_errmsg *msg);
 /* True if there are certainly no more rows. */
 bool merge_cursor_is_done(const struct merge_cursor *cursor);
 /* Appends the position to resume from, as msgpack. It is empty at the start of the data. */

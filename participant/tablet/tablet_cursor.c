@@ -502,6 +502,15 @@ int tablet_cursor_skip_to(struct tablet_cursor *c, struct slice key)
     return merge_cursor_skip_to(c->phase, key);
 }
 
+int tablet_cursor_skip_rows(struct tablet_cursor *c, uint64_t *rows, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+
+    if (r->mode != READ_TABLET_CHANGES || r->position.len > 0 || r->from.len > 0 || r->to.len > 0)
+        return 0;
+    return merge_cursor_skip_blocks(c->phase, r->after + 1, r->skip_rows, rows, msg);
+}
+
 bool tablet_cursor_is_done(const struct tablet_cursor *c)
 {
     return c->merged.len == 0 && !c->more_changes && merge_cursor_is_done(c->phase);

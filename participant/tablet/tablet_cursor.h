@@ -33,6 +33,8 @@ int tablet_cursor_next(struct tablet_cursor *cursor, uint32_t max, struct vector
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
 /* As merge_cursor_skip_to, but a corrupt run may undo the skip. */
 int tablet_cursor_skip_to(struct tablet_cursor *cursor, struct slice key);
+/* Carries out the request's skip_rows, before the first read. See merge_cursor_skip_blocks. */
+int tablet_cursor_skip_rows(struct tablet_cursor *cursor, uint64_t *rows, struct tg_errmsg *msg);
 /* See merge_cursor.h. */
 bool tablet_cursor_is_done(const struct tablet_cursor *cursor);
 void tablet_cursor_position(const struct tablet_cursor *cursor, struct buf *out);

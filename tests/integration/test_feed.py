@@ -81,6 +81,14 @@ def clean(t, keep):
     )
 
 
+def wait_for_jobs(c):
+    def completed():
+        instants = c.status("/api/d/t/_timeline")["instants"]
+        return all(i["txn"] or i["state"] == "COMPLETED" for i in instants)
+
+    tide.wait_until("the requested jobs complete", completed)
+
+
 def make_history(t, model, random):
     """Returns the rows of each version."""
 
@@ -88,7 +96,9 @@ def make_history(t, model, random):
         return int(fetch(t.c, "t/_scan")[1]["x-tidegate-version"])
 
     def rebucket():
-        assert "COMPLETED" in t.call("_cluster?buckets=5", method="POST")
+        t.call("_cluster?buckets=5&wait_ms=0", method="POST")
+        wait_for_jobs(t.c)
+        assert t.c.status("/api/d/t/_timeline?action=rollback")["instants"] == []
 
     steps = [
         rebucket,
@@ -241,6 +251,22 @@ def test_large_keys(cluster):
     found = pages(c, "t/_changes?mode=net&limit=1", "after=1")
     assert [len(page) for page in found] == [10001, 3, 3, 0]
     assert sorted(row["v"] for row in found[0]) == [0, *range(80000, 90000)]
+
+
+def test_pages_within_a_large_version(cluster):
+    c = cluster(1, 2)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=2, replicas=1)
+    begin = {"txn_operation": "begin", "label": "two"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    for keys in range(40000), range(40000, 41000):
+        c.load_ok("t", "\n".join(map(str, keys)), {"txn_id": txn, "two_phase_commit": "true"})
+    c.commit(txn)
+    c.load_ok("t", "0\n" * 70)
+    for query, count in ("mode=log", 41070), ("mode=cdc&where=k%2510%3D0", 4170):
+        whole = fetch(c, f"t/_changes?{query}&after=0")[0]
+        assert len(whole) == count
+        assert sum(pages(c, f"t/_changes?{query}&limit={count // 9}", "after=0"), []) == whole
 
 
 def test_database_feed_keeps_transactions_whole(cluster):
