@@ -35,6 +35,7 @@ enum {
     SETTLE_STEP_US = 200 * 1000,
     COLLECT_US = 5 * 1000 * 1000,  /* time allowed for garbage collection */
     BALANCED_US = 4 * 1000 * 1000, /* time without a move; exceeds MOVE_IDLE_MS */
+    REQUEST_US = 3 * 1000 * 1000,  /* time allowed for finding the leader */
     WORK_STEP_US = 50 * 1000
 };
 
@@ -73,6 +74,7 @@ static void on_load_timer(void *data)
     if (cluster->net.settling)
         return;
     cluster->net.result->operations++;
+    sim_clients_copy(cluster->clients);
     sim_clients_load(cluster->clients);
     sim_world_after(&cluster->net.world, sim_world_between(&cluster->net.world, 1000, LOAD_US_MAX),
                     on_load_timer, cluster, NULL);
@@ -187,6 +189,7 @@ static void cluster_settle(struct cluster *cluster)
     while (world->now_us < until) {
         sim_world_run(world, SETTLE_STEP_US);
         sim_nemesis_settle(&cluster->nemesis);
+        sim_clients_copy(cluster->clients);
         sim_nodes_settle(&cluster->nodes);
         sim_loss_settle(&cluster->loss);
         if (sim_clients_in_flight(cluster->clients) == 0 &&
@@ -326,6 +329,11 @@ void cluster_sim_run(const struct cluster_sim_options *options, struct cluster_s
     } else {
         cluster_work(cluster);
         cluster_settle(cluster);
+        if (sim_net_ever_rebuckets(&cluster->net)) { /* nothing can conflict with this one */
+            sim_retention_rebucket(&cluster->retention);
+            sim_world_run(&cluster->net.world, REQUEST_US);
+            cluster_settle(cluster);
+        }
         cluster_finish(cluster);
     }
     cluster_close(cluster);

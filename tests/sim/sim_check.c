@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/snapshot/snapshot.h"
@@ -77,6 +78,17 @@ version_t sim_check_version_at(const struct sim_check *check, table_id table, ui
     return version;
 }
 
+int32_t sim_check_first_live_key(const struct sim_check *check, table_id table, version_t version,
+                                 uint64_t us)
+{
+    const struct check_table *model = sim_check_table(check, table);
+    if (model == NULL || version == 0 || version > model->count)
+        return 0;
+    const struct check_version *known = &model->versions[version - 1];
+    int64_t now_s = (int64_t)((us != 0 ? us : known->time_us) / 1000000) - SIM_CLOCK_EPOCH_S;
+    return known->ttl_s == 0 ? 0 : (int32_t)(now_s - known->ttl_s + 1);
+}
+
 uint64_t sim_check_read_epoch(const struct sim_check *check)
 {
     return check->read_epoch;
@@ -97,10 +109,13 @@ enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, vers
 /* ---- building the model from applied state ---- */
 
 void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                    const struct load_intent *intent)
+                    const struct load_intent *intent, version_t copied)
 {
-    struct check_load load = {
-        .txn = plan->txn, .table = plan->table, .rowset = plan->rowset, .intent = *intent};
+    struct check_load load = {.txn = plan->txn,
+                              .table = plan->table,
+                              .rowset = plan->rowset,
+                              .copied = copied,
+                              .intent = *intent};
     for (uint32_t i = 0; i < plan->tablet_count; i++)
         load.tablets |=
             sim_tablet_bit(sim_check_table(check, plan->table), plan->tablets[i].tablet);
@@ -120,12 +135,34 @@ static void record_intent(struct sim_check *check, const struct check_load *load
         versions[number - 1].emptied = ~versions[number - 1].dropped;
     }
     for (version_t v = condition->since; condition->has_since && v + 1 < number; v++)
-        for (uint32_t i = 0; i < versions[v].rowset_count; i++)
+        for (uint32_t i = 0; i < versions[v].rowset_count && !versions[v].copy; i++)
             changed |= versions[v].written[i];
     if ((changed & load->tablets) != 0 ||
         (condition->has_version && condition->version + 1 != number))
         sim_net_fail(check->net, "transaction %lu committed although its condition failed",
                      load->txn);
+}
+
+/* A rebucketing must replace a partition that has not changed since it was read. */
+static void record_copy(struct sim_check *check, const struct check_load *load, version_t number)
+{
+    struct check_version *versions = sim_check_table(check, load->table)->versions;
+    uint64_t source =
+        versions[number - 1].dropped & ~(number > 1 ? versions[number - 2].dropped : 0);
+    uint64_t changed = 0;
+    for (version_t v = load->copied; v + 1 < number; v++) {
+        changed |= versions[v].emptied;
+        for (uint32_t i = 0; i < versions[v].rowset_count; i++)
+            changed |= versions[v].written[i];
+    }
+    if (source == 0 || (changed & source) != 0)
+        sim_net_fail(check->net,
+                     "version %lu replaces the tablets %lx with a stale copy of version %lu",
+                     number, source, load->copied);
+    versions[number - 1].copy = true;
+    check->net->result->rebucketings++;
+    check->net->rebucket_at_us =
+        MAX(check->net->rebucket_at_us, check->net->world.now_us + SIM_REBUCKET_PAUSE_US);
 }
 
 static void record_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
@@ -140,6 +177,10 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
             version->written[version->rowset_count] = loads[i].tablets;
             version->rowsets[version->rowset_count++] = loads[i].rowset;
             record_intent(check, &loads[i], txn_table_version(txn, table));
+            if (loads[i].intent.staged != 0)
+                record_copy(check, &loads[i], txn_table_version(txn, table));
+            check->net->result->partial_updates += sim_check_table(check, table)->merge_on_write &&
+                                                   sim_content_omitted(loads[i].rowset) != 0;
         }
     for (uint32_t i = 0; i < txn->load_count; i++)
         logged += txn->loads[i].table == table;
@@ -184,6 +225,7 @@ static void record_version(struct sim_check *check, const struct state *state,
     const struct txn *txn = sim_check_version_txn(check->net, state, table, number);
     *version = (struct check_version){
         .extra = sim_content_extra(table_schema_at(table, number)),
+        .ttl_s = table_schema_at(table, number)->ttl.seconds,
         .time_us = table_version_time(table, number),
         .txn = txn != NULL ? txn->id : 0,
         .truncate = txn != NULL && txn->load_count == 0 && txn->tables[0].truncate &&
@@ -247,6 +289,7 @@ static void record_table(struct sim_check *check, const struct state *state,
         model = &check->tables[check->table_count++];
         model->id = table->id;
         model->key_model = table->schema.key_model;
+        model->merge_on_write = table->schema.merge_on_write;
         model->has_sequence = table->schema.has_sequence;
         model->versions = calloc(CHECK_VERSIONS_MAX, sizeof *model->versions);
         model->lost = calloc(CHECK_VERSIONS_MAX, sizeof *model->lost);
@@ -409,8 +452,9 @@ void sim_check_point_tablets(struct sim_check *check, const struct msg_read_poin
     /* A feed also lists what a later restore returns, even one that is not visible yet. */
     for (version_t v = first; v < point->version; v++)
         dropped &= model->versions[v].dropped;
-    uint64_t unwanted = changes && sim_net_restores(check->net) ? 0 : dropped;
-    if ((listed & unwanted) != 0 || (written & ~dropped & ~listed) != 0)
+    if (changes && point->version > 0)
+        model->versions[point->version - 1].listed_dropped |= listed & dropped;
+    if ((!changes && (listed & dropped) != 0) || (written & ~dropped & ~listed) != 0)
         sim_net_fail(check->net,
                      "version %lu of table %lu lists tablets %lx; %lx were written and %lx dropped",
                      point->version, point->table, listed, written, dropped);
@@ -430,7 +474,9 @@ void sim_check_versions(struct sim_check *check, const struct msg_read_point_rep
         const struct read_point_version *reported = &reply->versions[i];
         const struct check_version *expected = &model->versions[reply->after + i];
         if (reported->version != reply->after + i + 1 || reported->time_us != expected->time_us ||
-            reported->replace != expected->truncate)
+            reported->replace != expected->truncate ||
+            (reported->kind == VERSION_RESTORE) != expected->restore ||
+            (reported->kind == VERSION_NO_ROWS) != expected->copy)
             sim_net_fail(check->net, "changes of table %lu: version %lu does not match the log",
                          (unsigned long)reply->table, (unsigned long)reported->version);
     }

@@ -35,9 +35,10 @@ void sim_check_close(struct sim_check *check);
 void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
-/* Records a load. If its transaction commits, its rows must become visible. */
+/* Records a load. If its transaction commits, its rows must become visible. `copied` is the version
+ * that a rebucketing read. */
 void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                    const struct load_intent *intent);
+                    const struct load_intent *intent, version_t copied);
 /* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
 void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
                              bool changes);
@@ -64,6 +65,9 @@ const struct table *sim_check_find_table(const struct sim_check *check, unsigned
 version_t sim_check_pick_version(struct sim_check *check, table_id table);
 /* The last version known so far that completed at or before the time. */
 version_t sim_check_version_at(const struct sim_check *check, table_id table, uint64_t us);
+/* The lowest key that has not expired in a version: at the time `us`, or if that is 0, at its own. */
+int32_t sim_check_first_live_key(const struct sim_check *check, table_id table, version_t version,
+                                 uint64_t us);
 /* The highest that any coordinator has applied. */
 uint64_t sim_check_read_epoch(const struct sim_check *check);
 

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/move.h"
+#include "coordinator/state/rebucket.h"
 #include "participant/store/lmdb_txn.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
@@ -62,8 +63,10 @@ uint64_t sim_check_moves(const struct sim_check *check)
 bool sim_check_is_settled(const struct sim_check *check)
 {
     const struct state *state = newest_state(check);
-    return state != NULL && state->txns.open.first == NULL &&
-           state->txns.publishing.first == NULL && state->catalog.lagging_count == 0 &&
+    const struct table *first = sim_check_find_table(check, 0);
+    return state != NULL && first != NULL && rebucket_job(first) == NULL &&
+           state->txns.open.first == NULL && state->txns.publishing.first == NULL &&
+           state->catalog.lagging_count == 0 &&
            coordinators_changing(&state->coordinators) == NULL && have_applied_all(check, state) &&
            have_moved_all(state);
 }
@@ -179,6 +182,17 @@ static void check_as_of(struct sim_check *check)
     }
 }
 
+/* A feed may list a dropped tablet only if a later restore returns it. */
+static void check_returned(struct sim_check *check, const struct check_table *model)
+{
+    uint64_t awaited = 0;
+    for (version_t v = 0; v < model->count; v++)
+        awaited = (awaited | model->versions[v].listed_dropped) & model->versions[v].dropped;
+    if (awaited != 0)
+        sim_net_fail(check->net, "a feed of table %lu listed the dropped tablets %lx", model->id,
+                     awaited);
+}
+
 /* ---- clients ---- */
 
 /* A commit must be ordered after everything acknowledged before it was requested. */
@@ -248,6 +262,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
             sim_net_fail(check->net, "%s: version %lu is committed and %lu visible", table->name,
                          (unsigned long)table->committed, (unsigned long)table->visible);
         check_replicas(check, table);
+        check_returned(check, sim_check_table(check, table->id));
         result->versions += table->visible;
     }
     check->ended = true;

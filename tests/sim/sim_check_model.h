@@ -20,6 +20,9 @@ struct check_version {
     rowset_id rowsets[SIM_VERSION_LOADS_MAX]; /* in load order */
     uint64_t written[SIM_VERSION_LOADS_MAX];  /* tablet masks, like the following */
     uint64_t emptied, dropped;
+    uint64_t listed_dropped; /* by a feed that ends here */
+    uint32_t ttl_s;
+    bool copy;     /* of a rebucketing */
     bool truncate; /* the whole table */
     bool restore;  /* of `parent`; `emptied` are the tablets that it was published to */
     version_t parent;
@@ -28,6 +31,7 @@ struct check_version {
 struct check_table {
     table_id id;
     enum key_model key_model;
+    bool merge_on_write;
     bool has_sequence; /* the id column */
     version_t count;   /* visible */
     struct check_version *versions;
@@ -52,6 +56,7 @@ struct check_load {
     table_id table;
     rowset_id rowset;
     uint64_t tablets;
+    version_t copied;
     struct load_intent intent; /* its text is static */
 };
 

@@ -2,6 +2,8 @@
 /* Computes the expected result of a tablet read. */
 #include "tests/sim/sim_check_rows.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
@@ -32,7 +34,7 @@ static void append_version(const struct check_table *model, const struct sim_que
                            version_t number, struct buf *out)
 {
     const struct check_version *version = &model->versions[number - 1];
-    uint32_t extra = model->versions[query->version - 1].extra.id;
+    uint32_t extra = model->versions[MAX(query->version, query->columns_of) - 1].extra.id;
     for (uint32_t i = 0; i < version->rowset_count; i++) {
         if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
             continue;
@@ -41,12 +43,13 @@ static void append_version(const struct check_table *model, const struct sim_que
             sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
         for (struct sim_row *row = rows; row < rows + count; row++) {
             row->version = number;
+            row->omitted = model->merge_on_write ? sim_content_omitted(version->rowsets[i]) : 0;
             row->has_extra = version->load_extras[i].id == extra;
             if (extra != 0)
                 row->extra = row->has_extra
                                  ? sim_sign_extend(row->id, version->load_extras[i].width)
                                  : SIM_EXTRA_DEFAULT;
-            if (row->key >= query->from && row->key < query->to)
+            if (row->key >= MAX(query->from, query->first_live) && row->key < query->to)
                 buf_append(out, row, sizeof *row);
         }
     }
@@ -55,6 +58,13 @@ static void append_version(const struct check_table *model, const struct sim_que
 static struct sim_row combine(const struct check_table *model, struct sim_row old,
                               struct sim_row row)
 {
+    bool updates = row.omitted != 0 && !old.deleted && !row.deleted;
+    if (row.omitted == SIM_ID && (updates || model->has_sequence))
+        row.id = old.id;
+    if (row.omitted == SIM_FILLER && updates)
+        row.filler_bytes = old.filler_bytes;
+    if (!row.has_extra && updates)
+        row.extra = old.extra;
     if (model->has_sequence && (int64_t)row.id < (int64_t)old.id)
         return old;
     if (model->key_model == KEY_AGGREGATE) {
@@ -181,4 +191,63 @@ void sim_check_rows(struct sim_check *check, const char *who, const struct sim_q
                  query->tablet, query->version, query->after, first.at, first.expected.key,
                  first.expected.id, first.expected.extra, first.expected.version, got->key, got->id,
                  got->extra);
+}
+
+/* ---- differences ---- */
+
+static int occurrences(const struct buf *rows, const struct sim_row *a)
+{
+    const struct sim_row *b = (const void *)rows->data;
+    int count = 0;
+    for (size_t i = 0, end = count_of(rows); i < end; i++)
+        count += a->id == b[i].id && a->key == b[i].key && a->extra == b[i].extra &&
+                 a->filler_bytes == b[i].filler_bytes;
+    return count;
+}
+
+/* Whether `found` is the multiset difference of `a` and `b`. */
+static bool is_surplus(const struct buf *found, const struct buf *a, const struct buf *b)
+{
+    for (size_t i = 0; i < count_of(a) + count_of(found); i++) {
+        const struct sim_row *row = i < count_of(a) ? row_at(a, i) : row_at(found, i - count_of(a));
+        int surplus = occurrences(a, row) - occurrences(b, row);
+        if (occurrences(found, row) != MAX(surplus, 0))
+            return false;
+    }
+    return true;
+}
+
+static struct buf rows_of(const struct check_table *model, const struct sim_difference *difference,
+                          version_t version)
+{
+    const struct sim_query query = {.tablet = difference->tablet,
+                                    .version = version,
+                                    .columns_of = difference->columns_of,
+                                    .to = SIM_KEYS};
+    struct buf rows = BUF_INIT;
+    if (version > 0 &&
+        (model->versions[version - 1].dropped & sim_tablet_bit(model, query.tablet)) == 0)
+        expect_rows(model, &query, 0, &rows);
+    return rows;
+}
+
+void sim_check_difference(struct sim_check *check, const struct sim_difference *difference)
+{
+    const struct check_table *model = sim_check_table(check, difference->table);
+    for (version_t v = 1; v <= difference->after; v++)
+        if (sim_check_is_lost(model, difference->tablet, v))
+            return; /* it may have been read before the declaration */
+    struct buf before = rows_of(model, difference, difference->before);
+    struct buf after = rows_of(model, difference, difference->after);
+    check->net->result->differences++;
+    if (!is_surplus(&difference->removed, &before, &after) ||
+        !is_surplus(&difference->added, &after, &before))
+        sim_net_fail(check->net,
+                     "wrong difference of %s tablet %lu from version %lu (%zu rows) to %lu (%zu): "
+                     "%zu removed, %zu added",
+                     key_model_name(model->key_model), difference->tablet, difference->before,
+                     count_of(&before), difference->after, count_of(&after),
+                     count_of(&difference->removed), count_of(&difference->added));
+    buf_close(&before);
+    buf_close(&after);
 }

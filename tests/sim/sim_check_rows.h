@@ -14,12 +14,24 @@ struct sim_query {
     version_t after; /* without `changes`, deletions up to it are not shown */
     version_t clustered;
     bool in_key_order, include_deleted, with_filler;
-    int32_t from, to; /* keys in [from, to) */
-    int64_t id_min;   /* unless 0, a condition on id as a signed number */
+    int32_t from, to;     /* keys in [from, to) */
+    int32_t first_live;   /* lower keys have expired */
+    version_t columns_of; /* the version whose schema is read, if it is a later one */
+    int64_t id_min;       /* unless 0, a condition on id as a signed number */
 };
 
 /* Checks the complete result of a query, an array of struct sim_row. */
 void sim_check_rows(struct sim_check *check, const char *who, const struct sim_query *query,
                     const struct buf *rows);
+
+struct sim_difference {
+    table_id table;
+    tablet_id tablet;
+    version_t before, after, columns_of;
+    struct buf removed, added; /* struct sim_row */
+};
+
+/* Checks that exactly these rows turn the first version into the second. */
+void sim_check_difference(struct sim_check *check, const struct sim_difference *difference);
 
 #endif

@@ -49,6 +49,13 @@ static bool load_is_alive(const struct sim_load *load)
     return participant->up && participant->epoch == load->epoch;
 }
 
+/* An abandoned transaction must not block rebucketing for most of the run. */
+static uint64_t load_timeout_ms(const struct sim_load *load)
+{
+    bool hurries = load->table == 0 && sim_net_ever_rebuckets(load->clients->net);
+    return hurries ? SIM_TXN_TIMEOUT_MS / 4 : SIM_TXN_TIMEOUT_MS;
+}
+
 static void load_drop_plan(struct sim_load *load)
 {
     if (!load->planned)
@@ -317,7 +324,7 @@ static void load_stage(struct sim_load *load)
 {
     TG_CHECK(load->plan.tablet_count <= SIM_BUCKETS);
     load->staging = 0;
-    load->plan.schema.keeps_added = load->plan.schema.key_model == KEY_AGGREGATE;
+    sim_content_set_rules(&load->plan.schema, load->plan.rowset);
     for (unsigned bucket = 0; bucket < load->plan.tablet_count; bucket++) {
         load->sealed[bucket] = 0;
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
@@ -379,8 +386,11 @@ static void on_begun(void *data, int err, struct slice header)
     TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
     load->planned = true;
     load->history->txn = load->plan.txn;
-    sim_check_load(load->clients->check, &load->plan, &load->intent);
-    load_stage(load);
+    sim_check_load(load->clients->check, &load->plan, &load->intent, load->copied);
+    if (load->plan.tablet_count == 0) /* its only partition is being rebucketed */
+        load_fail(load);
+    else
+        load_stage(load);
 }
 
 static struct load_intent choose_intent(const struct sim_load *load)
@@ -409,14 +419,16 @@ static void load_begin(struct sim_load *load)
                                     .join =
                                         load->history->kind == SIM_MULTI ? load->history->txn : 0,
                                     .two_phase = !load_is_plain(load),
-                                    .timeout_ms = SIM_TXN_TIMEOUT_MS};
+                                    .timeout_ms = load_timeout_ms(load)};
     load->request = load_is_alive(load) ? sim_participant_begin_load(load_participant(load)) : 0;
     if (load->request == 0) {
         load_end(load);
         return;
     }
     message.request_id = load->request;
-    message.intent = load->intent = choose_intent(load);
+    if (load->intent.staged == 0)
+        load->intent = choose_intent(load);
+    message.intent = load->intent;
     snprintf(message.db, sizeof message.db, "db");
     snprintf(message.table, sizeof message.table, "t%u", load->table);
     snprintf(message.user, sizeof message.user, "root");
@@ -434,7 +446,7 @@ static void load_2pc(struct sim_load *load, const char *operation, sim_call_done
 {
     struct msg_txn_2pc message = {.request_hi = load->request_hi,
                                   .request_lo = load->request_lo++,
-                                  .timeout_ms = SIM_TXN_TIMEOUT_MS,
+                                  .timeout_ms = load_timeout_ms(load),
                                   .wait_visible_ms = SIM_WAIT_VISIBLE_MS};
     snprintf(message.db, sizeof message.db, "db");
     snprintf(message.operation, sizeof message.operation, "%s", operation);
@@ -531,7 +543,8 @@ static struct sim_load *load_open(struct sim_clients *clients, enum sim_load_kin
         load->next->prev = load;
     clients->loads = load;
     clients->in_flight++;
-    load->table = kind == SIM_MULTI ? 0 : (unsigned)sim_world_below(world, SIM_TABLES);
+    load->table =
+        kind == SIM_MULTI ? sim_net_rebuckets(clients->net) : sim_net_pick_table(clients->net);
     return load;
 }
 
@@ -548,6 +561,24 @@ static void on_retry(void *data)
     struct sim_load *load = load_open(clients, SIM_PLAIN, ingest, retry.label);
     load->table = retry.table;
     load_begin(load);
+}
+
+/* Follows the protocol of participant/api/rebucketer.c, but writes generated rows like any load. The
+ * checker verifies that the rows it would have read are still current at the commit. */
+void sim_clients_copy(struct sim_clients *clients)
+{
+    const struct table *table = sim_check_find_table(clients->check, 0);
+    for (unsigned i = 0; i < SIM_PARTICIPANTS && clients->count + 2 <= SIM_LOADS_MAX; i++) {
+        struct sim_participant *participant = &clients->participants[i];
+        if (table == NULL || participant->offer.staged == 0 || participant->epoch == 0)
+            continue;
+        struct sim_load *load = load_open(clients, SIM_PLAIN, i, clients->count);
+        load->table = 0;
+        load->intent.staged = participant->offer.staged;
+        load->copied = sim_check_version_at(clients->check, table->id, UINT64_MAX);
+        participant->offer.staged = 0;
+        load_begin(load);
+    }
 }
 
 void sim_clients_load(struct sim_clients *clients)

@@ -50,6 +50,8 @@ struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator
 void sim_clients_close(struct sim_clients *clients);
 /* Starts a random load, unless the workload has stopped. */
 void sim_clients_load(struct sim_clients *clients);
+/* Starts the copies of a rebucketing that participants have been offered. */
+void sim_clients_copy(struct sim_clients *clients);
 uint32_t sim_clients_in_flight(const struct sim_clients *clients);
 const struct sim_history *sim_clients_history(const struct sim_clients *clients, uint32_t *count);
 

@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/model/time_zone.h"
 #include "participant/rowset/rowset_writer.h"
+#include "tests/lib/sim_world.h"
 
 enum {
     PIECE_BYTES = 64 * 1024,
@@ -58,6 +60,21 @@ bool sim_content_is_bulk(rowset_id rowset)
     return first_filler_bytes(rowset) == BULK_BYTES;
 }
 
+uint32_t sim_content_omitted(rowset_id rowset)
+{
+    static const uint32_t choices[4] = {SIM_ID, SIM_FILLER};
+    return choices[mix(rowset) % 4];
+}
+
+void sim_content_set_rules(struct schema *schema, rowset_id rowset)
+{
+    uint32_t omitted = schema->merge_on_write ? sim_content_omitted(rowset) : 0;
+    uint8_t *rule = &schema->columns[omitted].rule;
+    if (omitted != 0)
+        *rule = *rule == RULE_SEQUENCE ? RULE_KEEP_SEQUENCE : RULE_KEEP;
+    schema->keeps_added = omitted != 0 || schema->key_model == KEY_AGGREGATE;
+}
+
 uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model model,
                           struct sim_row rows[SIM_ROWSET_ROWS_MAX])
 {
@@ -79,10 +96,10 @@ uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model mod
     return count;
 }
 
-/* Replaces `out` with incompressible bytes. They cannot depend on an id that is summed. */
+/* Replaces `out` with incompressible bytes. They cannot depend on an id that is summed or kept. */
 static void make_filler(const struct schema *schema, const struct sim_row *row, struct buf *out)
 {
-    uint64_t word = schema->key_model == KEY_AGGREGATE
+    uint64_t word = schema->key_model == KEY_AGGREGATE || schema->merge_on_write
                         ? mix((uint64_t)row->key << 32 | row->filler_bytes)
                         : row->id;
     buf_clear(out);
@@ -109,6 +126,11 @@ static void write_block(struct rowset_writer *writer, struct block_encoder *enco
         ids[i] = schema_stored_id(writer->schema, i);
     }
     for (const struct sim_row *row = rows; row < rows + count; row++) {
+        union type_value seen;
+        TG_CHECK(type_from_instant(vectors[SIM_SEEN].type,
+                                   ((int64_t)SIM_CLOCK_EPOCH_S + row->key) * 1000000,
+                                   &(struct time_zone){0}, &seen));
+        TG_CHECK(vector_append_fixed(&vectors[SIM_SEEN], &seen) == 0);
         make_filler(writer->schema, row, &filler);
         TG_CHECK(vector_append_fixed(&vectors[SIM_KEY], &row->key) == 0);
         TG_CHECK(vector_append_fixed(&vectors[SIM_ID], &row->id) == 0);
@@ -175,6 +197,20 @@ static void copy_value(const struct vector *vector, uint32_t row, void *value, s
         memcpy(value, vector_fixed(vector, row), bytes);
 }
 
+struct sim_row sim_content_row(const struct vector vectors[SIM_COLUMNS], uint32_t at)
+{
+    struct sim_row row = {0};
+    copy_value(&vectors[SIM_KEY], at, &row.key, sizeof row.key);
+    copy_value(&vectors[SIM_ID], at, &row.id, sizeof row.id);
+    copy_value(&vectors[SIM_DELETE_SIGN], at, &row.deleted, sizeof row.deleted);
+    copy_value(&vectors[SIM_EXTRA], at, &row.extra, vectors[SIM_EXTRA].width);
+    if (vectors[SIM_EXTRA].rows > 0)
+        row.extra = sim_sign_extend((uint64_t)row.extra, vectors[SIM_EXTRA].width);
+    if (vectors[SIM_FILLER].rows > 0 && !vector_is_null(&vectors[SIM_FILLER], at))
+        row.filler_bytes = (uint32_t)vector_bytes(&vectors[SIM_FILLER], at).len;
+    return row;
+}
+
 bool sim_content_decode(const struct schema *schema, struct slice bytes, struct buf *rows)
 {
     struct block_decoder *decoder = block_decoder_open();
@@ -188,17 +224,10 @@ bool sim_content_decode(const struct schema *schema, struct slice bytes, struct 
         vectors[sim_column_at(schema, i)] =
             decode_column(decoder, &block, schema_stored_id(schema, i));
     for (uint32_t i = 0; i < block.rows; i++) {
-        struct sim_row row = {0};
-        copy_value(&vectors[SIM_KEY], i, &row.key, sizeof row.key);
-        copy_value(&vectors[SIM_ID], i, &row.id, sizeof row.id);
-        copy_value(&vectors[SIM_DELETE_SIGN], i, &row.deleted, sizeof row.deleted);
-        copy_value(&vectors[SIM_EXTRA], i, &row.extra, vectors[SIM_EXTRA].width);
-        if (vectors[SIM_EXTRA].rows > 0)
-            row.extra = sim_sign_extend((uint64_t)row.extra, vectors[SIM_EXTRA].width);
+        struct sim_row row = sim_content_row(vectors, i);
         copy_value(&versions, i, &row.version, sizeof row.version);
         if (vectors[SIM_FILLER].rows > 0 && !vector_is_null(&vectors[SIM_FILLER], i)) {
             struct slice got = vector_bytes(&vectors[SIM_FILLER], i);
-            row.filler_bytes = (uint32_t)got.len;
             make_filler(schema, &row, &filler);
             intact = intact && got.len > 0 && memcmp(got.data, filler.data, got.len) == 0;
         }

@@ -21,7 +21,8 @@ enum {
     SIM_BUCKETS = 3,           /* of all partitions that a table has at one time */
     SIM_TABLETS_MAX = 64,      /* that a table ever has */
     SIM_VERSION_LOADS_MAX = 3, /* of one transaction into one table */
-    SIM_LOADS_MAX = 4096
+    SIM_LOADS_MAX = 4096,
+    SIM_REBUCKET_PAUSE_US = 700 * 1000
 };
 
 /* The network index of a participant. Coordinators come first. */
@@ -37,6 +38,7 @@ struct sim_net {
     struct mem_raft *mem;
     struct sim_archive *archive;
     bool settling; /* faults and the workload have stopped */
+    uint64_t rebucket_at_us;
     uint64_t delay_us_max;
     unsigned loss_permille;
     unsigned repeat_permille;                   /* duplication of requests to participants */
@@ -74,7 +76,20 @@ bool sim_net_is_cut(const struct sim_net *net, int from, int to);
 /* Whether this run restores tables. */
 static inline bool sim_net_restores(const struct sim_net *net)
 {
-    return net->options->seed % 7 < 4;
+    return net->options->seed % 13 < 8;
 }
+
+static inline bool sim_net_ever_rebuckets(const struct sim_net *net)
+{
+    return net->options->seed % 11 % 3 == 1;
+}
+
+/* Whether t0 is to be rebucketed now. Most writers then avoid it, or the copy would always lose. */
+static inline bool sim_net_rebuckets(const struct sim_net *net)
+{
+    return sim_net_ever_rebuckets(net) && net->world.now_us >= net->rebucket_at_us;
+}
+/* The number of a random table to change. */
+unsigned sim_net_pick_table(struct sim_net *net);
 
 #endif

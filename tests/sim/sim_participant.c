@@ -400,6 +400,7 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
     compactor_on_heartbeat_response(participant->compactor, reply);
+    participant->offer = reply->rebucket;
     indexer_on_heartbeat_response(participant->indexer, reply);
     if (reply->read_epoch < read_pins_epoch(&participant->pins))
         participant->pins_lost_us = participant->net->world.now_us;

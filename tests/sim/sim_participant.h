@@ -59,6 +59,7 @@ struct sim_participant {
     struct indexer *indexer;
     struct tablet_reader_pool *readers;
     struct read_pins pins;
+    struct rebucket_order offer; /* of the last heartbeat response; see sim_client.c */
     bool compacts;
     struct clone_calls calls;
     txn_id staged_after;

@@ -9,11 +9,13 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/model/row_ttl.h"
 #include "common/proto/message.h"
 #include "coordinator/state/table_schemas.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
+#include "tests/sim/sim_diff.h"
 #include "tests/sim/sim_rpc.h"
 #include "tests/sim/sim_setup.h"
 
@@ -263,6 +265,38 @@ static void encode_key(int32_t key, struct buf *out)
     vector_close(&vector);
 }
 
+static bool applies_ttl(const struct read *read, const struct sim_query *query)
+{
+    return read != NULL && !query->changes && !query->include_deleted;
+}
+
+/* Returns NULL for none. */
+static char *make_condition(const struct tablet_read *part, const struct schema *schema)
+{
+    struct buf text = BUF_INIT;
+    if (part->query.id_min != 0)
+        buf_printf(&text, "id >= %ld", part->query.id_min);
+    if (applies_ttl(part->read, &part->query) && row_ttl_column(schema) != NULL) {
+        buf_append_str(&text, text.len > 0 ? " AND (" : "(");
+        row_ttl_print_condition(schema, part->read->point.ttl_us, &text);
+        buf_append_str(&text, ")");
+        part->readers->net->result->ttl_reads++;
+    }
+    char *condition = text.len > 0 ? strdup(buf_cstr(&text)) : NULL;
+    buf_close(&text);
+    return condition;
+}
+
+/* Only for the latest version is the time that of a coordinator's clock. */
+static int32_t first_live_key(const struct read *read)
+{
+    uint64_t us = read->kind == READ_AS_OF    ? read->requested
+                  : read->kind == READ_NEWEST ? read->point.ttl_us
+                                              : 0;
+    return sim_check_first_live_key(read->readers->check, read->point.table, read->point.version,
+                                    us);
+}
+
 static void make_request(struct tablet_read *part, const struct schema *schema)
 {
     const struct sim_query *query = &part->query;
@@ -284,8 +318,7 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
             (sim_column_at(schema, i) != SIM_DELETE_SIGN || query->changes ||
              query->include_deleted))
             message->columns[message->column_count++] = schema_stored_id(schema, i);
-    if (query->id_min != 0)
-        TG_CHECK(asprintf(&message->condition.where, "id >= %ld", query->id_min) > 0);
+    message->condition.where = make_condition(part, schema);
     if (part->read != NULL && !query->changes)
         TG_CHECK(index_list_add_all(&message->condition.indexes, &part->read->point.indexes) == 0);
     if (query->from > 0)
@@ -313,6 +346,7 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
         !query.changes && (read != NULL ? read->include_deleted : sim_world_chance(world, 250));
     query.with_filler = query.with_filler || sim_world_chance(world, 250);
     query.to = SIM_KEYS;
+    query.first_live = applies_ttl(read, &query) ? first_live_key(read) : 0;
     if (read != NULL && !query.changes && !query.include_deleted && sim_world_chance(world, 300))
         query.id_min = (int64_t)sim_world_below(world, INT64_MAX);
     if (read != NULL && !query.changes && sim_world_chance(world, 250)) {
@@ -513,11 +547,33 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
                    on_point, read);
 }
 
+static void on_diff_point(void *data, int err, struct slice header)
+{
+    struct sim_readers *readers = data;
+    uint64_t host = sim_world_below(&readers->net->world, SIM_INITIAL_PARTICIPANTS);
+    readers->in_flight--;
+    if (err == 0)
+        sim_diff_start(readers->check, &readers->participants[host], header);
+}
+
+static void diff_begin(struct sim_readers *readers, unsigned number)
+{
+    struct msg_read_point message = {.db = "db", .with_changes = true, .after.at = READ_EARLIEST};
+    struct buf header = BUF_INIT;
+    snprintf(message.table, sizeof message.table, "t%u", number);
+    msg_read_point_encode(&message, &header);
+    readers->in_flight++;
+    sim_call_start(readers->net, readers->coordinators, SIM_CLIENT, MSG_READ_POINT, &header,
+                   on_diff_point, readers);
+}
+
 void sim_readers_read(struct sim_readers *readers)
 {
     struct sim_world *world = &readers->net->world;
     unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
     read_begin(readers, (enum read_kind)sim_world_below(world, READ_KINDS), number);
+    if (sim_world_chance(world, 400))
+        diff_begin(readers, number);
 }
 
 /* ---- statements ---- */
@@ -564,7 +620,7 @@ void sim_readers_statement(struct sim_readers *readers)
     statement->readers = readers;
     statement->create = sim_world_chance(world, 400);
     statement->partition = sim_setup_has_partitions(readers->net) &&
-                           readers->net->result->statements < SIM_TABLETS_MAX - SIM_BUCKETS &&
+                           readers->net->result->statements < SIM_TABLETS_MAX / 2 - SIM_BUCKETS &&
                            sim_world_chance(world, 700);
     if (statement->partition && statement->create)
         buf_append_str(&text, "ALTER TABLE t0 DROP PARTITION p1");
@@ -582,7 +638,7 @@ void sim_readers_statement(struct sim_readers *readers)
 void sim_readers_alter(struct sim_readers *readers)
 {
     struct sim_world *world = &readers->net->world;
-    unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
+    unsigned number = sim_net_pick_table(readers->net);
     const struct table *table = sim_check_find_table(readers->check, number);
     struct buf text = BUF_INIT;
     if (table == NULL)

@@ -2,9 +2,18 @@
 /* Savepoints, holds, restores and requested jobs. */
 #include "tests/sim/sim_retention.h"
 
+#include <string.h>
+
+#include "coordinator/state/rebucket.h"
 #include "tests/sim/sim_setup.h"
 
-enum { REQUEST_US_MAX = 500 * 1000, HOLD_S_MAX = 2, SAVEPOINT_S_MAX = 4, ROUNDING_US = 2000 };
+enum {
+    REQUEST_US_MAX = 500 * 1000,
+    HOLD_S_MAX = 2,
+    SAVEPOINT_S_MAX = 4,
+    TTL_S_MAX = 3,
+    ROUNDING_US = 2000
+};
 
 static void ignore_response(void *data, int err, struct slice header)
 {
@@ -116,6 +125,39 @@ static void request_restore(struct sim_retention *retention, unsigned number)
                           &parameters, ignore_response, NULL);
 }
 
+/* The table keeps at most SIM_BUCKETS tablets. Half of those that it can ever have are used here. */
+void sim_retention_rebucket(struct sim_retention *retention)
+{
+    struct sim_net *net = retention->net;
+    const struct table *table = sim_check_find_table(retention->check, 0);
+    bool partitioned = sim_setup_has_partitions(net);
+    uint32_t buckets = 0, max = partitioned ? SIM_BUCKETS - 1 : SIM_BUCKETS;
+    struct buf parameters = BUF_INIT;
+    if (table == NULL || rebucket_job(table) != NULL)
+        return;
+    if (++retention->rebucketings + 1 >= SIM_TABLETS_MAX / 2 / SIM_BUCKETS)
+        net->rebucket_at_us = UINT64_MAX;
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (table->partitions.list[i].dropped == 0 &&
+            strcmp(table->partitions.list[i].name, "p1") != 0)
+            buckets = table->partitions.list[i].bucket_count;
+    buf_printf(&parameters, "wait_ms=0&buckets=%u%s", buckets % max + 1,
+               partitioned ? "&partition=p0" : "");
+    sim_setup_table_query(net, retention->coordinators, QUERY_CLUSTER_TABLE, 0, &parameters,
+                          ignore_response, NULL);
+}
+
+static void change_ttl(struct sim_retention *retention)
+{
+    struct buf text = BUF_INIT;
+    unsigned number = sim_net_pick_table(retention->net);
+    buf_printf(&text,
+               "ALTER TABLE t%u SET ('row_ttl.column' = 'seen', 'row_ttl.time_zone' = 'UTC', "
+               "'row_ttl.seconds' = '%lu')",
+               number, sim_world_below(&retention->net->world, TTL_S_MAX + 1));
+    sim_setup_statement(retention->net, retention->coordinators, &text, ignore_response, NULL);
+}
+
 static void on_timer(void *data)
 {
     struct sim_retention *retention = data;
@@ -134,6 +176,10 @@ static void on_timer(void *data)
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);
     if (sim_world_chance(world, 300))
         change_index(retention, number);
+    if (sim_world_chance(world, 200))
+        change_ttl(retention);
+    if (sim_net_rebuckets(retention->net) && sim_world_chance(world, 600))
+        sim_retention_rebucket(retention);
     sim_world_after(world, sim_world_between(world, 1000, REQUEST_US_MAX), on_timer, retention,
                     NULL);
 }
@@ -142,5 +188,6 @@ void sim_retention_start(struct sim_retention *retention, struct sim_net *net,
                          struct sim_coordinator **coordinators, struct sim_check *check)
 {
     *retention = (struct sim_retention){.net = net, .coordinators = coordinators, .check = check};
+    net->rebucket_at_us = net->world.now_us + SIM_REBUCKET_PAUSE_US;
     sim_world_after(&net->world, REQUEST_US_MAX, on_timer, retention, NULL);
 }

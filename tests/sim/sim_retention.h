@@ -22,11 +22,14 @@ struct sim_retention {
     struct sim_coordinator **coordinators;
     struct sim_check *check;
     unsigned keep_count;
+    unsigned rebucketings; /* requested */
     struct sim_keep keeps[SIM_KEEPS_MAX];
 };
 
 /* Sends requests at random times until the workload stops. */
 void sim_retention_start(struct sim_retention *retention, struct sim_net *net,
                          struct sim_coordinator **coordinators, struct sim_check *check);
+/* Requests another number of buckets for t0, unless it is being rebucketed. */
+void sim_retention_rebucket(struct sim_retention *retention);
 
 #endif

@@ -57,6 +57,10 @@ static void test_with_faults(void **state)
         sum.refused_reads += result.refused_reads;
         sum.merges += result.merges;
         sum.restores += result.restores;
+        sum.rebucketings += result.rebucketings;
+        sum.partial_updates += result.partial_updates;
+        sum.differences += result.differences;
+        sum.ttl_reads += result.ttl_reads;
         sum.history_reads += result.history_reads;
         sum.resumes += result.resumes;
         sum.pinned_reads += result.pinned_reads;
@@ -78,7 +82,8 @@ static void test_with_faults(void **state)
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
-    assert_true(sum.archive_reads > 0 && sum.restores > 0);
+    assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
+    assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);

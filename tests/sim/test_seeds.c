@@ -103,6 +103,10 @@ static void add(struct sum *sum, const struct report *report)
     all->expired_versions += one->expired_versions;
     all->savepoints += one->savepoints;
     all->restores += one->restores;
+    all->rebucketings += one->rebucketings;
+    all->partial_updates += one->partial_updates;
+    all->differences += one->differences;
+    all->ttl_reads += one->ttl_reads;
     all->holds += one->holds;
     all->expired_reads += one->expired_reads;
     all->stale_points += one->stale_points;
@@ -205,6 +209,9 @@ static void print_sum(const struct sum *sum, double seconds)
            "checked, %lu requests read runs (%lu history), %lu resumed on another replica\n",
            all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,
            all->run_reads, all->history_reads, all->resumes);
+    printf(
+        "tables: %lu rebucketings, %lu partial updates, %lu differences, %lu reads under a TTL\n",
+        all->rebucketings, all->partial_updates, all->differences, all->ttl_reads);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
     printf(
         "clean: %lu versions expired, %lu savepoints, %lu holds, %lu restores, %lu stale read "

@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Every simulated tablet has the same keys, so each gets a difference of its own. */
+#include "tests/sim/sim_diff.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "participant/read/table_diff.h"
+#include "tests/sim/sim_check_rows.h"
+#include "tests/sim/sim_content.h"
+
+enum { CALL_US = 300 * 1000 };
+
+/* ---- reads from peers ---- */
+
+struct peer_clients {
+    struct sim_participant *host;
+};
+
+/* Not on the stack, because it is completed even if the caller was killed. */
+struct response {
+    bool done;
+    int err;
+    struct buf header, payload;
+};
+
+static void on_response(void *data, int err, struct slice header, struct slice payload)
+{
+    struct response *response = data;
+    response->done = true;
+    response->err = err;
+    buf_append(&response->header, header.data, header.len);
+    buf_append(&response->payload, payload.data, payload.len);
+    fiber_wake_all(response);
+}
+
+/* Replaces participant/link/peer_client.c at link time. */
+int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
+                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
+                   const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
+                   struct tg_errmsg *msg)
+{
+    struct sim_participant *host = peers->host;
+    struct response *response = tg_must_calloc(1, sizeof *response);
+    struct buf none = BUF_INIT;
+    (void)address;
+    (void)timeout_ms;
+    (void)stop;
+    sim_rpc_call(host->net, sim_node(host->node - 1), &host->all[node - 1], type, header,
+                 payload != NULL ? payload : &none, CALL_US, on_response, response);
+    while (!response->done)
+        fiber_wait(response, UINT64_MAX);
+    int err = response->err;
+    *reply_head = response->header;
+    *reply_payload = response->payload;
+    free(response);
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
+}
+
+/* ---- differences ---- */
+
+struct job {
+    struct sim_check *check;
+    struct msg_read_point_reply point;
+    struct sim_difference found;
+};
+
+static void add_row(const struct schema *schema, struct diff_row row, struct buf *rows)
+{
+    struct vector vectors[SIM_COLUMNS] = {0};
+    if (row.columns == NULL)
+        return;
+    memcpy(vectors, row.columns, schema->column_count * sizeof *vectors);
+    struct sim_row values = sim_content_row(vectors, row.row);
+    buf_append(rows, &values, sizeof values);
+}
+
+static int on_change(void *data, struct slice key, struct diff_row before, struct diff_row after)
+{
+    struct job *job = data;
+    (void)key;
+    add_row(&job->point.schema, before, &job->found.removed);
+    add_row(&job->point.schema, after, &job->found.added);
+    return 0;
+}
+
+static void compare_tablet(struct sim_participant *host, struct job *job, uint32_t tablet)
+{
+    const struct msg_read_point_reply *point = &job->point;
+    struct sim_world *world = &host->net->world;
+    struct peer_clients peers = {host};
+    struct node_identity identity = {.node = host->node};
+    const struct table_reader_context context = {host->store, host->tablets, &peers, &identity};
+    uint32_t columns[SIM_COLUMNS] = {0};
+    for (uint32_t i = 0; i < point->schema.column_count; i++)
+        columns[i] = point->schema.columns[i].id;
+    struct table_diff diff = {.read = {.point = point,
+                                       .column_count = point->schema.column_count,
+                                       .columns = columns,
+                                       .tablet_count = 1,
+                                       .tablets = &tablet},
+                              .before = sim_world_between(world, point->after, point->version - 1)};
+    diff.after = sim_world_between(world, diff.before + 1, point->version);
+    job->found = (struct sim_difference){.table = point->table,
+                                         .tablet = point->tablets[tablet].tablet,
+                                         .before = diff.before,
+                                         .after = diff.after,
+                                         .columns_of = point->version};
+    if (table_diff_run(&context, &diff, on_change, job, NULL) == 0)
+        sim_check_difference(job->check, &job->found);
+    buf_close(&job->found.removed);
+    buf_close(&job->found.added);
+}
+
+static void run(struct sim_participant *host, void *data)
+{
+    struct job *job = data;
+    for (uint32_t i = 0; i < job->point.tablet_count && job->point.after < job->point.version; i++)
+        compare_tablet(host, job, i);
+    msg_read_point_reply_close(&job->point);
+    free(job);
+}
+
+void sim_diff_start(struct sim_check *check, struct sim_participant *host, struct slice point)
+{
+    if (!host->up)
+        return;
+    struct job *job = tg_must_calloc(1, sizeof *job);
+    job->check = check;
+    TG_CHECK(msg_read_point_reply_decode(point, &job->point) == 0);
+    sim_participant_spawn(host, run, job);
+}
