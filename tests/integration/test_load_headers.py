@@ -215,7 +215,9 @@ def test_result_depends_only_on_the_rows(cluster, model):
         c.create_table(f"t{buckets}", columns, model, buckets)
     node = c.participants[0]
     tables = itertools.cycle(["t1", "t7"])
-    for (headers, write), compression, chunk in itertools.product(FORMATS, COMPRESSIONS, [0, 3, 500]):
+    for (headers, write), compression, chunk in itertools.product(
+        FORMATS, COMPRESSIONS, [0, 3, 500]
+    ):
         table, body = next(tables), COMPRESSIONS[compression](write(rows).encode())
         sent = [body[at : at + chunk] for at in range(0, len(body), chunk)] if chunk else body
         case = headers | {"compress_type": compression, "comment": f"{table}, chunks of {chunk}"}

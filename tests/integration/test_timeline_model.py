@@ -1,0 +1,463 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Applies every timeline action to a partitioned table in random order, while nodes are killed, and
+compares each kind of read with a model. docs/reliability.md lists the properties."""
+
+import contextlib
+import dataclasses
+import itertools
+import json
+import urllib.parse
+from collections import Counter
+
+import pytest
+
+import tide
+from test_feed import wait_for_jobs
+
+MERGE_ON_WRITE = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true'"
+PLAIN = "(p INT, k INT, n INT, a ARRAY<INT>)"
+TABLES = {
+    "duplicate": f"{PLAIN} DUPLICATE KEY(p, k)",
+    "merge_on_read": f"{PLAIN} UNIQUE KEY(p, k)",
+    "merge_on_write": f"{PLAIN} UNIQUE KEY(p, k) {MERGE_ON_WRITE})",
+    "sequence": f"{PLAIN} UNIQUE KEY(p, k) {MERGE_ON_WRITE}, 'function_column.sequence_col' = 'n')",
+    "aggregate": "(p INT, k INT, n INT SUM, a ARRAY<INT> REPLACE_IF_NOT_NULL) AGGREGATE KEY(p, k)",
+}
+UPDATABLE = ("merge_on_write", "sequence")
+INITIAL = 7  # of added columns
+
+
+def apply_change(kind, images, change):
+    """Applies a record of the feed's log mode to {identity: row}."""
+    op = change["_op"]
+    if op.startswith(("truncate", "drop")):
+        for key, row in list(images.items()):
+            if op == "truncate" or change["_values"] == f'IN ("{row["p"]}")':
+                del images[key]
+        return
+    key = object() if kind == "duplicate" else (change["p"], change["k"])
+    old = images.get(key, {"n": None, "a": None})
+    omitted = change.get("_omitted", [])
+    new = change | {name: old.get(name, INITIAL) for name in omitted}
+    if omitted or kind == "aggregate":
+        new = old | new  # keeps the columns that were added under the load
+    if kind == "aggregate":
+        new["n"] = (old["n"] or 0) + (-new["n"] if op == "subtract" else new["n"])
+        new["a"] = new["a"] or old["a"]
+    if op == "delete":
+        new = {"_op": op, "p": new["p"], "n": new["n"] if kind == "sequence" else None, "a": None}
+    if kind != "sequence" or (new["n"] or 0) >= (old["n"] or 0):
+        images[key] = new
+
+
+def bag(rows, columns):
+    return Counter(str([row.get(name, INITIAL) for name in columns]) for row in rows)
+
+
+def live(images):
+    return [row for row in images.values() if row["_op"] != "delete"]
+
+
+@dataclasses.dataclass
+class Version:
+    images: dict
+    columns: tuple = tuple("pkna")
+    logged: bool = True  # the log mode returns it as it was loaded
+    revives: bool = False  # it brings back a dropped column
+    receipts: int = 0  # rows of the table that some transactions also write
+    time_us: int = 0
+    token: str = ""
+
+
+@dataclasses.dataclass
+class Load:
+    label: str
+    changes: list
+    receipts: int = 0
+    may_fail: bool = False
+
+
+class Model:
+    """The expected contents of each version, and the checks against them."""
+
+    def __init__(self, c, kind, random):
+        self.c, self.kind, self.random = c, kind, random
+        self.versions = []
+        self.horizon = 0
+        self.saved = set()
+        self.instants = []
+
+    @property
+    def latest(self):
+        return len(self.versions) - 1
+
+    def readable(self):
+        return sorted({*self.saved, *range(self.horizon, self.latest + 1)})
+
+    def address(self, nodes):
+        return self.random.choice([node for node in nodes if node.alive()]).http
+
+    def call(self, route, method="GET", expect=(200,), table="t", **query):
+        """Repeats the request while the cluster is unavailable."""
+        address = self.address(self.c.participants if method == "GET" else self.c.coordinators)
+        text = urllib.parse.urlencode(query, doseq=True, quote_via=urllib.parse.quote)
+
+        def attempt():
+            response = tide.request(address, method, f"/api/d/{table}/{route}?{text}")
+            return response.status not in (503, 504) and response
+
+        response = tide.wait_until(f"{route}?{text} is available", attempt)
+        assert response.status in expect, f"{route}?{text}: {response.text()}"
+        return response
+
+    def read(self, route, **query):
+        """Follows the pages of a feed to its end."""
+        rows = []
+        while True:
+            response = self.call(route, **query)
+            rows += map(json.loads, response.body.splitlines())
+            if "x-tidegate-more" not in response.headers:
+                return rows
+            query.pop("after", None)
+            query["token"] = response.headers["x-tidegate-token"]
+
+    def timeline(self, limit=1):
+        return self.c.status(f"/api/d/t/_timeline?state=COMPLETED&limit={limit}")
+
+    def replay(self, number, changes):
+        images = dict(self.versions[number].images)
+        for change in changes:
+            apply_change(self.kind, images, change)
+        return images
+
+    def append(self, version):
+        self.versions.append(version)
+        tide.wait_until("the version is visible", lambda: self.timeline()["version"] >= self.latest)
+        headers = self.call("_changes", after=self.latest, until=self.latest).headers
+        version.time_us = int(headers["x-tidegate-as-of"])
+        version.token = headers["x-tidegate-token"]
+
+    def publish(self, changes=(), **fields):
+        fields = {"images": self.replay(-1, changes), "logged": True, "revives": False} | fields
+        self.append(dataclasses.replace(self.versions[-1], **fields))
+
+    def check_version(self, number):
+        version = self.versions[number]
+        bounds = [{"version": number}, {"as_of": version.time_us}]
+        bounds += [{"as_of": after.time_us - 1} for after in self.versions[number + 1 :][:1]] or [
+            {}
+        ]
+        if number not in self.readable():
+            self.call("_scan", expect=[410], **self.random.choice(bounds))
+            return
+
+        def compare(route, selects, **query):
+            found = self.read(route, **query)
+            assert all(tuple(row) == version.columns for row in found)
+            expected = filter(selects, live(version.images))
+            assert bag(found, version.columns) == bag(expected, version.columns), query
+
+        for bound in bounds[1:]:
+            assert len(self.read("_scan", table="receipts", **bound)) == version.receipts
+        if number in self.saved:
+            bounds.append({"savepoint": f"s{number}"})
+        for bound in bounds:
+            compare("_scan", None, **bound)
+        p, k = self.random.randrange(3), self.random.randrange(4)
+        query = {"version": number, "where": f"p >= {p} AND n > 4", "order": "key"}
+        compare("_scan", lambda row: row["p"] >= p and (row["n"] or 0) > 4, **query)
+        compare("_get", lambda row: (row["p"], row["k"]) == (p, k), version=number, key=[p, k])
+
+    def check_replay(self, a, b, changes):
+        revives = any(version.revives for version in self.versions[a + 1 : b + 1])
+        columns = self.versions[0 if revives else b].columns
+        rows = bag(live(self.versions[a].images), columns)
+        for change in changes:
+            (row,) = bag([change], columns)
+            rows[row] += -1 if change["_op"] in ("delete", "update_before") else 1
+            assert rows[row] >= 0, (a, b, change)
+        assert +rows == bag(live(self.versions[b].images), columns), (a, b)
+
+    def check_changes(self, a, b):
+        self.check_replay(a, b, self.read("_changes", mode="net", before="true", after=a, until=b))
+        if a < self.horizon:
+            self.call("_changes", expect=[410], after=a)
+            return
+        span, middle = self.versions[a : b + 1], self.random.randint(a, b)
+        for mode in "cdc", "log":
+            whole = self.read("_changes", mode=mode, after=a, until=b)
+            paged = {"mode": mode, "limit": len(whole) // 3 + 1}
+            cut = middle if self.versions[middle].columns == span[-1].columns else b
+            first = self.read("_changes", token=span[0].token, until=cut, **paged)
+            assert first + self.read("_changes", after=cut, until=b, **paged) == whole, (a, cut, b)
+            if mode == "cdc":
+                self.check_replay(a, b, whole)
+            elif all(version.logged for version in span[1:]):
+                replayed, columns = live(self.replay(a, whole)), span[-1].columns
+                assert bag(replayed, columns) == bag(live(span[-1].images), columns), (a, b)
+
+    def check_timeline(self):
+        """Completed instants never change, whether they are in memory or archived."""
+        timeline = self.timeline(10000)
+        assert timeline["committed"] == self.latest
+        known, self.instants = self.instants, timeline["instants"][::-1]
+        assert self.instants[: len(known)] == known
+        times = [i["completed_us"] for i in self.instants]
+        assert times == sorted(set(times))
+        commits = [i for i in self.instants if i.get("transaction_state") == "VISIBLE"]
+        expected = [(number, version.time_us) for number, version in enumerate(self.versions)]
+        assert [(i["version"], i["completed_us"]) for i in commits] == expected[1:]
+
+    def check(self):
+        self.check_timeline()
+        self.check_version(self.latest)
+        self.check_version(self.random.randint(0, self.latest))
+        self.check_changes(self.random.choice(self.readable()), self.latest)
+
+
+class History(Model):
+    """The actions, each of which changes both the table and the model."""
+
+    def __init__(self, c, kind, random):
+        super().__init__(c, kind, random)
+        self.names = (f"x{i}" for i in itertools.count())
+        self.pending = []
+        self.outcomes = {}
+        c.sql("CREATE DATABASE d")
+        c.create_table("receipts", "k INT")
+        c.sql(
+            f"CREATE TABLE d.t {TABLES[kind]} AUTO PARTITION BY LIST(p) () "
+            "DISTRIBUTED BY HASH(k) BUCKETS 2"
+        )
+        self.append(Version({}))
+
+    # ---- transactions ----
+
+    def make_load(self, overwrite=False):
+        """Returns the load, its body and its headers."""
+        choice = self.random.choice
+        headers = {"label": next(self.names), "where": "k < 4", "overwrite": str(overwrite)}
+        added, omitted, ops = self.versions[-1].columns[4:], [], ["insert"]
+        if self.kind == "aggregate" and not overwrite and choice([0, 1]):
+            headers["negative"], ops = "true", ["subtract"]
+        elif "UNIQUE" in TABLES[self.kind]:
+            headers |= {"merge_type": "MERGE", "delete": "op = 'delete'"}
+            ops = ["update", "update", "delete"]
+        if self.kind in UPDATABLE and not overwrite:
+            omitted = choice([[], ["n"], ["a", *added]])
+            headers["partial_columns"] = str(bool(omitted))
+        computed = dict.fromkeys(["n", *added], "x")
+        computed |= {"p": "x % 3", "a": "concat('[', nullif(x % 4, 0), ']')"}
+        headers["columns"] = "k,x,op," + ",".join(
+            f"{name}={text}" for name, text in computed.items() if name not in omitted
+        )
+        keys = [0, *self.random.choices(range(5), k=choice([0, 12, 12]))]
+        rows = [(k, self.random.randint(1, 9 + self.latest), choice(ops)) for k in keys]
+        changes = [{"_op": "truncate"}] * overwrite + [
+            {"_op": op, "_omitted": omitted, "p": x % 3, "k": k, "a": [x % 4] if x % 4 else None}
+            | dict.fromkeys(["n", *added], x)
+            for k, x, op in rows
+            if k < 4
+        ]
+        body = "".join(f"{k}\t{x}\t{op}\n" for k, x, op in rows)
+        return Load(headers["label"], changes), body, headers
+
+    def control(self, operation, label):
+        headers = {"txn_operation": operation, "label": label}
+        return tide.request(self.c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers).json()
+
+    def record(self, load):
+        self.outcomes[load.label] = self.c.wait_load_state(load.label, "VISIBLE", "ABORTED")
+        if self.outcomes[load.label] == "VISIBLE":
+            receipts = self.versions[-1].receipts + load.receipts
+            self.publish(load.changes, receipts=receipts, logged="p" in load.changes[0])
+
+    def load(self, overwrite=False):
+        load, body, headers = self.make_load(overwrite)
+        headers[self.random.choice(["if_version", "if_unchanged_since", "comment"])] = self.latest
+        self.c.load_eventually("t", body, headers, node=self.address(self.c.participants))
+        self.record(load)
+
+    def overwrite(self):
+        self.load(overwrite=True)
+
+    def precommit(self):
+        load, body, headers = self.make_load(overwrite=self.random.random() < 0.1)
+        join = {"two_phase_commit": "true", "txn_id": self.control("begin", load.label)["txn_id"]}
+        del headers["label"]
+        for table, *request in ("t", body, headers | join), ("receipts", "1", join):
+            self.c.load_ok(table, *request, node=self.address(self.c.participants))
+        assert self.control("precommit", load.label)["status"] == "Success"
+        load.receipts = 1
+        self.pending.append(load)
+
+    def commit(self):
+        if not self.pending:
+            self.precommit()
+        load = self.pending.pop(self.random.randrange(len(self.pending)))
+        response = self.control("commit", load.label)
+        if response["status"] != "Success":
+            assert load.may_fail, response
+            self.control("abort", load.label)
+        self.record(load)
+
+    def abort(self):
+        self.precommit()
+        assert self.control("abort", self.pending[-1].label)["status"] == "Success"
+        self.outcomes[self.pending.pop().label] = "ABORTED"
+
+    # ---- other versions ----
+
+    def remove(self):
+        partition = self.random.choice([None, *self.c.sql("SHOW PARTITIONS FROM d.t")["data"]])
+        if partition is None:
+            self.c.sql("TRUNCATE TABLE d.t")
+            self.publish([{"_op": "truncate"}])
+            return
+        name, values = partition[1], partition[4]
+        if self.random.choice([0, 1]):
+            self.c.sql(f"TRUNCATE TABLE d.t PARTITION ({name})")
+        else:
+            self.c.sql(f"ALTER TABLE d.t DROP PARTITION {name} FORCE")
+            for load in self.pending:
+                load.may_fail |= any(values == f'IN ("{row.get("p")}")' for row in load.changes)
+        self.publish([{"_op": "drop_partition", "_values": values}])
+
+    def alter(self):
+        columns = self.versions[-1].columns
+        if len(columns) == 4:
+            columns += (next(self.names),)
+            rule = "REPLACE" if self.kind == "aggregate" else ""
+            self.c.sql(f"ALTER TABLE d.t ADD COLUMN {columns[4]} INT {rule} DEFAULT {INITIAL}")
+        elif self.random.choice([0, 1]):
+            digits = min(10 + self.latest, 38)
+            self.c.sql(f"ALTER TABLE d.t MODIFY COLUMN {columns[4]} DECIMAL({digits},0)")
+        else:
+            self.c.sql(f"ALTER TABLE d.t DROP COLUMN {columns[4]}")
+            columns = columns[:4]
+        self.publish(columns=columns, logged=False)
+
+    def restore(self, number=None):
+        number = self.random.choice(self.readable()) if number is None else number
+        self.call(
+            "_restore", "POST", [200, 409], version=number, if_version=self.latest, force="true"
+        )
+        for load in self.pending:
+            load.may_fail = True
+        target = self.versions[number]
+        revives = not set(target.columns) <= set(self.versions[-1].columns)
+        self.publish(images=target.images, columns=target.columns, logged=False, revives=revives)
+
+    def restore_and_undo(self):
+        self.restore()
+        self.restore(self.latest - 1)
+
+    # ---- maintenance ----
+
+    def save(self):
+        self.load()
+        self.call("_savepoint", "POST", [200, 409], name=f"s{self.latest}")
+        self.saved.add(self.latest)
+
+    def clean(self):
+        self.c.wait_repaired()  # a repair holds the horizon back
+        self.call("_clean", "POST", keep=3, wait_ms=0)
+        wait_for_jobs(self.c)
+        self.horizon = max(self.latest - 2, 0)
+
+    def compact(self):
+        self.call("_compact", "POST", wait_ms=0)
+
+    def cluster(self):
+        self.call("_cluster", "POST", wait_ms=0)
+
+    def index(self):
+        self.c.sql(f"CREATE INDEX {next(self.names)} ON d.t (n)")
+
+    def rebucket(self):
+        """Takes a version for each partition, until it loses to a transaction or a crash."""
+        self.call("_cluster", "POST", [200, 409], buckets=self.random.choice([1, 3]), wait_ms=0)
+        if self.random.random() < 0.3:
+            with self.killed([self.random.choice(self.c.nodes())]):
+                pass
+        wait_for_jobs(self.c)
+        before = self.latest
+        while self.latest < self.timeline()["committed"]:
+            self.publish()
+        assert self.read("_changes", after=before) == []
+
+    # ---- failures ----
+
+    @contextlib.contextmanager
+    def killed(self, nodes):
+        for node in nodes:
+            node.kill()
+        yield
+        self.c.start_stopped()
+        self.c.wait_healthy()
+
+    def kill_minority(self):
+        self.random.choice([self.compact, self.cluster, self.index])()
+        self.c.wait_repaired()
+        with self.killed([self.c.leader(), self.random.choice(self.c.participants)]):
+            self.load()
+            self.random.choice([self.overwrite, self.restore, self.alter, self.remove])()
+            self.check()
+
+    def kill_all(self):
+        self.compact()
+        with self.killed(self.c.nodes()):
+            pass
+
+    def wipe(self):
+        while self.pending:
+            self.commit()
+        self.c.wait_healthy()
+        node = self.random.choice(self.c.participants)
+        node.kill()
+        node.wipe()
+        self.c.tool("restart", node.name, "--rejoin")
+        self.c.wait_healthy()
+
+    # ---- a run ----
+
+    def run_round(self):
+        actions = [self.load] * 6 + [self.precommit, self.commit, self.alter, self.remove] * 2
+        actions += [self.overwrite, self.abort, self.restore, self.restore_and_undo, self.save]
+        actions += [self.clean, self.compact, self.cluster, self.index, self.rebucket]
+        failures = [self.kill_minority, self.random.choice([self.kill_all, self.wipe])]
+        actions += failures[: tide.scale(1, 2, 2)]
+        for action in [self.load, *self.random.sample(actions, len(actions))]:
+            print(f"at version {self.latest}: {action.__name__}")
+            action()
+            if action.__name__ not in ("load", "precommit", "abort"):
+                self.check()
+
+    def finish(self):
+        def actions_after_load():
+            self.load()
+            self.check_timeline()
+            return {instant["action"] for instant in self.instants}
+
+        for _ in range(len(self.pending) + 1):
+            self.commit()
+        expected = {"deltacommit", "replacecommit", "rollback", "savepoint", "restore", "clean"}
+        expected |= {"compaction", "logcompaction", "clustering", "indexing", "archive"}
+        expected |= {"commit"} if self.kind in UPDATABLE else set()
+        tide.wait_until("every action has completed", lambda: actions_after_load() == expected)
+        for label, outcome in self.outcomes.items():
+            assert self.c.load_state(label) == outcome
+            if outcome == "VISIBLE":
+                assert self.c.load("t", "", {"label": label})["Status"] == "Label Already Exists"
+        for number in range(self.latest + 1):
+            self.check_version(number)
+
+
+@pytest.mark.parametrize("kind", TABLES)
+def test_history_matches_model(cluster, kind):
+    expiry = [*tide.AGGRESSIVE_EXPIRY, "clean_interval_ms=50", "timeline_summary_s=1"]
+    c = cluster(3, 3, expiry, [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    history = History(c, kind, tide.seeded_random())
+    for _ in range(tide.scale(1, 1, 6)):
+        history.run_round()
+    history.finish()
