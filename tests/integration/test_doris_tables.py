@@ -83,6 +83,25 @@ def test_address_keys(c, kind, ordered):
     assert [row["k"] for row in rows(c, f"t/_range?from={ordered[2]}")] == ordered[2:]
 
 
+def test_common_definitions(c):
+    for definition in [
+        "(k INT, v VARIANT) DUPLICATE KEY(k) DISTRIBUTED BY RANDOM BUCKETS 2",
+        "(k INT, v INT) UNIQUE KEY(k) PROPERTIES ('enable_unique_key_merge_on_write' = 'true')",
+        "(k INT, v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col' = 'v')",
+        "(k INT, v BIGINT SUM DEFAULT '0') ENGINE=OLAP AGGREGATE KEY(k)",
+        "(k INT, v INT) PARTITION BY RANGE(k) (PARTITION p VALUES LESS THAN MAXVALUE)",
+        "(k INT, v INT, INDEX i (v) USING INVERTED)",
+    ]:
+        c.sql(f"CREATE TABLE d.t {definition}")
+        c.load_ok("t", b"1\t2")
+        assert rows(c, "t/_scan") == [{"k": 1, "v": 2}]
+        c.sql("DROP TABLE d.t")
+    for name in "HLL", "BITMAP", "QUANTILE_STATE", "AGG_STATE", "TIME", "TIMESTAMPTZ", "VARBINARY":
+        assert f"{name} is not supported" in c.sql(
+            f"CREATE TABLE d.t (k INT, v {name})", fails=True
+        )
+
+
 def test_clauses_without_effect(c):
     statement = """CREATE TABLE IF NOT EXISTS d.t (k INT, v TEXT,
         INDEX i (v) USING INVERTED PROPERTIES ("parser" = "english") COMMENT 'words')
