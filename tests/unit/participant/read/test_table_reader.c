@@ -299,25 +299,25 @@ static void load_many(struct fixture *f, uint32_t rows, uint32_t block_rows, uin
     free(made);
 }
 
-static void test_skipped_changes_are_a_prefix(void **state)
+static void check_skipping(struct fixture *f, uint32_t block_rows)
 {
-    enum { ROWS = 100, PER_BLOCK = 7 };
-    struct fixture *f = *state;
+    enum { ROWS = 100 };
+    version_t after = f->table.version;
     struct table_read read = {.mode = READ_TABLET_CHANGES};
     struct taking all = {.rows = 0};
     struct buf unused = BUF_INIT;
 
     for (int i = 0; i < 2; i++)
-        load_many(f, ROWS, PER_BLOCK, 3, &unused);
-    assert_int_equal(run(f, 0, 2, 0, read, &all, NULL), 0);
+        load_many(f, ROWS, block_rows, 3, &unused);
+    assert_int_equal(run(f, 0, after + 2, after, read, &all, NULL), 0);
     atomic_store(&f->nodes[0].identity.node, 9); /* it reads over the network */
     for (read.skip_rows = 1; read.skip_rows <= ROWS; read.skip_rows++) {
         struct read_stats stats = {0};
         struct taking rest = {.rows = 0};
 
         read.stats = &stats;
-        assert_int_equal(run(f, read.skip_rows % 2, 2, 0, read, &rest, NULL), 0);
-        assert_in_range(read.skip_rows - stats.rows_skipped, 0, PER_BLOCK - 1);
+        assert_int_equal(run(f, read.skip_rows % 2, after + 2, after, read, &rest, NULL), 0);
+        assert_in_range(read.skip_rows - stats.rows_skipped, 0, block_rows - 1);
         assert_int_equal(stats.rows_skipped + rest.rows, all.rows);
         assert_memory_equal(rest.text.data, all.text.data + all.text.len - rest.text.len,
                             rest.text.len);
@@ -325,6 +325,12 @@ static void test_skipped_changes_are_a_prefix(void **state)
     }
     buf_close(&all.text);
     buf_close(&unused);
+}
+
+static void test_skipped_changes_are_a_prefix(void **state)
+{
+    check_skipping(*state, 7);
+    check_skipping(*state, 100); /* a later tablet's only block fits where an earlier one did not */
 }
 
 static void test_lagging_replica_failover(void **state)
