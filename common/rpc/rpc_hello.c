@@ -129,10 +129,10 @@ int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, si
     return 0;
 }
 
-const char *rpc_hello_timeout_reason(const struct rpc_hello *hello)
+const char *rpc_hello_timeout_reason(const struct rpc_hello *hello, bool over_tls)
 {
     /* A node with TLS waits for the connecting side to start, and so both sides wait. */
-    if (!hello->accepting && !hello->proof_sent)
+    if (!over_tls && !hello->accepting && !hello->proof_sent)
         return "handshake timed out; the peer is stalled, or uses TLS while this node does not";
     return "handshake timed out";
 }

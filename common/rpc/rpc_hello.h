@@ -47,7 +47,7 @@ void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *se
 int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, size_t *used,
                    struct buf *out);
 /* A static error message for a handshake that did not finish in time. */
-const char *rpc_hello_timeout_reason(const struct rpc_hello *hello);
+const char *rpc_hello_timeout_reason(const struct rpc_hello *hello, bool over_tls);
 /* Random bytes from the kernel. 0 or TG_IO. */
 int rpc_hello_nonce(unsigned char nonce[AUTH_NONCE_BYTES]);
 

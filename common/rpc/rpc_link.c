@@ -65,7 +65,8 @@ static void rpc_link_on_error(void *data, int status)
 static void rpc_link_on_timeout(void *data)
 {
     struct rpc_link *link = data;
-    rpc_link_lost(link, TG_TIMEOUT, rpc_hello_timeout_reason(&link->hello));
+    rpc_link_lost(link, TG_TIMEOUT,
+                  rpc_hello_timeout_reason(&link->hello, loop_tls(link->loop) != NULL));
 }
 
 /* ---- sending ---- */

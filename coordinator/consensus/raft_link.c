@@ -83,7 +83,8 @@ static void raft_link_hand_over(struct raft_link *link)
 static void raft_link_on_timeout(uv_timer_t *timer)
 {
     struct raft_link *link = timer->data;
-    raft_link_abort(link, TG_TIMEOUT, rpc_hello_timeout_reason(&link->hello));
+    raft_link_abort(link, TG_TIMEOUT,
+                    rpc_hello_timeout_reason(&link->hello, loop_tls(link->loop) != NULL));
 }
 
 /* ---- handshake ---- */
