@@ -98,6 +98,8 @@ tidegate_module(client/backup        USES client/import common/arrow FOREIGN dep
 tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 
+include(Install)
+
 enable_testing()
 add_subdirectory(tests)
 if(BENCH)

@@ -2,6 +2,8 @@
 # A front end for scripts/setup, CMake and tests/run.py. Every target installs what it needs.
 #
 #   make               build the programs into build/bin
+#   make install       install them with services and man pages: PREFIX=/usr/local DESTDIR=
+#   make deb           a Debian package, in build
 #   make demo          start a local cluster and run a guided tour
 #   make check         C unit tests only
 #   make test          one build and the fast tests; needs no privileges
@@ -24,9 +26,11 @@
 #   make fuzz          all parsers and decoders: EXECS=1000000 ONLY=csv
 #   make mutants       check that the tests catch deliberately injected bugs
 #   make test-bare     setup and demo in a minimal Debian chroot (root)
+#   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
 
 JOBS ?= $(shell nproc)
 STAGES ?= lint clang slow privileged chaos failpoints fuzz asan
+PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
 CUTS ?= 20
@@ -41,12 +45,22 @@ PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
+.PHONY: install deb test-package
 .NOTPARALLEL:
 .SILENT:
 
 all: setup
 	$(CONFIGURE)
 	$(NINJA) programs
+
+install: all
+	scripts/setup package
+	umask 022 && cmake --install build --prefix "$(PREFIX)"
+
+deb: all
+	scripts/setup package
+	rm -f build/tidegate_*.deb
+	umask 022 && cd build && cpack
 
 setup:
 	scripts/setup build
@@ -121,6 +135,12 @@ mutants: setup-test
 test-bare:
 	scripts/setup bare
 	scripts/test-bare
+
+test-package: deb
+	scripts/setup bare
+	for suite in bookworm trixie; do \
+	    scripts/test-bare 'tests/package/install.sh /tmp/*.deb' $$suite build/tidegate_*.deb || exit; \
+	done
 
 clean:
 	rm -rf build-*

@@ -54,6 +54,10 @@ static int run(int argc, char **argv)
         print_help(stderr);
         return CLI_USAGE;
     }
+    if (argc > 2 && strcmp(argv[1], "help") == 0) {
+        argv[1] = argv[2];
+        argv[2] = "--help";
+    }
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "help") == 0) {
         print_help(stdout);
         return 0;

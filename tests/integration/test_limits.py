@@ -341,21 +341,6 @@ def test_metric_types(cluster):
             if line.startswith("# TYPE "):
                 kinds[line.split()[2]] = line.split()[3]
         for name, kind in kinds.items():
-            counts = name.endswith("_total") or any(
-                word in name
-                for word in (
-                    "proposed",
-                    "times_led",
-                    "taken",
-                    "refused",
-                    "stalls",
-                    "bad_frames",
-                    "clone_rounds",
-                    "clone_bytes",
-                    "scrub_passes",
-                    "scrub_bytes",
-                    "scrub_damaged",
-                )
-            )
+            counts = name.endswith("_total")
             if kind != "histogram":
                 assert kind == ("counter" if counts else "gauge"), f"{node.name}: type of {name}"

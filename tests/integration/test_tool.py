@@ -193,3 +193,7 @@ def test_redirect_retries_are_bounded(cluster):
         server.shutdown()
     assert f"could not connect to 127.0.0.1:{unused}" in output
     assert len(requests) == 16
+
+
+def test_help_for_a_command():
+    assert tool("help", "load") == tool("load", "--help") != tool("help")

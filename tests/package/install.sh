@@ -1,0 +1,43 @@
+#!/bin/bash
+# SPDX-License-Identifier: Apache-2.0
+# Installs a package, takes a load with its configuration, and purges it. It changes the system, so
+# `make test-package` runs it in throwaway chroots.
+set -euxo pipefail
+export DEBIAN_FRONTEND=noninteractive
+tests=$(cd "$(dirname "$0")" && pwd)
+package=$1
+
+take_load() {
+    ip link set lo up
+    "$1/systemctl" enable --now tidegate-coordinator tidegate-participant
+    export TIDEGATE_CA_FILE=/etc/tidegate/ca.crt TIDEGATE_PASSWORD=password
+    until tidegate node list | grep yes; do sleep 0.2; done
+    tidegate sql 'CREATE DATABASE d'
+    tidegate sql 'CREATE TABLE d.t (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1
+                  PROPERTIES ("replication_num" = "1")'
+    seq 1000 | tidegate load -D d -t t -
+    tidegate sql 'SELECT sum(k) FROM d.t' | grep -w 500500
+}
+
+apt-get install -qq --no-install-recommends "$package" >/dev/null
+for program in tidegate tidegate-coordinator tidegate-participant; do $program --version; done
+apt-get install -qq --no-install-recommends iproute2 >/dev/null
+
+cd /etc/tidegate
+[ "$(stat -c '%U:%G %a' .)" = 'root:tidegate 750' ]
+tidegate cert create-ca --dir /root/certs
+tidegate cert create-node --dir /root/certs --name node 127.0.0.1
+install -g tidegate -m 640 /root/certs/{ca.crt,node.crt,node.key} .
+echo password >root-password
+head -c 32 /dev/urandom | base64 >cluster-secret
+printf '%s\n' coordinator_id=1 coordinators=1=127.0.0.1:9010:9020:8030 bootstrap=true \
+    >>coordinator.conf
+echo advertise_host=127.0.0.1 >>participant.conf
+dpkg --install "$package" # an upgrade keeps the configuration
+
+export -f take_load
+timeout 120 unshare --net bash -euxc "take_load $tests"
+
+dpkg --purge tidegate
+[ ! -e coordinator.conf ]
+[ -d /var/lib/tidegate/participant/meta ]
