@@ -277,8 +277,12 @@ static const char *split_url(const char *url, char address[ADDRESS_BYTES], bool 
     char parsed[ADDRESS_BYTES];
     char name[HOST_BYTES];
     uint16_t port;
+    size_t len = (size_t)(path - host);
+    bool has_port = memchr(host, ':', len) != NULL && path[-1] != ']';
+    /* Only a URL with a scheme implies a port. */
+    const char *implied = has_port || start == url ? "" : *https ? ":443" : ":80";
 
-    if (snprintf(parsed, sizeof parsed, "%.*s", (int)(path - host), host) >= ADDRESS_BYTES ||
+    if (snprintf(parsed, sizeof parsed, "%.*s%s", (int)len, host, implied) >= ADDRESS_BYTES ||
         address_split(parsed, name, &port, NULL) != 0)
         return NULL;
     memcpy(address, parsed, sizeof parsed);

@@ -191,7 +191,7 @@ static void test_url_validation(void **state)
 {
     static const char *const invalid[] = {"h",          "h:0",      "h:65536", ":80",
                                           "h:80x",      "h:80/a",   "::1:80",  "[::1]",
-                                          "ftp://h:80", "u:p@h:80", ""};
+                                          "ftp://h:80", "u:p@h:80", "http://", ""};
     struct client *client;
 
     (void)state;
@@ -200,6 +200,7 @@ static void test_url_validation(void **state)
                          TG_INVALID);
     client_close(open_client("http://[::1]:8030/", 1));
     client_close(open_client("[::1]:8030", 1));
+    client_close(open_client("https://h,http://[::1]/", 1));
 }
 
 int main(void)
