@@ -108,6 +108,8 @@ def machines(private_network, tmp_path):
 @pytest.mark.unsanitized
 def test_deployment_guide(machines):
     guide = (tide.SOURCE / "docs/deployment.md").read_text()
+    # On a busy machine, a needless election would renew the dead node's lease.
+    guide = guide.replace("$4 = true", "$4 = true\nelection_timeout_ms = 2000")
     deploy, replace = (
         "".join(re.findall(r"^```sh\n(.*?)^```$", part, re.M | re.S))
         for part in guide.split("## Replace a dead host")
