@@ -132,7 +132,7 @@ def compare_scans(cluster, rows):
 
 def compare_queries(cluster, duck):
     for query in QUERIES:
-        ours, theirs = cluster.sql(query)["data"][0], duck.sql(query).fetchone()
+        ours, theirs = cluster.sql(query)["data"][0], duck.execute(query).fetchone()
         assert list(map(float, ours)) == list(map(float, theirs)), (ours, theirs)
         ms, cpu_ms = measure(cluster.cpu_seconds, lambda: cluster.sql(query))
         duck_ms, duck_cpu_ms = measure(time.process_time, lambda: duck.execute(query).fetchall())
