@@ -7,9 +7,12 @@
 #include <nanoarrow_ipc.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
 #include "common/model/calendar.h"
+
+enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
 
 /* In preorder, like struct type_node. */
 struct node {
@@ -26,7 +29,7 @@ struct arrow_writer {
     struct ArrowArray empty; /* the encoder takes the number of buffers from a view's array */
     struct ArrowArrayView view;
     struct ArrowIpcEncoder encoder;
-    struct ArrowBuffer header, body;
+    struct ArrowBuffer header;
     struct json_pool *pool;
     uint32_t node_count;
     struct node nodes[];
@@ -111,7 +114,6 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
         return TG_NOMEM;
     ArrowSchemaInit(&w->schema);
     ArrowBufferInit(&w->header);
-    ArrowBufferInit(&w->body);
     bool ok = ArrowSchemaSetTypeStruct(&w->schema, count) == 0;
     for (uint32_t i = 0; ok && i < count; i++) {
         const struct type_node scalar = {.type = columns[i].type, .size = 1};
@@ -139,7 +141,6 @@ void arrow_writer_close(struct arrow_writer *w)
     }
     json_pool_close(w->pool);
     ArrowBufferReset(&w->header);
-    ArrowBufferReset(&w->body);
     ArrowIpcEncoderReset(&w->encoder);
     ArrowArrayViewReset(&w->view);
     if (w->empty.release != NULL)
@@ -246,9 +247,16 @@ static uint32_t pack_bits(uint8_t *bits, const uint8_t *bytes, uint32_t count, b
     return others;
 }
 
-static inline int64_t days_of(uint32_t date)
+/* calendar_days for a packed date, in unsigned 32-bit steps that vectorize. The year is raised by
+ * one era to keep it positive. */
+static inline int32_t days_of(uint32_t date)
 {
-    return date == 0 ? 0 : calendar_days(date >> 9, date >> 5 & 15, date & 31);
+    uint32_t month = date >> 5 & 15, is_early = month <= 2;
+    uint32_t year = (date >> 9) + 400 - is_early, centuries = year / 100;
+    uint32_t day_of_year = (979 * (month + 12 * is_early) - 2919) / 32 + (date & 31) - 1;
+    uint32_t days = year * 365 + year / 4 - centuries + centuries / 4 + day_of_year;
+
+    return date == 0 ? 0 : (int32_t)(days - CALENDAR_ERA_DAYS - CALENDAR_EPOCH_DAY);
 }
 
 static int view_fixed(struct node *node, const struct vector *from, uint32_t begin, uint32_t rows,
@@ -269,13 +277,14 @@ static int view_fixed(struct node *node, const struct vector *from, uint32_t beg
         pack_bits(to, values, rows, true);
     } else if (node->type == NANOARROW_TYPE_DATE32) {
         for (uint32_t i = 0; i < rows; i++)
-            ((int32_t *)to)[i] = (int32_t)days_of(((const uint32_t *)values)[i]);
+            ((int32_t *)to)[i] = days_of(((const uint32_t *)values)[i]);
     } else if (node->type == NANOARROW_TYPE_TIMESTAMP) {
         for (uint32_t i = 0; i < rows; i++) {
             int64_t time = ((const int64_t *)values)[i];
 
-            ((int64_t *)to)[i] = days_of(type_datetime_date(time)) * SECONDS_PER_DAY * 1000000 +
-                                 (int64_t)type_datetime_us(time);
+            ((int64_t *)to)[i] =
+                (int64_t)days_of(type_datetime_date(time)) * SECONDS_PER_DAY * 1000000 +
+                (int64_t)type_datetime_us(time);
         }
     } else {
         for (uint32_t i = 0; i < rows; i++)
@@ -404,18 +413,47 @@ static int view_node(struct node *node, const struct vector *from, uint32_t begi
 
 /* ---- Messages ---- */
 
-static void append_message(struct arrow_writer *w, ArrowErrorCode encoded, struct buf *out)
+static bool finish_header(struct arrow_writer *w, ArrowErrorCode encoded, struct buf *out)
 {
+    w->header.size_bytes = 0;
     if (encoded != 0 || ArrowIpcEncoderFinalizeBuffer(&w->encoder, true, &w->header) != 0)
         out->err = TG_NOMEM;
-    buf_append(out, w->header.data, (size_t)w->header.size_bytes);
-    buf_append(out, w->body.data, (size_t)w->body.size_bytes);
-    w->header.size_bytes = w->body.size_bytes = 0;
+    return out->err == 0;
 }
 
 void arrow_writer_schema(struct arrow_writer *w, struct buf *out)
 {
-    append_message(w, ArrowIpcEncoderEncodeSchema(&w->encoder, &w->schema, NULL), out);
+    if (finish_header(w, ArrowIpcEncoderEncodeSchema(&w->encoder, &w->schema, NULL), out))
+        buf_append(out, w->header.data, (size_t)w->header.size_bytes);
+}
+
+static void measure(const struct ArrowArrayView *view, size_t *header, size_t *body)
+{
+    *header += HEADER_ENTRY_BYTES * (size_t)(1 + view->array->n_buffers);
+    for (int64_t i = 0; i < view->array->n_buffers; i++)
+        *body += ((size_t)view->buffer_views[i].size_bytes + 7) / 8 * 8;
+    for (int64_t i = 0; i < view->n_children; i++)
+        measure(view->children[i], header, body);
+}
+
+/* nanoarrow encodes the body before the header that precedes it. To save a copy, the body goes
+ * straight to its place after the largest possible header, and the header is padded to that size. */
+static void append_batch(struct arrow_writer *w, struct buf *out)
+{
+    size_t header = HEADER_FIXED_BYTES, bytes = 0;
+
+    measure(&w->view, &header, &bytes);
+    uint8_t *to = buf_extend(out, header + bytes);
+    if (to == NULL)
+        return;
+    struct ArrowBuffer body = {.data = to + header, .capacity_bytes = (int64_t)bytes};
+    if (!finish_header(
+            w, ArrowIpcEncoderEncodeSimpleRecordBatch(&w->encoder, &w->view, &body, NULL), out))
+        return;
+    TG_CHECK((size_t)w->header.size_bytes <= header && (size_t)body.size_bytes == bytes);
+    memset(to, 0, header);
+    memcpy(to, w->header.data, (size_t)w->header.size_bytes);
+    store_u32le(to + 4, (uint32_t)header - 8);
 }
 
 void arrow_writer_batch(struct arrow_writer *w, const struct vector *columns, uint32_t begin,
@@ -434,8 +472,7 @@ void arrow_writer_batch(struct arrow_writer *w, const struct vector *columns, ui
             out->err = view_node(node, &node->split, 0, rows, w->view.children[i]);
     }
     if (out->err == 0)
-        append_message(
-            w, ArrowIpcEncoderEncodeSimpleRecordBatch(&w->encoder, &w->view, &w->body, NULL), out);
+        append_batch(w, out);
 }
 
 void arrow_writer_end(struct buf *out)

@@ -51,6 +51,8 @@ static void http_connection_on_closed(void *data)
     buf_close(&connection->in);
     buf_close(&connection->out);
     buf_close(&connection->writing);
+    buf_close(&connection->taken);
+    buf_close(&connection->writing_taken);
     free(connection);
     http_server_maybe_closed(server);
 }
@@ -123,17 +125,18 @@ static void http_connection_on_written(void *data, int status)
 {
     struct http_connection *connection = data;
     buf_close(&connection->writing);
+    buf_close(&connection->writing_taken);
     if (status != 0)
         http_connection_close(connection);
     else
         http_connection_wake(connection);
 }
 
-static int http_connection_write(struct http_connection *connection, void *bytes, size_t len)
+static int http_connection_write(struct http_connection *connection, uv_buf_t *bufs, unsigned count)
 {
     connection->progress_ms = http_connection_now(connection);
     connection->last_unsent = 0;
-    return stream_write_now(&connection->stream, &(uv_buf_t){.base = bytes, .len = len}, 1);
+    return stream_write_now(&connection->stream, bufs, count);
 }
 
 static void http_connection_flush(struct http_connection *connection)
@@ -147,21 +150,27 @@ static void http_connection_flush(struct http_connection *connection)
     }
     if (out->len == 0)
         return;
-    if (connection->probed) {
-        buf_consume(out, 1);
-        connection->probed = false;
-    }
-    int rc = http_connection_write(connection, out->data, out->len);
+    struct buf *taken = &connection->taken;
+    size_t sent = connection->probed ? 1 : 0;
+    size_t split = taken->len > 0 ? connection->taken_at : out->len;
+    uv_buf_t bufs[] = {{.base = (char *)out->data + sent, .len = split - sent},
+                       {.base = (char *)taken->data, .len = taken->len},
+                       {.base = (char *)out->data + split, .len = out->len - split}};
+    connection->probed = false;
+    int rc = http_connection_write(connection, bufs, taken->len > 0 ? 3 : 1);
     if (rc < 0) {
         http_connection_close(connection);
     } else if (rc == STREAM_PENDING) {
         connection->writing = *out;
+        connection->writing_taken = *taken;
         buf_init(out);
+        buf_init(taken);
     } else if (out->capacity > HTTP_OUT_KEEP_BYTES) {
         buf_close(out);
     } else {
         buf_clear(out);
     }
+    buf_close(taken);
 }
 
 /* ---- reading ---- */
@@ -502,7 +511,8 @@ static void http_connection_probe(struct http_connection *connection, uint64_t n
     if (now_ms >= connection->probe_at_ms && !connection->probed &&
         connection->exchange->has_sink && !connection->exchange->responded &&
         connection->out.len == 0 && !connection->stream.writing)
-        connection->probed = http_connection_write(connection, &first, 1) >= 0;
+        connection->probed =
+            http_connection_write(connection, &(uv_buf_t){.base = &first, .len = 1}, 1) >= 0;
 }
 
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)

@@ -230,9 +230,12 @@ static void http_exchange_send_buffered(struct http_exchange *exchange)
     buf_close(body);
 }
 
-void http_exchange_stream_write(struct http_exchange *exchange, const void *bytes, size_t len)
+/* `owner` is NULL, or a buffer that holds exactly these bytes. */
+static void http_exchange_write_chunk(struct http_exchange *exchange, const void *bytes, size_t len,
+                                      struct buf *owner)
 {
-    struct buf *out = &exchange->connection->out;
+    struct http_connection *connection = exchange->connection;
+    struct buf *out = &connection->out;
     if (exchange->buffering) {
         http_exchange_buffer(exchange, bytes, len);
         return;
@@ -240,13 +243,29 @@ void http_exchange_stream_write(struct http_exchange *exchange, const void *byte
     if (!http_exchange_is_streaming(exchange) || len == 0 || exchange->head_only)
         return;
     http_response_write_chunk_size(out, len);
-    buf_append(out, bytes, len);
+    if (owner != NULL && connection->taken.len == 0) {
+        connection->taken = *owner;
+        connection->taken_at = out->len;
+        buf_init(owner);
+    } else {
+        buf_append(out, bytes, len);
+    }
     buf_append_str(out, "\r\n");
     if (http_exchange_stream_full(exchange))
         exchange->was_full = true;
     if (out->len > HTTP_OUT_BYTES_MAX)
         exchange->reset_requested = true;
     http_connection_wake(exchange->connection);
+}
+
+void http_exchange_stream_write(struct http_exchange *exchange, const void *bytes, size_t len)
+{
+    http_exchange_write_chunk(exchange, bytes, len, NULL);
+}
+
+void http_exchange_stream_take(struct http_exchange *exchange, struct buf *bytes)
+{
+    http_exchange_write_chunk(exchange, bytes->data, bytes->len, bytes);
 }
 
 bool http_exchange_stream_full(const struct http_exchange *exchange)

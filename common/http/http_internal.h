@@ -82,11 +82,13 @@ struct http_connection {
     enum http_connection_state state;
     struct http_exchange *exchange;
     struct http_head_scan scan;
-    struct buf in;      /* received but not yet processed */
-    struct slice rest;  /* input following the bytes being processed */
-    bool handling;      /* input is being processed; `rest` is valid */
-    struct buf out;     /* queued in this turn */
-    struct buf writing; /* passed to the stream */
+    struct buf in;     /* received but not yet processed */
+    struct slice rest; /* input following the bytes being processed */
+    bool handling;     /* input is being processed; `rest` is valid */
+    struct buf out;    /* queued in this turn */
+    struct buf taken;  /* from http_exchange_stream_take; belongs at offset taken_at of `out` */
+    size_t taken_at;
+    struct buf writing, writing_taken; /* passed to the stream */
     bool on_plain_port;
     bool detected;        /* it is known whether the client uses TLS */
     bool peer_ended;      /* the client shut down its write side */
@@ -137,7 +139,7 @@ static inline void http_connection_wake(struct http_connection *connection)
 /* Bytes not yet written to the socket. */
 static inline size_t http_connection_unsent(const struct http_connection *connection)
 {
-    return connection->out.len + stream_unsent(&connection->stream);
+    return connection->out.len + connection->taken.len + stream_unsent(&connection->stream);
 }
 
 /* The data pointer is never NULL, so pointer arithmetic on it is defined. */

@@ -163,6 +163,8 @@ void http_exchange_stream_begin(struct http_exchange *exchange, int status,
                                 const char *content_type, const char *headers,
                                 void (*on_drain)(void *data), void *data);
 void http_exchange_stream_write(struct http_exchange *exchange, const void *bytes, size_t len);
+/* The same, but may take over the memory of `bytes` to save a copy. The caller still closes it. */
+void http_exchange_stream_take(struct http_exchange *exchange, struct buf *bytes);
 bool http_exchange_stream_full(const struct http_exchange *exchange);
 void http_exchange_stream_end(struct http_exchange *exchange);
 void http_exchange_stream_abort(struct http_exchange *exchange);

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/cond.h"
@@ -22,14 +23,14 @@ struct chunk {
     enum chunk_kind kind;
     int status;
     struct buf text;
+    struct chunk *next;
 };
 
 struct read_stream {
     struct loop *loop;
-    struct http_exchange *exchange; /* loop only; NULL once closed */
-    bool begun;                     /* loop only */
-    struct buf pending;             /* loop only */
-    bool ended;                     /* loop only; pending holds the end of the response */
+    struct http_exchange *exchange;               /* loop only; NULL once closed */
+    bool begun;                                   /* loop only */
+    struct chunk *pending;                        /* loop only */
     bool (*on_blocked)(void *data, bool blocked); /* worker only */
     void *blocked_data;
     char headers[HEADERS_BYTES];
@@ -41,13 +42,28 @@ struct read_stream {
     size_t unsent;
 };
 
+static void free_chunk(struct chunk *chunk)
+{
+    buf_close(&chunk->text);
+    free(chunk);
+}
+
+static struct chunk *take_pending(struct read_stream *s)
+{
+    struct chunk *chunk = s->pending;
+
+    s->pending = chunk->next;
+    return chunk;
+}
+
 static void release(struct read_stream *s)
 {
     if (atomic_fetch_sub(&s->refcount, 1) != 1)
         return;
     pthread_cond_destroy(&s->progress);
     pthread_mutex_destroy(&s->lock);
-    buf_close(&s->pending);
+    while (s->pending != NULL)
+        free_chunk(take_pending(s));
     free(s);
 }
 
@@ -109,53 +125,28 @@ void read_stream_headers(struct read_stream *stream, const char *content_type, c
 /* ---- Event loop side ---- */
 
 /* Writes pending output if the exchange has space, and ends the response after the last of it. */
-static void pump(struct read_stream *s)
+static void pump(void *data)
 {
-    size_t bytes = s->pending.len;
+    struct read_stream *s = data;
 
-    if (s->exchange == NULL || http_exchange_stream_full(s->exchange))
-        return;
-    if (bytes > 0) {
-        http_exchange_stream_write(s->exchange, s->pending.data, bytes);
-        buf_clear(&s->pending);
-        mark_sent(s, bytes);
+    while (s->pending != NULL && s->exchange != NULL && !http_exchange_stream_full(s->exchange)) {
+        struct chunk *chunk = take_pending(s);
+
+        mark_sent(s, chunk->text.len);
+        http_exchange_stream_take(s->exchange, &chunk->text);
+        if (chunk->kind == CHUNK_END)
+            http_exchange_stream_end(s->exchange);
+        free_chunk(chunk);
     }
-    if (s->ended)
-        http_exchange_stream_end(s->exchange);
 }
 
-static void on_drain(void *data)
+static void queue_chunk(struct read_stream *s, struct chunk *chunk)
 {
-    pump(data);
-}
-
-static void write_text(struct read_stream *s, struct buf *text)
-{
-    size_t bytes = text->len;
-
     if (!s->begun)
-        http_exchange_stream_begin(s->exchange, 200, s->content_type, s->headers, on_drain, s);
+        http_exchange_stream_begin(s->exchange, 200, s->content_type, s->headers, pump, s);
     s->begun = true;
-    if (s->pending.len == 0 && !s->ended && !http_exchange_stream_full(s->exchange)) {
-        http_exchange_stream_write(s->exchange, text->data, bytes);
-        mark_sent(s, bytes);
-        return;
-    }
-    buf_append(&s->pending, text->data, bytes);
-    if (s->pending.err != 0) /* a response with a gap must not look complete */
-        http_exchange_stream_abort(s->exchange);
-    else
-        pump(s);
-}
-
-static void end(struct read_stream *s, struct buf *text)
-{
-    if (!s->begun) {
-        http_exchange_respond(s->exchange, 200, s->content_type, s->headers, text->data, text->len);
-        return;
-    }
-    s->ended = true;
-    write_text(s, text);
+    LL_APPEND(s->pending, chunk);
+    pump(s);
 }
 
 static void fail(struct read_stream *s, const struct chunk *chunk)
@@ -171,19 +162,23 @@ static void on_chunk(struct loop_call *post)
 {
     struct chunk *chunk = post->data;
     struct read_stream *s = chunk->stream;
+    const enum chunk_kind kind = chunk->kind;
 
-    if (s->exchange == NULL)
+    if (s->exchange == NULL) {
         mark_sent(s, chunk->text.len);
-    else if (chunk->kind == CHUNK_TEXT)
-        write_text(s, &chunk->text);
-    else if (chunk->kind == CHUNK_END)
-        end(s, &chunk->text);
-    else
+    } else if (kind == CHUNK_FAIL) {
         fail(s, chunk);
-    if (chunk->kind != CHUNK_TEXT)
+    } else if (kind == CHUNK_END && !s->begun) {
+        http_exchange_respond(s->exchange, 200, s->content_type, s->headers, chunk->text.data,
+                              chunk->text.len);
+    } else {
+        queue_chunk(s, chunk);
+        chunk = NULL;
+    }
+    if (chunk != NULL)
+        free_chunk(chunk);
+    if (kind != CHUNK_TEXT)
         release(s);
-    buf_close(&chunk->text);
-    free(chunk);
 }
 
 /* ---- Worker side ---- */

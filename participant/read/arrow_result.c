@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Large batches are encoded as they are; small ones are copied together first. */
+/* Small batches are copied together, and large ones are split. With batches of a megabyte, a Python
+ * client spends most of its time in page faults, because malloc returns each one to the kernel. */
 #include "participant/read/arrow_result.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
-enum { BATCH_BYTES_MIN = 128 * 1024 };
+enum { BATCH_BYTES_MIN = 128 * 1024, BATCH_BYTES_MAX = 256 * 1024 /* as vectors, approximately */ };
 
 int arrow_result_open(struct arrow_result *r, const struct result_column *columns, uint32_t count,
                       struct buf *out)
@@ -28,13 +30,13 @@ void arrow_result_close(struct arrow_result *r)
     *r = (struct arrow_result){0};
 }
 
-static bool is_large(const struct vector *columns, uint32_t count)
+static size_t bytes_of(const struct vector *columns, uint32_t count)
 {
     size_t bytes = 0;
 
     for (const struct vector *v = columns; v < columns + count; v++)
         bytes += v->bytes_len + v->rows * (v->width > 0 ? v->width : sizeof *v->ends);
-    return bytes >= BATCH_BYTES_MIN;
+    return bytes;
 }
 
 static void write_pending(struct arrow_result *r)
@@ -46,15 +48,20 @@ static void write_pending(struct arrow_result *r)
 
 void arrow_result_appended(struct arrow_result *r)
 {
-    if (is_large(r->pending, r->column_count))
+    if (bytes_of(r->pending, r->column_count) >= BATCH_BYTES_MIN)
         write_pending(r);
 }
 
 void arrow_result_add(struct arrow_result *r, const struct vector *columns, uint32_t rows)
 {
-    if (is_large(columns, r->column_count)) {
+    size_t bytes = bytes_of(columns, r->column_count);
+
+    if (bytes >= BATCH_BYTES_MIN) {
+        uint32_t step = (uint32_t)howmany(rows, howmany(bytes, BATCH_BYTES_MAX));
+
         write_pending(r);
-        arrow_writer_batch(r->writer, columns, 0, rows, r->out);
+        for (uint32_t at = 0; at < rows; at += step)
+            arrow_writer_batch(r->writer, columns, at, MIN(step, rows - at), r->out);
         return;
     }
     for (uint32_t i = 0; i < r->column_count && r->out->err == 0; i++)

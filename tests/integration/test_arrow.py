@@ -105,6 +105,13 @@ def test_every_type_in_both_directions(c):
     assert c.scan("copy") == c.scan("t")
 
 
+def test_dates_of_all_years(c):
+    c.create_table("t", "d DATE")
+    days = pa.table({"d": pa.array(range(-719528, 2932897, 29), pa.date32())})
+    c.load_ok("t", stream(days), ARROW)
+    assert read(c, "t/_scan?order=key") == days
+
+
 def test_feed_and_deleted_rows(c):
     c.sql(
         "CREATE TABLE d.t (k INT NOT NULL, `a b` STRING, v ARRAY<INT>) UNIQUE KEY(k) PARTITION BY "
