@@ -35,7 +35,8 @@ tidegate_module(common/source USES common/model)
 tidegate_module(common/dml   USES common/expr common/proto)
 # At -O2, gcc vectorizes only loops of known length.
 set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
-                            common/arrow/arrow_writer.c
+                            common/arrow/arrow_writer.c common/model/block_decode.c
+                            common/model/vector.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)

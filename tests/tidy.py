@@ -34,7 +34,7 @@ LIBRARY_HEADERS = {
     "raft": "dep_raft",
     "sodium.h": "dep_sodium",
     "uv.h": "dep_uv",
-    "xxhash.h": "dep_xxhash",
+    "xxh": "dep_xxhash",
     "yyjson.h": "dep_yyjson",
     "zlib.h": "dep_zlib",
 }

@@ -8,9 +8,17 @@
 
 #include "common/base/check.h"
 
+/* The same hash with the widest instructions of the CPU. Scans checksum every block that they read. */
+#if defined(__x86_64__) && __has_include(<xxh_x86dispatch.h>)
+#define XXH_DISPATCH_DISABLE_REPLACE
+#include <xxh_x86dispatch.h>
+#else
+#define XXH3_64bits_dispatch XXH3_64bits
+#endif
+
 uint64_t checksum64(const void *data, size_t len)
 {
-    return XXH3_64bits(data, len);
+    return XXH3_64bits_dispatch(data, len);
 }
 
 uint64_t checksum64_named(const void *name, size_t name_len, const void *data, size_t len)

@@ -96,6 +96,18 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t count)
     return more;
 }
 
+/* Order shows in the order of groups, and in the rounding of floating-point sums. */
+static bool ignores_order(const struct run *r)
+{
+    for (uint32_t i = 0; i < r->plan.aggregate_count; i++) {
+        const uint8_t kind = r->plan.aggregates[i].input.kind;
+
+        if (kind == TYPE_FLOAT || kind == TYPE_DOUBLE)
+            return false;
+    }
+    return r->plan.is_grouped && r->select->group_by.count == 0;
+}
+
 static void read_table(struct run *r, const struct dml_table *table)
 {
     const struct select_plan *plan = &r->plan;
@@ -107,6 +119,7 @@ static void read_table(struct run *r, const struct dml_table *table)
                                   .columns = (const void *)first->sources.data,
                                   .limit = needs_all ? DML_NO_LIMIT : plan->sorter.limit,
                                   .combines_rows = needs_all,
+                                  .any_order = ignores_order(r),
                                   .rows = add_rows,
                                   .data = r};
 

@@ -16,6 +16,8 @@ struct dml_scan {
     const uint32_t *columns;         /* indexes of those that are needed */
     uint64_t limit;                  /* rows that suffice, or DML_NO_LIMIT */
     bool combines_rows;              /* it groups or sorts them, or removes duplicates */
+    bool
+        any_order; /* of the rows gives the same result; threads may then take turns to call `rows` */
     /* `columns` is indexed like the table's. Returns false to end the scan. */
     bool (*rows)(void *data, const struct vector *columns, uint32_t count);
     void *data;

@@ -2,6 +2,7 @@
 /* Comparisons, three-valued logic and conditionals. */
 #include <math.h>
 
+#include "common/base/endian.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 
@@ -65,6 +66,24 @@ static bool as_stored(const struct expr *column, const struct expr *constant, st
                 out[i] = (x[i] <= (constant)) != negate; \
     } while (0)
 
+/* Compares the length and the first word without a branch, relying on the padding of vectors. */
+static void equal_to_text(const struct vector from, struct slice text, bool negate,
+                          uint8_t *restrict out, uint32_t rows)
+{
+    uint64_t prefix = 0, mask = 0;
+
+    for (size_t i = 0; i < text.len && i < sizeof prefix; i++) {
+        prefix |= (uint64_t)text.data[i] << 8 * i;
+        mask |= UINT64_C(0xFF) << 8 * i;
+    }
+    for (uint32_t i = 0, begin = 0; i < rows; begin = from.ends[i++])
+        out[i] = ((((load_u64le(from.bytes + begin) & mask) ^ prefix) |
+                   ((from.ends[i] - begin) ^ text.len)) == 0) != negate;
+    for (uint32_t i = 0; text.len > sizeof prefix && i < rows; i++)
+        if (out[i] != negate)
+            out[i] = slice_equal(vector_bytes(&from, i), text) != negate;
+}
+
 static void compare_to_constant(const struct expr *column, const struct expr_value c,
                                 int64_t variant, uint8_t *restrict out, uint32_t rows)
 {
@@ -96,11 +115,11 @@ static void compare_to_constant(const struct expr *column, const struct expr_val
         COMPARE_ALL(double, c.f);
         break;
     case LAYOUT_BYTES:
-        for (uint32_t i = 0; i < rows; i++) {
-            const struct slice s = vector_bytes(from, i);
-            out[i] = (accepted == EQUAL ? s.len == c.s.len && slice_equal(s, c.s)
-                                        : slice_compare(s, c.s) < (accepted != LESS)) != negate;
-        }
+        if (accepted == EQUAL)
+            equal_to_text(*from, c.s, negate, out, rows);
+        else
+            for (uint32_t i = 0; i < rows; i++)
+                out[i] = (slice_compare(vector_bytes(from, i), c.s) < (accepted != LESS)) != negate;
         break;
     }
 }
@@ -172,7 +191,7 @@ static void and_or(struct expr *e, uint32_t rows)
     uint8_t *restrict out = e->result.fixed, *restrict states = e->result.nulls;
 
     for (size_t i = 0; i < rows; i++)
-        out[i] = a.fixed[i] + b.fixed[i] + decisive >= 2;
+        out[i] = (uint8_t)(a.fixed[i] + b.fixed[i] + decisive) >= 2;
     e->result.has_nulls = a.has_nulls || b.has_nulls;
     for (uint32_t i = 0; (a.has_nulls || b.has_nulls) && i < rows; i++) {
         const uint8_t x = expr_state_at(&a, i), y = expr_state_at(&b, i);

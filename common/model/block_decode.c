@@ -139,10 +139,10 @@ static uint32_t block_decode_runs(struct block_decoder *decoder, struct cursor *
             /* Short runs always store eight values; the next run overwrites the excess. */        \
             if (length <= 8 && rows - at >= 8) {                                                   \
                 for (int i = 0; i < 8; i++)                                                        \
-                    to[at + (uint32_t)i] = value;                                                  \
+                    (to + at)[i] = value;                                                          \
             } else {                                                                               \
                 for (uint32_t i = 0; i < length; i++)                                              \
-                    to[at + i] = value;                                                            \
+                    (to + at)[i] = value;                                                          \
             }                                                                                      \
             at += length;                                                                          \
         }                                                                                          \

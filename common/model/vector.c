@@ -191,12 +191,13 @@ int vector_append_row(struct vector *vector, const struct vector *from, uint32_t
 /* A loop for each width: the compiler turns the constant-size copies into single moves. */
 #define GATHER(width)                    \
     for (uint32_t i = 0; i < count; i++) \
-    memcpy(to + (size_t)i * (width), from->fixed + (size_t)order[i] * (width), (width))
+    memcpy(to + (size_t)i * (width), values + (size_t)order[i] * (width), (width))
 
 static void gather_fixed(struct vector *vector, const struct vector *from, const uint32_t *order,
                          uint32_t count)
 {
     uint8_t *to = vector->fixed + (size_t)vector->rows * vector->width;
+    const uint8_t *values = from->fixed;
     switch (vector->width) {
     case 1:
         GATHER(1);
@@ -291,8 +292,9 @@ int vector_append_range(struct vector *vector, const struct vector *from, uint32
         uint32_t shift = (uint32_t)vector->bytes_len - from_byte;
         if (bytes > 0)
             memcpy(vector->bytes + vector->bytes_len, from->bytes + from_byte, bytes);
-        for (uint32_t i = 0; i < count; i++)
-            vector->ends[vector->rows + i] = from->ends[begin + i] + shift;
+        uint32_t *ends = vector->ends + vector->rows;
+        for (size_t i = 0; i < count; i++)
+            ends[i] = from->ends[begin + i] + shift;
         vector->bytes_len += bytes;
     }
     if (from->has_nulls)

@@ -216,13 +216,27 @@ static bool excludes_merged(void *data, const struct rowset_meta *meta, uint32_t
     return scan_plan_excludes(&s->plan, meta, block, s->request.schema.key_model == KEY_DUPLICATE);
 }
 
+/* Lists the indexes of the nonzero bytes, without a branch for each. Returns their number. */
+static uint32_t list_nonzero(const uint8_t *bytes, uint32_t count, uint32_t *restrict indexes)
+{
+    uint32_t found = 0;
+
+#pragma GCC unroll 8
+    for (uint32_t i = 0; i < count; i++) {
+        indexes[found] = i;
+        found += bytes[i] != 0;
+    }
+    return found;
+}
+
 static int select_matches(struct tablet_scan *s, const struct vector *result, struct tg_errmsg *msg)
 {
     struct stream *m = &s->merged;
     const uint8_t *deleted = s->all_deletes ? m->vectors[s->delete_sign].fixed : NULL;
-    uint32_t count = 0;
+    const bool is_plain = deleted == NULL && !result->has_nulls;
+    uint32_t count = is_plain ? list_nonzero(result->fixed, m->rows, m->selected) : 0;
 
-    for (uint32_t row = 0, rows = m->rows; row < rows; row++) {
+    for (uint32_t row = 0, rows = m->rows; !is_plain && row < rows; row++) {
         bool is_delete = deleted != NULL && deleted[row] != 0;
 
         if ((expr_state_at(result, row) & EXPR_FAULTS) && !is_delete)

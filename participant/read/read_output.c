@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "participant/read/arrow_result.h"
+#include "participant/read/parallel_read.h"
 
 enum { SMALL_READ_ROWS = 65536 };
 
@@ -99,7 +100,8 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .stop = out->sink->stop,
     };
 
-    int err = table_reader_run(context, &read, write_rows, out, msg);
+    int err = request->parallel ? parallel_read_run(context, &read, write_rows, out, msg)
+                                : table_reader_run(context, &read, write_rows, out, msg);
 
     if (err == TG_LIMIT && out->overflow != NULL)
         *out->overflow = true;

@@ -50,6 +50,7 @@ struct read_request {
     bool ignore_indexes;
     bool explain; /* return statistics instead of the rows */
     bool in_key_order;
+    bool parallel; /* see parallel_read.h */
     bool include_deleted;
     /* Everything that later loads and reads depend on: rows past their TTL, the hidden sequence
      * column and its tombstones. */

@@ -29,6 +29,7 @@ struct table_reader_context {
     struct tablet_set *tablets;
     struct peer_clients *peers; /* if NULL, a read that needs a peer fails with TG_UNREACHABLE */
     const struct node_identity *identity;
+    struct thread_pool *helpers; /* for parallel_read.h; may be NULL */
 };
 
 /* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */

@@ -401,6 +401,12 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
 {
     version_t version = run->version;
     bool history = run->hidden[RUN_SUPERSEDED].rows > 0;
+    uint32_t versions = (uint32_t)block_find(&run->bytes, COLUMN_ID_VERSION);
+    union type_value oldest, newest;
+
+    if (!history && block_column_range(&run->bytes, versions, &oldest, &newest) &&
+        (version_t)newest.i64 <= version)
+        return 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
     uint32_t count = 0;
     int err = 0;

@@ -84,6 +84,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
                                          .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
                                          .where.root = scan->select->where,
                                          .now_us = ctx->env.now_us,
+                                         .parallel = scan->any_order,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
     struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view), false};

@@ -2,6 +2,7 @@
 /* Connects a statement's cursor to the fetches of a coordinator. */
 #include "participant/sql/sql_service.h"
 
+#include <sched.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -219,9 +220,17 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
 
 /* ---- Lifecycle ---- */
 
+static unsigned usable_cpus(void)
+{
+    cpu_set_t cpus;
+
+    return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
+}
+
 int sql_service_open(const struct sql_resources *node, unsigned threads,
                      struct sql_service **service)
 {
+    const struct thread_pool_options helpers = {.threads_max = usable_cpus() - 1};
     struct sql_service *s = calloc(1, sizeof *s);
 
     if (s == NULL || sql_cursor_pool_open(threads, WAITING_THREADS_MAX, &s->pool) != 0) {
@@ -229,6 +238,10 @@ int sql_service_open(const struct sql_resources *node, unsigned threads,
         return TG_NOMEM;
     }
     s->node = *node;
+    if (helpers.threads_max > 0 && thread_pool_open(&helpers, &s->node.reader.helpers) != 0) {
+        sql_service_close(s);
+        return TG_NOMEM;
+    }
     *service = s;
     return 0;
 }
@@ -244,6 +257,7 @@ void sql_service_stop(struct sql_service *service)
 void sql_service_close(struct sql_service *service)
 {
     thread_pool_close(service->pool);
+    thread_pool_close(service->node.reader.helpers);
     free(service);
 }
 
