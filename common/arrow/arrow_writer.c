@@ -76,11 +76,12 @@ static bool set_type(struct ArrowSchema *schema, enum ArrowType type, const stru
 static bool add_node(struct arrow_writer *w, const struct type_node *tree, const char *name,
                      enum arrow_mapping mapping, struct ArrowSchema *schema)
 {
+    const struct column_type offset = {.kind = TYPE_INT};
     struct node *node = &w->nodes[w->node_count++];
 
     node->type = arrow_type_of(tree->type, mapping);
     node->size = tree->size;
-    vector_init(&node->split, tree->size > 1 ? (struct column_type){.kind = TYPE_INT} : tree->type);
+    vector_init(&node->split, tree->size > 1 ? offset : tree->type);
     vector_init(&node->text, (struct column_type){.kind = TYPE_STRING});
     if (!set_type(schema, node->type, tree) ||
         (name[0] != 0 && ArrowSchemaSetName(schema, name) != 0))
