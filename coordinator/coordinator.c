@@ -132,6 +132,9 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
     c->dispatch.peer_status = peer_watch_table(c->peer_watch);
     c->dispatch.health = &c->health;
     c->dispatch.clock = clock;
+    if (err == 0)
+        c->dispatch.jobs = job_daemon_open(consensus, rpc_participants_calls(c->participants),
+                                           &c->health, clock, random_system());
     c->dispatch.waits = &c->waits;
     c->dispatch.publisher = c->publisher;
     c->dispatch.repairs = c->repairer;

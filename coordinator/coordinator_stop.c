@@ -57,11 +57,13 @@ static void close_raft(struct coordinator *c)
     compare_daemon_reset(&c->comparer);
     repair_daemon_close(c->repairer);
     members_daemon_close(c->members);
+    job_daemon_close(c->dispatch.jobs);
     clean_daemon_close(c->cleaner);
     move_daemon_close(c->mover);
     txn_manager_close(c->txns);
     c->publisher = NULL;
     c->repairer = NULL;
+    c->dispatch.jobs = NULL;
     c->cleaner = NULL;
     c->mover = NULL;
     c->txns = NULL;

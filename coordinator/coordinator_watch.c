@@ -202,6 +202,8 @@ void coordinator_watch_tick(void *data)
     }
     if (c->timeline != NULL)
         timeline_daemon_run(c->timeline);
+    if (c->dispatch.jobs != NULL)
+        job_daemon_run(c->dispatch.jobs);
     if (c->cleaner != NULL)
         clean_daemon_run(c->cleaner);
     if (c->mover != NULL)

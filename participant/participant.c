@@ -59,6 +59,7 @@ struct participant {
     struct indexer *indexer;
     struct rebucketer rebucketer;
     struct tablet_reader_pool *readers;
+    struct task_service *tasks;
     struct sql_service *sql;
     struct dml_memory sql_memory;
     struct thrift_server *thrift; /* NULL if the port is off */
@@ -350,6 +351,14 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
     return api_load_open(&options, &p->api.load, msg);
 }
 
+static int open_tasks(struct participant *p, struct tg_errmsg *msg)
+{
+    struct task_source sources[2] = {{0}};
+
+    int err = task_service_open(api_load_context(p->api.load), sources, &p->tasks);
+    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+}
+
 static int open_sql(struct participant *p, struct tg_errmsg *msg)
 {
     const struct sql_resources resources = {.loop = p->loop,
@@ -559,6 +568,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .loads = api_load_context(p->api.load),
         .reads = p->api.read,
         .sql = p->sql,
+        .tasks = p->tasks,
         .loop = p->loop,
         .clock = clock_system(),
         .store = p->store,
@@ -607,9 +617,9 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     memcpy(options.public_http, p->options->public_http, sizeof options.public_http);
     options.public_https =
         options.public_http[0] != '\0' ? p->options->public_https : p->tls != NULL;
-    api_load_set_address(p->api.load,
-                         options.public_http[0] != '\0' ? options.public_http : options.http,
-                         options.public_https);
+    const char *address = options.public_http[0] != '\0' ? options.public_http : options.http;
+    api_load_set_address(p->api.load, address, options.public_https);
+    task_service_set_address(p->tasks, address, options.public_https);
     memcpy(record.node_uuid, identity.node_uuid, sizeof record.node_uuid);
     memcpy(record.cluster_uuid, identity.cluster_uuid, sizeof record.cluster_uuid);
     record.node = identity.node;
@@ -645,6 +655,7 @@ static void close_workers(struct loop_work *work)
 {
     struct participant *p = work->data;
 
+    task_service_close(p->tasks);
     sql_service_close(p->sql);
     thread_pool_close(p->api.connectors.pool);
     api_load_close(p->api.load);
@@ -691,6 +702,7 @@ static void stop(void *data)
         loop_timer_close(p->clock_timer);
     p->clock_timer = NULL;
     log_info("participant", "stopping");
+    task_service_stop(p->tasks);
     sql_service_stop(p->sql);
     thrift_server_close(p->thrift);
     live_requests_stop_all(p->requests);
@@ -740,6 +752,8 @@ int participant_run(const struct participant_options *options)
         err = open_load(&p, &msg);
     if (err == 0)
         err = open_sql(&p, &msg);
+    if (err == 0)
+        err = open_tasks(&p, &msg);
     p.api.coordinators = p.coordinators;
     p.api.loop = p.loop;
     p.api.tablets = p.tablets;

@@ -396,6 +396,16 @@ static void free_record(const struct record_layout *layout, char *record)
     }
 }
 
+void record_copy(record_type *type, const void *from, void *to)
+{
+    struct buf bytes = BUF_INIT;
+    record_encode(type, from, &bytes);
+    int err = bytes.err != 0 ? bytes.err : record_decode(type, buf_slice(&bytes), to);
+    TG_CHECK_MEMORY(err != TG_NOMEM);
+    TG_CHECK(err == 0);
+    buf_close(&bytes);
+}
+
 void record_close(record_type *type, void *record)
 {
     free_record(type(), record);

@@ -68,6 +68,9 @@ void record_read(record_type *type, struct cursor *cursor, void *record);
 /* The feature level that a reader needs: the highest of any nonzero SINCE field, or 0. */
 uint32_t record_level(record_type *type, const void *record);
 
+/* A deep copy of a valid record. Terminates the process if out of memory. */
+void record_copy(record_type *type, const void *from, void *to);
+
 /* Frees what the listed members own and zeroes the whole struct. */
 void record_close(record_type *type, void *record);
 

@@ -33,15 +33,10 @@ static uint8_t return_local(const struct time_zone *zone, __int128 unix_us, stru
     return return_time(unix_us + time_zone_offset(zone, seconds) * US_PER_SECOND, out);
 }
 
-/* A local time that is repeated or skipped uses the offset from before the transition. */
 static int64_t to_unix_us(const struct time_zone *zone, int64_t local_us)
 {
-    const int64_t local = calendar_floor_div(local_us, US_PER_SECOND);
-    const int32_t before = time_zone_offset(zone, local - SECONDS_PER_DAY);
-    const int32_t after = time_zone_offset(zone, local - before);
-
-    return local_us -
-           (time_zone_offset(zone, local - after) == after ? after : before) * US_PER_SECOND;
+    return local_us - time_zone_local_offset(zone, calendar_floor_div(local_us, US_PER_SECOND)) *
+                          US_PER_SECOND;
 }
 
 static void now_type(struct expr *e)

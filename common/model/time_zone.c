@@ -309,3 +309,11 @@ bool time_zone_repeats(const struct time_zone *zone, int64_t instant)
 
     return set_back > 0 && time_zone_offset(zone, instant - set_back) == before;
 }
+
+int32_t time_zone_local_offset(const struct time_zone *zone, int64_t local)
+{
+    const int32_t before = time_zone_offset(zone, local - SECONDS_PER_DAY);
+    const int32_t after = time_zone_offset(zone, local - before);
+
+    return time_zone_offset(zone, local - after) == after ? after : before;
+}

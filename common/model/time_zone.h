@@ -51,6 +51,8 @@ void time_zone_close(struct time_zone *zone);
 
 /* The offset in effect at an instant. A NULL zone is UTC. */
 int32_t time_zone_offset(const struct time_zone *zone, int64_t instant);
+/* The offset of a local time. One that is repeated or skipped has that from before the transition. */
+int32_t time_zone_local_offset(const struct time_zone *zone, int64_t local);
 /* Whether an earlier instant had the same local time, because clocks were just set back. */
 bool time_zone_repeats(const struct time_zone *zone, int64_t instant);
 

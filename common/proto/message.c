@@ -13,6 +13,7 @@
 #include "common/proto/msg_replicate.h"
 #include "common/proto/msg_sql.h"
 #include "common/proto/msg_status.h"
+#include "common/proto/msg_task.h"
 #include "common/proto/msg_txn.h"
 
 /* A record nested in a message. */
@@ -141,6 +142,17 @@ PART_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS);
 PART_DEFINE(publish_bind, PUBLISH_BIND_FIELDS, .validate = validate_publish_bind);
 MESSAGE_DEFINE(msg_publish, MSG_PUBLISH_FIELDS);
 MESSAGE_DEFINE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
+
+/* ---- msg_task.h ---- */
+
+static bool object_has_url(void *record)
+{
+    return ((struct job_object *)record)->url != NULL;
+}
+
+PART_DEFINE(job_object, JOB_OBJECT_FIELDS, .validate = object_has_url);
+MESSAGE_DEFINE(msg_task, MSG_TASK_FIELDS);
+MESSAGE_DEFINE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
 
 /* ---- msg_sql.h ---- */
 

@@ -7,6 +7,7 @@
 #include "common/base/checksum.h"
 #include "common/model/ids.h"
 #include "common/model/load_intent.h"
+#include "common/model/load_job.h"
 #include "common/model/partition.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
@@ -110,7 +111,8 @@ RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
     F(UINT(uint64_t), bytes)           /* received */                            \
     /* Only the tablets that received rows. */                                   \
     F(LIST(RECORD(load_report_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
-    F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated */
+    F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated */    \
+    F(ADDED(RECORD(job_batch)), batch)  /* of a Routine Load */
 MESSAGE_DECLARE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy

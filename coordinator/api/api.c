@@ -236,6 +236,7 @@ static void get_metrics(void *ctx, struct http_exchange *exchange, const struct 
     if (api->options.refresh_metrics != NULL)
         api->options.refresh_metrics(api->options.refresh_data);
     metrics_print(&out);
+    job_daemon_print_metrics(api->link->dispatch->jobs, &out);
     http_exchange_respond(exchange, 200, "text/plain;version=0.0.4;charset=utf-8", NULL, out.data,
                           out.len);
     buf_close(&out);

@@ -129,13 +129,15 @@ uint32_t command_timestamps(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
         return command->visible.count + 1;
+    if (command->type == COMMAND_LOAD_JOB_CONTROL)
+        return command->job_control.count + 1;
     if (command->type == COMMAND_LABELS_IMPORT)
         return command->labels.count + 1;
     if (command->type == COMMAND_TIMELINE_SUMMARIZE)
         return 2 * command->summarize.count + 1;
     if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
         command->type == COMMAND_HOLD_EXPIRE || command->type == COMMAND_INDEX_CHANGE ||
-        command->type == COMMAND_REBUCKET_STEP)
+        command->type == COMMAND_REBUCKET_STEP || command->type == COMMAND_LOAD_JOB_RETRY)
         return 2;
     return 1;
 }

@@ -20,6 +20,7 @@
 #include "common/proto/msg_txn.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/instant.h"
+#include "coordinator/state/load_jobs.h"
 #include "coordinator/state/request_key.h"
 
 enum {
@@ -240,9 +241,10 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(ADDED(RECORD(load_intent)), intent)
 
 /* LOAD_DONE records a load's seals, and precommits or commits a single-load transaction. */
-#define COMMAND_LOAD_DONE_FIELDS(F)                        \
-    F(INLINE_AS(msg_load_done, logged_load_done), message) \
-    F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */
+#define COMMAND_LOAD_DONE_FIELDS(F)                                                          \
+    F(INLINE_AS(msg_load_done, logged_load_done), message)                                   \
+    F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */ \
+    F(ADDED(RECORD(job_batch)), batch)  /* likewise */
 
 #define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
     F(INLINE(request_key), key)                                                       \
@@ -344,6 +346,34 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(node_id), node)     \
     F(UINT(uint64_t), placement_epoch) /* refused if the table's has changed */
 
+/* ---- Load jobs (see docs/jobs.md) ---- */
+
+/* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. */
+#define COMMAND_LOAD_JOB_FIELDS(F) \
+    F(INLINE(request_key), key)    \
+    F(RECORD(load_job), job)       \
+    F(UINT(uint64_t), label_free_until) /* as in TXN_BEGIN */
+
+/* LOAD_JOB_CONTROL is a user's PAUSE, RESUME, STOP or CANCEL. It skips jobs that have ended, unless all have. */
+#define COMMAND_JOB_CONTROL_FIELDS(F)                           \
+    F(INLINE(request_key), key)                                 \
+    F(RANGE(enum load_job_state, 0, LOAD_JOB_CANCELLED), state) \
+    F(ARRAY(UINT(uint64_t), count, LOAD_JOBS_MAX), jobs)
+
+/* The leader's commands. Each is refused unless the job is running in the batch's generation.
+ *
+ *     LOAD_JOB_POSITION  sets the offsets that a Routine Load lacks to `from`
+ *     LOAD_JOB_ADVANCE   adds a batch without rows to it
+ *     LOAD_JOB_RETRY     replaces the transaction of a Broker Load
+ *     LOAD_JOB_COMMIT    commits that transaction and finishes the job
+ *     LOAD_JOB_FAIL      pauses a Routine Load or cancels a Broker Load
+ *     LOAD_JOB_CANCEL    cancels either, even if it is paused */
+#define COMMAND_JOB_STEP_FIELDS(F)                                          \
+    F(RECORD(job_batch), batch)                                             \
+    F(CHARS(TG_ERRMSG_MAX), reason)                                         \
+    F(UINT(uint32_t), loads) /* that the transaction must have to commit */ \
+    F(UINT(uint32_t), objects)
+
 /* ---- The command table ----
  *
  * BODY(name, fields, record options) declares struct command_<name> and its member of the union.
@@ -424,6 +454,18 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(job, COMMAND_JOB_FIELDS, )                                                                \
         X(JOB_START, 88, job, apply_job_start, 1)                                                  \
         X(JOB_END, 89, job, apply_job_end, 1)                                                      \
+    BODY(load_job, COMMAND_LOAD_JOB_FIELDS, )                                                      \
+        X(LOAD_JOB_CREATE, 150, load_job, apply_load_job_create, 1, STATEMENT(load_job), NEW_WORK) \
+        X(LOAD_JOB_ALTER, 151, load_job, apply_load_job_alter, 1, STATEMENT(load_job))             \
+    BODY(job_control, COMMAND_JOB_CONTROL_FIELDS, )                                                \
+        X(LOAD_JOB_CONTROL, 152, job_control, apply_load_job_control, 1, STATEMENT(job_control))   \
+    BODY(job_step, COMMAND_JOB_STEP_FIELDS, )                                                      \
+        X(LOAD_JOB_POSITION, 153, job_step, apply_load_job_position, 1)                            \
+        X(LOAD_JOB_ADVANCE, 154, job_step, apply_load_job_advance, 1)                              \
+        X(LOAD_JOB_RETRY, 155, job_step, apply_load_job_retry, 1)                                  \
+        X(LOAD_JOB_COMMIT, 156, job_step, apply_load_job_commit, 1)                                \
+        X(LOAD_JOB_FAIL, 157, job_step, apply_load_job_fail, 1)                                    \
+        X(LOAD_JOB_CANCEL, 158, job_step, apply_load_job_cancel, 1)                                \
     BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
         X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
     BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \

@@ -22,6 +22,12 @@ static int check_label(const struct state *state, db_id db, const struct command
     const struct txn *txn = txn_table_find_label(txns, db, command->label);
     if (txn != NULL && txn->state != TXN_ABORTED)
         return txn_fail_label_used(txn, result);
+    const struct load_job *job =
+        load_jobs_named(&state->load_jobs, BROKER_LOAD, db, command->label);
+    if (job != NULL) /* between two attempts */
+        return txn_fail_label_used(
+            &(struct txn){.id = job->txn, .label = (char *)job->name, .state = TXN_PREPARE},
+            result);
     if (txn_table_needs_lookup(txns, db, command->label, command->label_free_until))
         return txn_fail_needs_archive(result);
     return 0;
@@ -156,7 +162,8 @@ static int check_imported(const struct state *state, db_id db, const char *label
     const struct txn *txn = txn_table_find_label(&state->txns, db, label);
     if (!txn_label_is_valid(label))
         return tg_fail(msg, TG_INVALID, "invalid label '%s'", label);
-    if (txn != NULL && !txn_state_is_final(txn->state))
+    if ((txn != NULL && !txn_state_is_final(txn->state)) ||
+        load_jobs_named(&state->load_jobs, BROKER_LOAD, db, label) != NULL)
         return tg_fail(msg, TG_CONFLICT, "label '%s' belongs to a running transaction", label);
     return 0;
 }

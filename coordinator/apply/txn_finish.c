@@ -84,6 +84,19 @@ static int check_copies(const struct txn *txn, struct tg_errmsg *msg)
     return 0;
 }
 
+/* Only the job knows whether all its objects are loaded. */
+static int check_not_of_job(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    const struct load_job *job =
+        load_jobs_named(&state->load_jobs, BROKER_LOAD, txn->db, txn->label);
+    if (job != NULL && job->state == LOAD_JOB_RUNNING)
+        return tg_fail(msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64
+                       "] belongs to a Broker Load, which commits it; see SHOW LOAD",
+                       txn->id);
+    return 0;
+}
+
 int txn_precheck_precommit(const struct txn *txn, const struct command_finish *command,
                            struct apply_result *result)
 {
@@ -108,7 +121,9 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
         err = txn_precheck_precommit(txn, command, result);
     if (err != 0 || result->repeated)
         return err;
-    err = check_tables(state, txn, &result->msg);
+    err = check_not_of_job(state, txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
     if (err == 0)
         err = txn_check_quorum(state, txn, &result->msg);
     if (err == 0)
@@ -146,7 +161,9 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         err = txn_precheck_commit(txn, command, result);
     if (err != 0 || result->repeated)
         return err;
-    err = check_tables(state, txn, &result->msg);
+    err = check_not_of_job(state, txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
     /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
     if (err == 0 && txn->state == TXN_PREPARE)
         err = txn_check_quorum(state, txn, &result->msg);

@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/rebucket.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
@@ -192,6 +193,10 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         err = message->finish == LOAD_FINISH_COMMIT
                   ? rebucket_check_load(state, table, load->intent.staged, txn->id, msg)
                   : tg_fail(msg, TG_INVALID, "a rebucketing must commit at once");
+    if (err == 0 && command->batch.job != 0)
+        err = message->finish == LOAD_FINISH_COMMIT
+                  ? load_job_check_batch(state, &command->batch, msg)
+                  : tg_fail(msg, TG_INVALID, "a batch of a job must commit at once");
     if (err == 0)
         err = check_report(state, txn, load, table, message, &tablets, msg);
     if (err != 0)
@@ -211,6 +216,8 @@ int apply_load_done(struct state *state, const struct command_load_done *command
             return err;
         }
         txn_set_committed(state, txn, NULL);
+        if (command->batch.job != 0)
+            load_job_add_batch(state, &command->batch);
         if (load->intent.staged != 0)
             rebucket_swap(state, table, txn);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {

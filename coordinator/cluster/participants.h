@@ -10,6 +10,7 @@
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_task.h"
 
 /* reply is NULL unless err is 0. After any error the publish may still have been applied. */
 typedef void participants_publish_done(void *data, int err, const struct msg_publish_reply *reply);
@@ -19,6 +20,9 @@ typedef void participants_clone_done(void *data, int err, const struct msg_clone
 
 /* Likewise for a read, whose payload is discarded. */
 typedef void participants_read_done(void *data, int err, const struct msg_read_tablet_reply *reply);
+
+/* Likewise for a task. */
+typedef void participants_task_done(void *data, int err, const struct msg_task_reply *reply);
 
 struct participants {
     const struct participants_ops *ops;
@@ -35,6 +39,9 @@ struct participants_ops {
     void (*read)(struct participants *participants, node_id node, const char *address,
                  const struct msg_read_tablet *message, uint64_t timeout_ms,
                  participants_read_done *done, void *data);
+    void (*task)(struct participants *participants, node_id node, const char *address,
+                 const struct msg_task *message, uint64_t timeout_ms, participants_task_done *done,
+                 void *data);
 };
 
 #endif

@@ -27,6 +27,7 @@ struct pending {
     participants_publish_done *published;
     participants_clone_done *cloned;
     participants_read_done *read;
+    participants_task_done *task;
     void *data;
     struct rpc_participants *participants;
     node_id node;
@@ -74,6 +75,18 @@ static void on_read(void *data, const struct rpc_reply *reply)
     free(pending);
 }
 
+static void on_task(void *data, const struct rpc_reply *reply)
+{
+    struct pending *pending = data;
+    struct msg_task_reply response = {0};
+    int err = reply->err != 0 ? reply->err : msg_task_reply_decode(reply->header, &response);
+
+    record_failure(pending, reply->err);
+    pending->task(pending->data, err, err == 0 ? &response : NULL);
+    msg_task_reply_close(&response);
+    free(pending);
+}
+
 static void fail_later(struct loop_call *later)
 {
     struct pending *pending = later->data;
@@ -84,6 +97,8 @@ static void fail_later(struct loop_call *later)
         pending->cloned(pending->data, TG_UNREACHABLE, NULL);
     else if (pending->read != NULL)
         pending->read(pending->data, TG_UNREACHABLE, NULL);
+    else if (pending->task != NULL)
+        pending->task(pending->data, TG_UNREACHABLE, NULL);
     free(pending);
 }
 
@@ -156,6 +171,19 @@ static void read_tablet(struct participants *base, node_id node, const char *add
          on_read, pending);
 }
 
+static void send_task(struct participants *base, node_id node, const char *address,
+                      const struct msg_task *message, uint64_t timeout_ms,
+                      participants_task_done *done, void *data)
+{
+    struct pending *pending = new_pending(base, node, data);
+    struct buf header = BUF_INIT;
+
+    pending->task = done;
+    msg_task_encode(message, &header);
+    call((struct rpc_participants *)base, node, address, MSG_TASK, &header, timeout_ms, on_task,
+         pending);
+}
+
 static void on_probed(void *data, const struct rpc_reply *reply)
 {
     struct pending *pending = data;
@@ -198,7 +226,7 @@ void rpc_participants_probe(struct rpc_participants *participants, const struct 
 }
 
 static const struct participants_ops ops = {
-    .publish = publish, .clone = clone_tablet, .read = read_tablet};
+    .publish = publish, .clone = clone_tablet, .read = read_tablet, .task = send_task};
 
 int rpc_participants_open(struct loop *loop, const char *secret,
                           struct rpc_participants **participants, struct tg_errmsg *msg)

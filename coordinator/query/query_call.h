@@ -48,6 +48,7 @@ struct query_call {
     query_printer *print; /* NULL for a mutating statement */
     struct txn_query search;
     uint64_t labels_until_us;
+    uint64_t label_free_until; /* see COMMAND_TXN_BEGIN */
     txn_search_done *searched;
     txn_search_done *label_found;
     const struct txn *txns; /* the result of the search, while printing */
@@ -109,6 +110,9 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 /* Parses and executes call->text. */
 void query_statement(struct query_call *call);
 void query_show_transactions(struct query_call *call);
+void query_change_jobs(struct query_call *call);
+/* True if the statement selects the job, and the user has one of the privileges on its tables. */
+bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of);
 void query_change_user(struct query_call *call);
 void query_poll_users(struct query_call *call, const struct users_poll *poll);
 void query_load_state(struct query_call *call);
@@ -131,6 +135,7 @@ query_printer query_print_schema;
 query_printer query_print_backup;
 query_printer query_print_count;
 query_printer query_print_grants;
+query_printer query_print_jobs;
 query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;

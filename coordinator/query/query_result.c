@@ -2,6 +2,8 @@
 /* Result sets in the format of Doris's HTTP query API. */
 #include "coordinator/query/query_result.h"
 
+#include "common/base/time_text.h"
+
 void query_result_begin(struct json_writer *out, const struct query_column *columns, size_t count)
 {
     json_writer_object(out);
@@ -35,4 +37,19 @@ void query_result_text(struct json_writer *out, const char *text)
         json_writer_str(out, text);
     else
         json_writer_null(out);
+}
+
+void query_result_time(struct json_writer *out, uint64_t us)
+{
+    enum { DATE_END = 10, SECONDS_END = 19 };
+    char text[TIME_TEXT_SIZE];
+
+    if (us == 0) {
+        json_writer_null(out);
+        return;
+    }
+    time_text_print(us, text);
+    text[DATE_END] = ' ';
+    text[SECONDS_END] = '\0';
+    json_writer_str(out, text);
 }

@@ -21,5 +21,7 @@ void query_result_begin(struct json_writer *out, const struct query_column *colu
 void query_result_end(struct json_writer *out, uint64_t time_ms);
 /* Writes a cell; text may be NULL. */
 void query_result_text(struct json_writer *out, const char *text);
+/* Writes "2026-01-31 12:00:00" in UTC, or null for 0. */
+void query_result_time(struct json_writer *out, uint64_t us);
 
 #endif

@@ -236,6 +236,12 @@ static const struct statement_handler {
     [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
     [DDL_SET_PASSWORD] = {PRIV_ADMIN, .run = query_change_user},
     [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .print = query_print_grants},
+    /* These also check the tables of each job. */
+    [DDL_CREATE_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_ALTER_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_CONTROL_JOBS] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_SHOW_JOBS] = {NEED_LOGIN, .print = query_print_jobs},
+    [DDL_SHOW_TASKS] = {NEED_LOGIN, .print = query_print_jobs},
     [DDL_DESCRIBE] = {NEED_ANY, .print = query_print_describe},
 };
 

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/base/time_text.h"
 #include "coordinator/query/query_call.h"
 #include "coordinator/query/query_result.h"
 #include "coordinator/state/txn_access.h"
@@ -26,22 +25,6 @@ static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
                                               {"TimeoutMs", "BIGINT"},
                                               {"ErrMsg", "CHAR"},
                                               {"User", "CHAR"}};
-
-/* 2026-01-31 12:00:00 in UTC. */
-static void print_time(struct json_writer *out, uint64_t us)
-{
-    enum { DATE_END = 10, SECONDS_END = 19 };
-    char text[TIME_TEXT_SIZE];
-
-    if (us == 0) {
-        json_writer_null(out);
-        return;
-    }
-    time_text_print(us, text);
-    text[DATE_END] = ' ';
-    text[SECONDS_END] = '\0';
-    json_writer_str(out, text);
-}
 
 /* Doris's Coordinator column: the participant that ran the first load, if any. */
 static void print_origin(const struct state *state, const struct txn *txn, struct json_writer *out)
@@ -87,11 +70,11 @@ static void print_txn(const struct query_call *call, const struct txn *txn, stru
     print_origin(state, txn, out);
     json_writer_str(out, txn_state_name((enum txn_state)txn->state));
     json_writer_str(out, "BACKEND_STREAMING");
-    print_time(out, txn->begin_us);
-    print_time(out, txn->precommit_us);
-    print_time(out, txn->commit_us);
-    print_time(out, txn->commit_us); /* publishing starts at commit */
-    print_time(out, final ? txn->visible_us : 0);
+    query_result_time(out, txn->begin_us);
+    query_result_time(out, txn->precommit_us);
+    query_result_time(out, txn->commit_us);
+    query_result_time(out, txn->commit_us); /* publishing starts at commit */
+    query_result_time(out, final ? txn->visible_us : 0);
     json_writer_str(out, shows_reason ? txn->reason : "");
     json_writer_uint(out, error_replicas(state, txn));
     json_writer_int(out, -1);

@@ -77,6 +77,7 @@ static void handle_query(struct dispatch_request *request)
                                     .clock = dispatch->clock,
                                     .archive = dispatch->archive,
                                     .waits = dispatch->waits,
+                                    .jobs = &dispatch->jobs,
                                     .peers = dispatch->peer_status,
                                     .self = dispatch->self,
                                     .mysql_port = dispatch->mysql_port};

@@ -14,6 +14,7 @@
 #include "coordinator/cluster/archive_store.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/job/job_daemon.h"
 #include "coordinator/membership/members_call.h"
 #include "coordinator/query/query_waits.h"
 #include "coordinator/replica/repair_daemon.h"
@@ -36,6 +37,7 @@ struct dispatch {
     struct archive_store *archive;
     struct query_waits *waits;
     struct publish_daemon *publisher;
+    struct job_daemon *jobs;       /* may be NULL */
     struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */
     struct members_calls *members; /* NULL disables MSG_COORDINATOR */
     bool in_cluster;               /* the data directory belongs to a cluster */

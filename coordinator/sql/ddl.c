@@ -9,6 +9,7 @@
 #include "common/expr/sql_lexer.h"
 #include "coordinator/sql/ddl_alter.h"
 #include "coordinator/sql/ddl_index.h"
+#include "coordinator/sql/ddl_job.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
 #include "coordinator/sql/ddl_user.h"
@@ -22,6 +23,9 @@ void ddl_close(struct ddl *ddl)
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
     record_close(index_list_record, &ddl->indexes);
+    record_close(load_job_record, &ddl->job);
+    record_close(properties_record, &ddl->job_properties);
+    record_close(properties_record, &ddl->source_properties);
 }
 
 const char *ddl_now_default_text(const struct schema_column *column)
@@ -102,6 +106,8 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_take(lexer, "USER"))
         return ddl_user_parse(lexer, USER_CREATE, ddl);
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_create(lexer, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_CREATE_INDEX);
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
@@ -149,6 +155,8 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_take(lexer, "USER"))
         return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_alter(lexer, ddl);
     if (sql_lexer_take(lexer, "DATABASE")) {
         ddl->kind = DDL_RENAME_DATABASE;
         sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
@@ -282,7 +290,12 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_expect(lexer, "VARIABLES");
         return parse_like(lexer, ddl);
     }
-    if (sql_lexer_is(lexer, "GRANTS") || sql_lexer_is(lexer, "ALL"))
+    if (sql_lexer_take(lexer, "LOAD"))
+        return ddl_job_parse_show_load(lexer, ddl);
+    ddl->full = sql_lexer_take(lexer, "ALL");
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_show_routine(lexer, ddl);
+    if (sql_lexer_is(lexer, "GRANTS") || ddl->full)
         return ddl_user_parse_show_grants(lexer, ddl);
     ddl->full = sql_lexer_take(lexer, "FULL");
     if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
@@ -334,11 +347,22 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
                : sql_lexer_fail(
                      lexer,
                      "DATABASES, TABLES, COLUMNS, PARTITIONS, CREATE, TRANSACTION, TIMELINE, "
-                     "SAVEPOINTS, HOLDS, GRANTS, BACKENDS, FRONTENDS, VARIABLES or WARNINGS");
+                     "SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, FRONTENDS, "
+                     "VARIABLES or WARNINGS");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    static const char *const controls[] = {[LOAD_JOB_RUNNING] = "RESUME",
+                                           [LOAD_JOB_PAUSED] = "PAUSE",
+                                           [LOAD_JOB_STOPPED] = "STOP",
+                                           [LOAD_JOB_CANCELLED] = "CANCEL"};
+
+    for (enum load_job_state state = 0; state <= LOAD_JOB_CANCELLED; state++)
+        if (sql_lexer_take(lexer, controls[state]))
+            return ddl_job_parse_control(lexer, state, ddl);
+    if (sql_lexer_take(lexer, "LOAD"))
+        return ddl_job_parse_load(lexer, ddl);
     sql_lexer_reject(lexer, "the statement", (const char *const[]){"UPDATE", NULL});
     if (sql_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);

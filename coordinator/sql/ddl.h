@@ -12,6 +12,7 @@
 #include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
 #include "common/model/index.h"
+#include "common/model/load_job.h"
 #include "common/model/schema.h"
 #include "common/model/schema_change.h"
 
@@ -49,6 +50,11 @@ enum ddl_kind {
     DDL_CHANGE_USER, /* CREATE and DROP USER, GRANT, REVOKE */
     DDL_SET_PASSWORD,
     DDL_SHOW_GRANTS,
+    DDL_CREATE_JOB, /* CREATE ROUTINE LOAD, LOAD LABEL */
+    DDL_ALTER_JOB,
+    DDL_CONTROL_JOBS, /* PAUSE, RESUME, STOP, CANCEL */
+    DDL_SHOW_JOBS,
+    DDL_SHOW_TASKS,
     DDL_DESCRIBE
 };
 
@@ -95,6 +101,13 @@ struct ddl {
 
     /* Statements on users. An empty name is the current user. */
     struct user_change user;
+
+    /* Statements on load jobs; all owned. The properties are as written; see job_settings.h. */
+    struct load_job job; /* kind, name, comment, targets without ids, and the state to set */
+    struct properties job_properties, source_properties;
+    char job_state[DDL_PATTERN_BYTES]; /* WHERE STATE = */
+    bool newest_first;
+    uint64_t limit, offset;
 
     /* SHOW */
     bool full; /* FULL or ALL */

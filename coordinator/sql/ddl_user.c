@@ -126,7 +126,6 @@ int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl)
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_SHOW_GRANTS;
-    ddl->full = sql_lexer_take(lexer, "ALL");
     sql_lexer_expect(lexer, "GRANTS");
     return !ddl->full && sql_lexer_take(lexer, "FOR") ? parse_user(lexer, ddl->user.name)
                                                       : lexer->err;

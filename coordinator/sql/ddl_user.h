@@ -11,7 +11,7 @@
 int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl *ddl);
 /* SET PASSWORD */
 int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl);
-/* SHOW */
+/* SHOW [ALL] */
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl);
 
 #endif

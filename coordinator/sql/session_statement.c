@@ -209,6 +209,7 @@ static const struct form {
     {"SHOW", STATEMENT_READ, parse_show},
     {"INSERT", STATEMENT_WRITE, NULL},
     {"DELETE", STATEMENT_WRITE, NULL},
+    {"LOAD", STATEMENT_WRITE, NULL},
     {"RESTORE", STATEMENT_WRITE, NULL},
     {"SET", STATEMENT_SET, parse_set},
     {"USE", STATEMENT_USE, parse_use},

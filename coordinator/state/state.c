@@ -32,6 +32,7 @@ void state_close(struct state *state)
     catalog_close(&state->catalog);
     timeline_close(&state->timeline);
     record_close(users_record, &state->users);
+    record_close(load_jobs_record, &state->load_jobs);
     memset(state, 0, sizeof *state);
 }
 

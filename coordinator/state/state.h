@@ -16,6 +16,7 @@
 #include "coordinator/state/age_map.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"
+#include "coordinator/state/load_jobs.h"
 #include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
 #include "coordinator/state/timeline.h"
@@ -52,6 +53,7 @@ struct state {
     struct statements statements;
     struct timeline timeline;
     struct users users;
+    struct load_jobs load_jobs;
     char acting_user[NAME_BYTES]; /* of the command being applied; not in snapshots */
 };
 

@@ -40,3 +40,12 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
     }
     return all_named || txn_is_controlled_by(state, txn, user, any_of);
 }
+
+bool load_job_allows(const struct state *state, const struct load_job *job, const char *user,
+                     uint32_t any_of)
+{
+    for (uint32_t i = 0; i < job->target_count; i++)
+        if (!state_allows(state, user, any_of, job->db, job->targets[i].table))
+            return false;
+    return true;
+}

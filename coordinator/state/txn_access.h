@@ -19,4 +19,8 @@ bool txn_is_controlled_by(const struct state *state, const struct txn *txn, cons
 bool txn_allows(const struct state *state, const struct txn *txn, const char *user,
                 uint32_t any_of);
 
+/* Whether the user has one of the privileges on each table of the job. */
+bool load_job_allows(const struct state *state, const struct load_job *job, const char *user,
+                     uint32_t any_of);
+
 #endif

@@ -473,6 +473,7 @@ static void respond_to_load(struct txn_call *call, const struct apply_result *re
 static void copy_report(const struct msg_load_done *from, struct msg_load_done *to)
 {
     *to = *from;
+    to->batch = (struct job_batch){0};
     to->tablets = calloc(from->tablet_count + 1, sizeof *to->tablets);
     TG_CHECK_MEMORY(to->tablets != NULL);
     if (from->tablet_count > 0)
@@ -488,6 +489,8 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
     call->until_ms = wait_until(m, message->wait_visible_ms);
     copy_report(message, &call->command.load_done.message);
     call->command.load_done.auto_used = message->auto_used;
+    if (message->batch.job != 0)
+        record_copy(job_batch_record, &message->batch, &call->command.load_done.batch);
     call->respond = respond_to_load;
     propose(call);
 }

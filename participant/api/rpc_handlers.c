@@ -261,6 +261,12 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         else
             sql_service_handle(handlers->sql, request);
         break;
+    case MSG_TASK:
+        if (atomic_load(&handlers->stopping))
+            rpc_request_fail(request, TG_CANCELED, "node is shutting down");
+        else
+            task_service_handle(handlers->tasks, request);
+        break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);
         break;

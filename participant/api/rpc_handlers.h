@@ -8,6 +8,7 @@
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
 #include "participant/api/archive_calls.h"
+#include "participant/job/task_service.h"
 #include "participant/link/node_identity.h"
 #include "participant/maintain/clone_source.h"
 #include "participant/maintain/cloner.h"
@@ -29,7 +30,8 @@ struct rpc_handlers {
     struct load_context *loads;
     struct read_service *reads;
     struct sql_service *sql;
-    atomic_bool stopping; /* set before those three are closed */
+    struct task_service *tasks;
+    atomic_bool stopping; /* set before those four are closed */
     const struct node_identity *identity;
 };
 

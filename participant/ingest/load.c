@@ -135,6 +135,8 @@ static int set_leader_error(struct load *load, int err, const char *text)
     struct tg_errmsg *msg = &load->run.msg;
 
     load->result.conflict = err == TG_CONFLICT;
+    if (err == TG_DATA_QUALITY)
+        load->result.input_err = err;
     if (tg_err_retry_at_leader(err) && load_run_check(&load->run, msg) != 0)
         return err;
     if (text[0] == 0)
@@ -386,6 +388,10 @@ static void on_worker_done(struct loop_call *post)
 {
     struct load *load = post->data;
 
+    if (load->worker_err == 0 && load->request.attach != NULL)
+        load->worker_err = load->request.attach(load->request.data, &load->result,
+                                                &load->run.report.batch, &load->run.msg);
+    load->result.input_err = load->worker_err;
     if (load->worker_err != 0) {
         start_abort(load);
         return;

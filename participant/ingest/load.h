@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
+#include "common/model/load_job.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
 #include "common/model/vector.h"
@@ -68,6 +69,7 @@ enum load_status {
 
 struct load_result {
     enum load_status status;
+    int input_err;           /* LOAD_FAIL: the error of the source or the row pipeline, or 0 */
     txn_id txn;              /* 0 if none began */
     char label[LABEL_BYTES]; /* of the transaction */
     bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
@@ -113,6 +115,10 @@ struct load_request {
     void (*prefetch)(void *data);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
+    /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is
+     * to be committed with them, which the load then owns. An error aborts the load. */
+    int (*attach)(void *data, const struct load_result *result, struct job_batch *batch,
+                  struct tg_errmsg *msg);
     /* Called once on the loop, never from within a function below, and after everything that the
      * source posted to the loop. The load and the result are freed when it returns. */
     void (*done)(void *data, const struct load_result *result);

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/model/partition_key.h"
 #include "coordinator/sql/ddl.h"
+#include "coordinator/sql/job_settings.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -61,6 +62,17 @@ static void check_user(const struct ddl *ddl)
     buf_close(&bytes);
 }
 
+/* record_copy asserts that a job decodes again. */
+static void check_job(const struct ddl *ddl)
+{
+    struct load_job job, again = {0};
+    record_copy(load_job_record, &ddl->job, &job);
+    if (job_settings_apply(ddl, &job, NULL) == 0)
+        record_copy(load_job_record, &job, &again);
+    record_close(load_job_record, &job);
+    record_close(load_job_record, &again);
+}
+
 static void check(const struct ddl *ddl)
 {
     TG_CHECK(memchr(ddl->db, 0, sizeof ddl->db) != NULL);
@@ -81,6 +93,8 @@ static void check(const struct ddl *ddl)
     check_partitions(ddl);
     check_change(ddl);
     check_user(ddl);
+    if (ddl->kind == DDL_CREATE_JOB || ddl->kind == DDL_ALTER_JOB)
+        check_job(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
         (void)ddl_like(ddl->pattern, "a_b%c\\d");
 }

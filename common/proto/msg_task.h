@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* MSG_TASK: the leader starts, polls or stops a task of a load job on a participant. The response
+ * comes when the task ends, or with its progress after at most TASK_POLL_MS. */
+#ifndef TG_COMMON_PROTO_MSG_TASK_H
+#define TG_COMMON_PROTO_MSG_TASK_H
+
+#include "common/model/load_job.h"
+#include "common/proto/message.h"
+
+enum {
+    TASK_POLL_MS = 500,
+    TASK_LEASE_MS = 10000, /* a task that is not polled for this long stops */
+    TASK_OBJECTS_MAX = 100000
+};
+
+enum task_action { TASK_PROBE, TASK_LOAD, TASK_POLL, TASK_STOP };
+
+/* Only the source interprets the strings. */
+#define JOB_OBJECT_FIELDS(F)                                               \
+    F(TEXT(JOB_URL_BYTES_MAX), url)                                        \
+    F(TEXT(JOB_URL_BYTES_MAX), version) /* such as an ETag; may be NULL */ \
+    F(UINT(uint64_t), bytes)            /* 0 if unknown */
+RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
+
+#define MSG_TASK_FIELDS(F)                                                             \
+    F(RANGE(enum task_action, 0, TASK_STOP), action)                                   \
+    F(UINT(uint64_t), id) /* random */                                                 \
+    /* The rest is only for TASK_PROBE and TASK_LOAD. */                               \
+    F(UINT(uint64_t), job)                                                             \
+    F(UINT(uint64_t), generation) /* `source` is constant within one */                \
+    F(RANGE(enum load_job_kind, 0, BROKER_LOAD), kind)                                 \
+    F(CHARS(LABEL_BYTES), name)                                                        \
+    F(CHARS(NAME_BYTES), owner)                                                        \
+    F(CHARS(NAME_BYTES), db)                                                           \
+    F(RECORD(properties), source)                                                      \
+    F(RECORD(job_target), target)                                                      \
+    F(UINT(uint32_t), schema)                                                          \
+    F(RECORD(job_limits), limits)                                                      \
+    /* Routine Load. */                                                                \
+    F(UINT(uint32_t),                                                                  \
+      slot) /* successive tasks of a slot tend to have the same node and partitions */ \
+    F(LIST(RECORD(job_cursor), cursor_count, JOB_CURSORS_MAX), cursors)                \
+    F(RECORD(job_cursor), start)                                                       \
+    /* Broker Load. */                                                                 \
+    F(UINT(txn_id), txn)                                                               \
+    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)
+MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
+
+enum task_outcome {
+    TASK_RUNNING,
+    TASK_DONE,
+    TASK_NO_ROWS, /* a Routine Load committed nothing; the leader logs any progress */
+    TASK_RETRY,   /* failed, or its outcome is unknown */
+    TASK_FAILED   /* and would fail again */
+};
+
+/* Errors: TG_BUSY (not started) and TG_NOT_FOUND (no such task). */
+#define MSG_TASK_REPLY_FIELDS(F)                                                        \
+    F(RANGE(enum task_outcome, 0, TASK_FAILED), outcome)                                \
+    F(CHARS(TG_ERRMSG_MAX), error)                                                      \
+    F(RECORD(job_batch), batch) /* while it runs, only counts.bytes */                  \
+    F(UINT(uint32_t), loads)    /* that it added to the transaction of a Broker Load */ \
+    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)
+MESSAGE_DECLARE(msg_task_reply, MSG_TASK_REPLY_FIELDS);
+
+#endif

@@ -1,0 +1,295 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commands on Routine Loads and Broker Loads. */
+#include "coordinator/apply/load_jobs.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/txn_access.h"
+
+enum { WINDOW_BATCHES = 10 }; /* of max_batch_rows, as in Doris */
+
+static int fail_stale(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_STALE, "the job has changed or ended meanwhile");
+}
+
+static struct load_job *find_running(const struct state *state, const struct job_batch *batch)
+{
+    struct load_job *job = load_jobs_find(&state->load_jobs, batch->job);
+    return job != NULL && job->state == LOAD_JOB_RUNNING && job->generation == batch->generation
+               ? job
+               : NULL;
+}
+
+static void abort_attempt(struct state *state, const struct load_job *job, const char *reason)
+{
+    struct txn *txn = txn_table_find(&state->txns, job->txn);
+    char text[COMMAND_REASON_BYTES];
+    snprintf(text, sizeof text, "%.*s", COMMAND_REASON_BYTES - 1, reason);
+    if (txn != NULL && txn->state == TXN_PREPARE)
+        txn_set_aborted(state, txn, NULL, text);
+}
+
+/* A final state invalidates the pointer. */
+static void set_state(struct state *state, struct load_job *job, enum load_job_state to,
+                      const char *reason)
+{
+    abort_attempt(state, job, reason);
+    job->state = to;
+    job->changed_us = state->timestamp_us;
+    job->changed_elapsed_ms = state->elapsed_ms;
+    job->window_rows = job->window_errors = 0;
+    snprintf(job->reason, sizeof job->reason, "%s", reason);
+    if (load_job_has_ended(job))
+        load_jobs_retire(&state->load_jobs, job);
+    else
+        job->generation++;
+}
+
+static void keep_error_url(struct load_job *job, const struct job_batch *batch)
+{
+    if (batch->error_url != NULL)
+        snprintf(job->error_url, sizeof job->error_url, "%s", batch->error_url);
+}
+
+static int check_quality(const struct load_job *job, const struct job_counts *counts,
+                         struct tg_errmsg *msg)
+{
+    const uint64_t errors = job->window_errors + counts->filtered;
+    const uint64_t rows = job->window_rows + counts->loaded + counts->filtered;
+    const bool too_many = errors > job->limits.error_rows;
+
+    if (counts->filtered > 0 && (too_many || (__uint128_t)errors * JOB_RATIO_ONE >
+                                                 (__uint128_t)rows * job->limits.error_ratio))
+        return tg_fail(msg, TG_DATA_QUALITY,
+                       "[DATA_QUALITY_ERROR]too many filtered rows: %" PRIu64 " of %" PRIu64
+                       "; see the error log, and raise %s to skip them",
+                       errors, rows, too_many ? "max_error_number" : "max_filter_ratio");
+    return 0;
+}
+
+/* ---- Statements ---- */
+
+static int begin_first_attempt(struct state *state, const struct database *db,
+                               const struct command_load_job *command, struct apply_result *result)
+{
+    struct command_begin begin = {.key = command->key,
+                                  .two_phase = true,
+                                  .timeout_ms = command->job.limits.timeout_seconds * 1000,
+                                  .label_free_until = command->label_free_until};
+    snprintf(begin.db, sizeof begin.db, "%s", db->name);
+    memcpy(begin.label, command->job.name, sizeof begin.label);
+    memcpy(begin.user, command->job.owner, sizeof begin.user);
+    return apply_txn_begin(state, &begin, result);
+}
+
+int apply_load_job_create(struct state *state, const struct command_load_job *command,
+                          struct apply_result *result)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
+    if (db == NULL || db->id == SYSTEM_DB_ID)
+        return tg_fail(&result->msg, TG_NOT_FOUND, "the database was dropped or is read-only");
+    if (state->load_jobs.count == LOAD_JOBS_MAX)
+        return tg_fail(&result->msg, TG_LIMIT,
+                       "the cluster already has %d load jobs; stop some or wait for them to finish",
+                       LOAD_JOBS_MAX);
+    if (command->job.kind == BROKER_LOAD) {
+        int err = begin_first_attempt(state, db, command, result);
+        if (err != 0 || result->repeated)
+            return err;
+    } else if (load_jobs_named(&state->load_jobs, ROUTINE_LOAD, db->id, command->job.name) !=
+               NULL) {
+        return tg_fail(&result->msg, TG_EXISTS, "Name %s already used in db %s", command->job.name,
+                       db->name);
+    }
+    struct load_job *job = load_jobs_add(&state->load_jobs, &command->job);
+    job->id = state->seq;
+    job->state = LOAD_JOB_RUNNING;
+    job->generation = 1;
+    job->created_us = job->changed_us = state->timestamp_us;
+    job->changed_elapsed_ms = state->elapsed_ms;
+    job->txn = result->txn;
+    result->txn = 0; /* the statement does not wait for it */
+    return 0;
+}
+
+/* The offsets in the command are current, because nothing changes within a paused generation. */
+int apply_load_job_alter(struct state *state, const struct command_load_job *command,
+                         struct apply_result *result)
+{
+    struct load_job *job = load_jobs_find(&state->load_jobs, command->job.id);
+    if (job == NULL || job->generation != command->job.generation)
+        return fail_stale(&result->msg);
+    if (job->state != LOAD_JOB_PAUSED)
+        return tg_fail(&result->msg, TG_INVALID, "Only supports modification of PAUSED jobs");
+    record_close(load_job_record, job);
+    record_copy(load_job_record, &command->job, job);
+    job->generation++;
+    return 0;
+}
+
+int apply_load_job_control(struct state *state, const struct command_job_control *command,
+                           struct apply_result *result)
+{
+    static const char *const verbs[] = {[LOAD_JOB_PAUSED] = "paused",
+                                        [LOAD_JOB_STOPPED] = "stopped",
+                                        [LOAD_JOB_CANCELLED] = "cancelled"};
+    char reason[NAME_BYTES + 32] = "";
+    bool found = command->count == 0;
+
+    if (command->state != LOAD_JOB_RUNNING)
+        snprintf(reason, sizeof reason, "%s by user '%s'", verbs[command->state],
+                 state->acting_user);
+    for (uint32_t i = 0; i < command->count; i++) {
+        struct load_job *job = load_jobs_find(&state->load_jobs, command->jobs[i]);
+        found = found || job != NULL;
+        if (job != NULL && job->state != command->state) {
+            job->failed = false;
+            set_state(state, job, command->state, reason);
+        }
+    }
+    return found ? 0 : tg_fail(&result->msg, TG_NOT_FOUND, "the job has already ended");
+}
+
+/* ---- Failures ---- */
+
+int apply_load_job_fail(struct state *state, const struct command_job_step *command,
+                        struct apply_result *result)
+{
+    struct load_job *job = find_running(state, &command->batch);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    job->failed = true;
+    keep_error_url(job, &command->batch);
+    set_state(state, job, job->kind == ROUTINE_LOAD ? LOAD_JOB_PAUSED : LOAD_JOB_CANCELLED,
+              command->reason);
+    return 0;
+}
+
+int apply_load_job_cancel(struct state *state, const struct command_job_step *command,
+                          struct apply_result *result)
+{
+    struct load_job *job = load_jobs_find(&state->load_jobs, command->batch.job);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    job->failed = true;
+    set_state(state, job, LOAD_JOB_CANCELLED, command->reason);
+    return 0;
+}
+
+/* ---- Routine Load ---- */
+
+int apply_load_job_position(struct state *state, const struct command_job_step *command,
+                            struct apply_result *result)
+{
+    struct load_job *job = find_running(state, &command->batch);
+    if (job == NULL)
+        return fail_stale(&result->msg);
+    for (uint32_t i = 0; i < command->batch.range_count; i++) {
+        const struct job_range *range = &command->batch.ranges[i];
+        if (range->from >= 0 && load_job_lacks_offset(job, range->partition))
+            load_job_set_cursor(
+                job, (struct job_cursor){.partition = range->partition, .offset = range->from});
+    }
+    return 0;
+}
+
+int load_job_check_batch(const struct state *state, const struct job_batch *batch,
+                         struct tg_errmsg *msg)
+{
+    const struct load_job *job = find_running(state, batch);
+    bool advances = false;
+
+    if (job == NULL)
+        return fail_stale(msg);
+    for (uint32_t i = 0; i < batch->range_count; i++) {
+        const struct job_range *range = &batch->ranges[i];
+        const struct job_cursor *cursor = load_job_cursor(job, range->partition);
+        if (cursor == NULL || cursor->offset != range->from || range->to < range->from)
+            return tg_fail(msg, TG_STALE,
+                           "another task has loaded partition %d from offset %" PRId64,
+                           range->partition, range->from);
+        advances = advances || range->to > range->from;
+    }
+    if (!advances) /* it could be applied twice */
+        return tg_fail(msg, TG_INVALID, "the batch advances no offset");
+    return check_quality(job, &batch->counts, msg);
+}
+
+void load_job_add_batch(struct state *state, const struct job_batch *batch)
+{
+    struct load_job *job = find_running(state, batch);
+
+    for (uint32_t i = 0; i < batch->range_count; i++)
+        load_job_cursor(job, batch->ranges[i].partition)->offset = batch->ranges[i].to;
+    job->batches++;
+    job_counts_add(&job->counts, &batch->counts);
+    keep_error_url(job, batch);
+    job->window_rows += batch->counts.loaded + batch->counts.filtered;
+    job->window_errors += batch->counts.filtered;
+    /* In an empty window, one bad row would exceed any ratio. */
+    while (job->window_rows > WINDOW_BATCHES * job->limits.batch_rows) {
+        job->window_rows /= 2;
+        job->window_errors /= 2;
+    }
+}
+
+int apply_load_job_advance(struct state *state, const struct command_job_step *command,
+                           struct apply_result *result)
+{
+    int err = load_job_check_batch(state, &command->batch, &result->msg);
+    if (err == 0)
+        load_job_add_batch(state, &command->batch);
+    return err;
+}
+
+/* ---- Broker Load ---- */
+
+/* The job has held its label since it was created, so the label needs no check. */
+int apply_load_job_retry(struct state *state, const struct command_job_step *command,
+                         struct apply_result *result)
+{
+    struct load_job *job = find_running(state, &command->batch);
+    struct database *db = job != NULL ? catalog_database_by_id(&state->catalog, job->db) : NULL;
+    if (db == NULL || job->kind != BROKER_LOAD)
+        return fail_stale(&result->msg);
+    abort_attempt(state, job, command->reason);
+    struct txn *txn = txn_create(state, db, job->name, job->owner);
+    txn->two_phase = txn->explicit_begin = true;
+    txn->timeout_ms = job->limits.timeout_seconds * 1000;
+    job->txn = txn->id;
+    job->generation++;
+    memcpy(job->reason, command->reason, sizeof job->reason);
+    return 0;
+}
+
+int apply_load_job_commit(struct state *state, const struct command_job_step *command,
+                          struct apply_result *result)
+{
+    struct load_job *job = find_running(state, &command->batch);
+    const struct txn *txn = job != NULL ? txn_table_find(&state->txns, job->txn) : NULL;
+    if (txn == NULL || !load_job_allows(state, job, job->owner, PRIV_LOAD))
+        return fail_stale(&result->msg);
+    if (txn->load_count != command->loads)
+        return tg_fail(&result->msg, TG_STALE,
+                       "a client or a former leader's task joined the transaction");
+    int err = check_quality(job, &command->batch.counts, &result->msg);
+    if (err != 0)
+        return err;
+    job->state = LOAD_JOB_FINISHED; /* the transaction of a running job cannot commit */
+    err = apply_txn_commit(state, &(struct command_finish){.txn = txn->id}, result);
+    if (err != 0) {
+        job->state = LOAD_JOB_RUNNING;
+        return err;
+    }
+    job->counts = command->batch.counts;
+    job->objects = command->objects;
+    keep_error_url(job, &command->batch);
+    set_state(state, job, LOAD_JOB_FINISHED, "");
+    return 0;
+}

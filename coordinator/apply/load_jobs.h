@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The compare-and-set of a Routine Load's offsets, which is part of a load's commit. */
+#ifndef TG_COORDINATOR_APPLY_LOAD_JOBS_H
+#define TG_COORDINATOR_APPLY_LOAD_JOBS_H
+
+#include "coordinator/apply/apply.h"
+
+/* TG_STALE unless the job is running in the batch's generation and each range starts at its cursor.
+ * TG_DATA_QUALITY if the batch would exceed the job's error limits. */
+int load_job_check_batch(const struct state *state, const struct job_batch *batch,
+                         struct tg_errmsg *msg);
+/* The batch must have passed the check. */
+void load_job_add_batch(struct state *state, const struct job_batch *batch);
+
+#endif

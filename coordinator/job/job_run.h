@@ -1,0 +1,69 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which tasks and commands a load job needs, without I/O. A run is what the leader knows about
+ * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/jobs.md. */
+#ifndef TG_COORDINATOR_JOB_JOB_RUN_H
+#define TG_COORDINATOR_JOB_JOB_RUN_H
+
+#include "common/base/random.h"
+#include "common/proto/msg_task.h"
+#include "coordinator/apply/apply.h"
+#include "coordinator/cluster/health.h"
+
+enum { JOB_ATTEMPTS_MAX = 20, JOB_PROBE_SLOT = JOB_TASKS_MAX };
+
+/* Runs one task at a time. */
+struct job_slot {
+    uint64_t task; /* 0 while idle */
+    node_id node;
+    bool awaits_reply;
+    uint32_t failures; /* in a row */
+    uint64_t due_ms;   /* of the next request */
+    /* Broker Load: a part of one listing. */
+    uint32_t target, first, count;
+    uint64_t bytes; /* read so far */
+    bool done;
+};
+
+struct job_run {
+    uint64_t job, generation;
+    uint32_t proposals; /* in flight; no task starts meanwhile */
+    struct job_slot slots[JOB_TASKS_MAX + 1];
+    uint64_t failures;
+    char error[TG_ERRMSG_MAX];     /* the last one that is being retried, or "" */
+    struct msg_task_reply *probes; /* the latest for each target; owned */
+    uint32_t probe_count;
+    /* Broker Load. */
+    uint32_t slot_count, objects, loads;
+    uint64_t bytes; /* of all objects */
+    struct job_counts counts;
+    char error_url[JOB_ERROR_URL_BYTES];
+};
+
+/* The callbacks copy their arguments. Outcomes arrive later, through the two functions below. */
+struct job_view {
+    const struct state *state;
+    const struct health *health;
+    struct random_source *random;
+    uint64_t now_ms, elapsed_ms;
+    void (*send)(void *data, const struct job_run *run, node_id node, const struct msg_task *task);
+    void (*propose)(void *data, const struct command *command);
+    void *data;
+};
+
+/* In all of these, the run's job must exist and be in the run's generation. */
+void job_run_replied(const struct job_view *view, struct job_run *run, uint64_t task, int err,
+                     const struct msg_task_reply *reply);
+/* result is NULL if the outcome is unknown. */
+void job_run_applied(const struct job_view *view, struct job_run *run,
+                     const struct apply_result *result);
+void job_run_plan(const struct job_view *view, struct job_run *run);
+
+void job_run_init(struct job_run *run, const struct load_job *job, uint64_t now_ms);
+/* Stops its tasks, unless view is NULL. */
+void job_run_close(const struct job_view *view, struct job_run *run);
+
+uint32_t job_run_task_count(const struct job_run *run);
+/* Offsets from the cursor to the end of its partition at the last probe, or -1 if unknown. */
+int64_t job_run_lag(const struct job_run *run, const struct job_cursor *cursor);
+
+#endif

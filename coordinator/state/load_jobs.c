@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The lists of load jobs. */
+#include "coordinator/state/load_jobs.h"
+
+#include "coordinator/state/alloc.h"
+
+RECORD_DEFINE(load_jobs, LOAD_JOBS_FIELDS, );
+
+struct load_job *load_jobs_find(const struct load_jobs *jobs, uint64_t id)
+{
+    for (uint32_t i = 0; i < jobs->count; i++)
+        if (jobs->list[i].id == id)
+            return &jobs->list[i];
+    return NULL;
+}
+
+struct load_job *load_jobs_named(const struct load_jobs *jobs, enum load_job_kind kind, db_id db,
+                                 const char *name)
+{
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        struct load_job *job = &jobs->list[i];
+        if (job->kind == kind && job->db == db && strcmp(job->name, name) == 0)
+            return job;
+    }
+    return NULL;
+}
+
+struct load_job *load_jobs_add(struct load_jobs *jobs, const struct load_job *job)
+{
+    TG_CHECK(jobs->count < LOAD_JOBS_MAX);
+    jobs->list = state_realloc(jobs->list, jobs->count + 1u, sizeof *job);
+    record_copy(load_job_record, job, &jobs->list[jobs->count]);
+    return &jobs->list[jobs->count++];
+}
+
+void load_jobs_retire(struct load_jobs *jobs, struct load_job *job)
+{
+    for (uint32_t i = job->source.count; i-- > 0;)
+        if (job_property_is_secret(job->source.list[i].name))
+            properties_remove(&job->source, job->source.list[i].name);
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        struct job_target full = job->targets[i];
+        job->targets[i] = (struct job_target){.table = full.table};
+        memcpy(job->targets[i].name, full.name, sizeof full.name);
+        record_close(job_target_record, &full);
+    }
+    if (jobs->ended_count == LOAD_JOBS_KEPT) {
+        record_close(load_job_record, &jobs->ended[0]);
+        memmove(jobs->ended, jobs->ended + 1, --jobs->ended_count * sizeof *job);
+    }
+    jobs->ended = state_realloc(jobs->ended, jobs->ended_count + 1u, sizeof *job);
+    jobs->ended[jobs->ended_count++] = *job;
+    jobs->count--;
+    memmove(job, job + 1, (size_t)(jobs->list + jobs->count - job) * sizeof *job);
+}

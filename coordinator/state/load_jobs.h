@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The replicated Routine Loads and Broker Loads. Pointers are valid until the next command. */
+#ifndef TG_COORDINATOR_STATE_LOAD_JOBS_H
+#define TG_COORDINATOR_STATE_LOAD_JOBS_H
+
+#include "common/model/load_job.h"
+
+enum { LOAD_JOBS_MAX = 256, LOAD_JOBS_KEPT = 1000 };
+
+/* Both lists are oldest first. */
+#define LOAD_JOBS_FIELDS(F)                               \
+    F(LIST(RECORD(load_job), count, LOAD_JOBS_MAX), list) \
+    F(LIST(RECORD(load_job), ended_count, LOAD_JOBS_KEPT), ended)
+RECORD_DECLARE(load_jobs, LOAD_JOBS_FIELDS);
+
+/* These return a job that has not ended, or NULL. */
+struct load_job *load_jobs_find(const struct load_jobs *jobs, uint64_t id);
+struct load_job *load_jobs_named(const struct load_jobs *jobs, enum load_job_kind kind, db_id db,
+                                 const char *name);
+
+/* Adds a copy. There must be room. */
+struct load_job *load_jobs_add(struct load_jobs *jobs, const struct load_job *job);
+/* Moves a job to the ended ones, without its secrets, paths and headers. */
+void load_jobs_retire(struct load_jobs *jobs, struct load_job *job);
+
+#endif
