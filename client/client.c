@@ -15,6 +15,7 @@
 #include "common/base/address.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/percent.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000 };
 enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
@@ -660,12 +661,5 @@ void client_target(struct buf *out, const char *db, const char *table, const cha
 
 void client_url_encode(const char *text, struct buf *out)
 {
-    for (; *text != '\0'; text++) {
-        unsigned char c = (unsigned char)*text;
-
-        if (isalnum(c) || strchr("-_.~", c) != NULL)
-            buf_append_u8(out, c);
-        else
-            buf_printf(out, "%%%02X", c);
-    }
+    percent_encode(slice_str(text), "", out);
 }

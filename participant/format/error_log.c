@@ -191,6 +191,11 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
     size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
     buf_append_str(&log->text, "Reason: ");
     append_printable(&log->text, slice_str(reason));
+    if (log->input != NULL) {
+        buf_append_str(&log->text, ". src file [");
+        append_printable(&log->text, slice_str(log->input));
+        buf_append_u8(&log->text, ']');
+    }
     buf_append_str(&log->text, ". src line [");
     append_printable(&log->text, slice_of(line.data, shown));
     buf_append_str(&log->text, shown < line.len ? " error log is too long]; \n" : "]; \n");

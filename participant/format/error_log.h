@@ -34,6 +34,7 @@ int error_logs_read(struct error_logs *logs, const char *name, struct buf *out);
 struct error_log {
     struct error_logs *logs; /* NULL to write no file */
     char name[ERROR_LOG_NAME_BYTES];
+    const char *input; /* the file that rows now come from, or NULL; borrowed */
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */

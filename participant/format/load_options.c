@@ -542,6 +542,7 @@ void load_options_close(struct load_options *options)
     options->partitions = NULL;
     time_zone_close(&options->zone);
     load_names_close(&options->columns);
+    load_names_close(&options->path_columns);
     sql_tree_close(&options->where);
     sql_tree_close(&options->delete_when);
     json_path_close(&options->json_root);

@@ -52,6 +52,7 @@ struct load_options {
     struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
+    struct load_names path_columns;  /* not a header; only for a source with next_file */
     struct sql_tree where;           /* empty if absent */
     struct sql_tree delete_when;     /* the header `delete` of merge_type MERGE */
     bool hidden_delete_sign;         /* hidden_columns announces a delete sign field */

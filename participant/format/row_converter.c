@@ -27,6 +27,11 @@ enum drop {
     DROP_SIGN        /* a delete in a DUPLICATE table */
 };
 
+static uint32_t all_fields(const struct row_mapping *mapping)
+{
+    return mapping->field_count + mapping->path_count;
+}
+
 /* Builds a one-row vector with the default of a column that has no field. */
 static int make_constant(const struct row_target *target, const struct time_zone *zone,
                          struct vector *constant)
@@ -80,8 +85,8 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
     }
     if (mapping->program == NULL)
         return 0;
-    c->texts = calloc(mapping->field_count, sizeof *c->texts);
-    for (uint32_t i = 0; c->texts != NULL && i < mapping->field_count; i++)
+    c->texts = calloc(all_fields(mapping), sizeof *c->texts);
+    for (uint32_t i = 0; c->texts != NULL && i < all_fields(mapping); i++)
         vector_init(&c->texts[i], (struct column_type){.kind = TYPE_STRING});
     return c->texts != NULL ? 0 : TG_NOMEM;
 }
@@ -96,10 +101,11 @@ void row_converter_close(struct row_converter *converter)
         vector_close(&c->columns[i]);
         vector_close(&c->constants[i]);
     }
-    for (uint32_t i = 0; c->texts != NULL && i < c->mapping->field_count; i++)
+    for (uint32_t i = 0; c->texts != NULL && i < all_fields(c->mapping); i++)
         vector_close(&c->texts[i]);
     free(c->texts);
     buf_close(&c->changes);
+    buf_close(&c->path.text);
     vector_close(&c->sign);
     free(c->columns);
     free(c->constants);
@@ -135,14 +141,36 @@ static int reserve_rows(struct row_converter *c, uint32_t rows)
 
 /* ---- one column ---- */
 
+/* The begin and end of a field in c->path.text, or NULL for a field of the rows. */
+static const uint32_t *path_bounds(const struct row_converter *c, uint32_t field)
+{
+    return field >= c->mapping->field_count ? &c->path.bounds[field - c->mapping->field_count]
+                                            : NULL;
+}
+
+static struct slice field_text(const struct row_converter *c, const struct field_rows *rows,
+                               uint32_t row, int field)
+{
+    const uint32_t *path = path_bounds(c, (uint32_t)field);
+    size_t at = (size_t)row * rows->columns + (uint32_t)field;
+
+    return path != NULL
+               ? slice_of(c->path.text.data + path[0], path[1] - path[0])
+               : slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
+}
+
 static uint64_t convert_range(struct row_converter *c, const struct field_rows *rows,
                               uint32_t field, uint32_t begin, uint32_t end,
                               const struct type_rules *rules, struct vector *out)
 {
     size_t at = (size_t)begin * rows->columns + field;
+    const uint32_t *path = path_bounds(c, field);
 
     if (begin == end)
         return 0;
+    if (path != NULL) /* a stride of 0 repeats the value */
+        return type_convert_column(out->type, (const char *)c->path.text.data, path, path + 1, 0,
+                                   end - begin, rules, out, c->bad + begin);
     return type_convert_column(out->type, rows->text, rows->begins + at, rows->ends + at,
                                rows->columns, end - begin, rules, out, c->bad + begin);
 }
@@ -199,6 +227,8 @@ static bool was_quoted(const struct load_options *options, const char *text, uin
 static int null_empty(struct row_converter *c, const struct field_rows *rows, uint32_t field,
                       struct vector *out, uint64_t *flags)
 {
+    if (path_bounds(c, field) != NULL)
+        return 0;
     for (uint32_t r = 0; r < rows->rows; r++) {
         size_t at = (size_t)r * rows->columns + field;
         if (rows->begins[at] != rows->ends[at] ||
@@ -219,9 +249,10 @@ static bool is_exact(const struct row_target *target)
     return target->is_unique_key || target->is_sign;
 }
 
-static bool has_field(const struct field_rows *rows, int field)
+static bool has_field(const struct row_converter *c, const struct field_rows *rows, int field)
 {
-    return field >= 0 && (uint32_t)field < rows->columns;
+    return field >= 0 &&
+           ((uint32_t)field < rows->columns || path_bounds(c, (uint32_t)field) != NULL);
 }
 
 /* ---- the conversion report ---- */
@@ -265,10 +296,8 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         memcpy(&change, c->changes.data + i, sizeof change);
         const struct row_target *target = &c->mapping->targets[change.target];
         struct slice text = rows->lines[change.row];
-        if (has_field(rows, target->field)) {
-            size_t at = (size_t)change.row * rows->columns + (uint32_t)target->field;
-            text = slice_of(rows->text + rows->begins[at], rows->ends[at] - rows->begins[at]);
-        }
+        if (has_field(c, rows, target->field))
+            text = field_text(c, rows, change.row, target->field);
         if (c->dropped[change.row] == DROP_NONE && text.len > 0)
             conversion_report_add(c->report, target->name, change.kind, text);
     }
@@ -393,7 +422,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     vector_clear(column);
     if (target->expr != NULL)
         return compute_target(c, rows->rows, index);
-    if (!has_field(rows, target->field)) {
+    if (!has_field(c, rows, target->field)) {
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
@@ -503,7 +532,7 @@ static int feed_program(struct row_converter *c, const struct field_rows *rows)
     int err = 0;
 
     expr_begin(m->program, rows->rows);
-    for (uint32_t i = 0; i < m->field_count && err == 0; i++)
+    for (uint32_t i = 0; i < all_fields(m) && err == 0; i++)
         if (m->fields[i].input != NULL)
             err = feed_field(c, rows, i);
     for (uint32_t i = 0; i < m->target_count; i++)
@@ -551,10 +580,10 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     const char *text = "";
     int len = 0;
 
-    if (has_field(rows, target->field)) {
-        size_t at = (size_t)row * rows->columns + (uint32_t)target->field;
-        text = rows->text + rows->begins[at];
-        len = (int)(rows->ends[at] - rows->begins[at]);
+    if (has_field(c, rows, target->field)) {
+        const struct slice field = field_text(c, rows, row, target->field);
+        text = (const char *)field.data;
+        len = (int)field.len;
     }
     struct expr *expr = c->dropped[row] == DROP_WHERE ? c->mapping->where : target->expr;
     const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
@@ -696,7 +725,7 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
         err = apply_where(c, rows->rows);
         any_dropped |= err > 0;
     }
-    if (err >= 0 && rows->rows > 0 && has_field(rows, c->mapping->sign_field)) {
+    if (err >= 0 && rows->rows > 0 && has_field(c, rows, c->mapping->sign_field)) {
         err = check_sign(c, rows);
         any_dropped |= err > 0;
     }

@@ -9,6 +9,7 @@
 #include "participant/format/error_log.h"
 #include "participant/format/field_rows.h"
 #include "participant/format/load_options.h"
+#include "participant/format/path_row.h"
 #include "participant/format/row_mapping.h"
 
 /* Converted rows: stored columns in stored order. */
@@ -34,6 +35,7 @@ struct row_converter {
     bool auto_exhausted;              /* the reason for a TG_LIMIT */
     struct conversion_report *report; /* the caller may set it after init */
     struct buf changes;               /* of this batch, until it is known which rows are kept */
+    struct path_row path; /* the caller sets it for each file, if the mapping has path fields */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
     struct vector sign;       /* scratch for row_mapping.sign_field */

@@ -41,9 +41,9 @@ static struct expr *resolve_field(void *ctx, const char *name)
             assigned = s->values[i];
     if (assigned != NULL && schema_find(s->schema, name, strlen(name)) < 0)
         return assigned;
-    for (uint32_t i = 0; i < s->mapping->field_count - s->mapping->sign_optional; i++) {
+    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->path_count; i++) {
         struct row_field *field = &s->mapping->fields[i];
-        if (strcasecmp(field->name, name) != 0)
+        if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
             continue;
         if (field->input == NULL)
             field->input =

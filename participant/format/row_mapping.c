@@ -2,13 +2,14 @@
 /* Builds the mapping from input fields to table columns. */
 #include "participant/format/row_mapping.h"
 
-#include "participant/format/row_exprs.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/model/row_key.h"
+#include "participant/format/path_row.h"
+#include "participant/format/row_exprs.h"
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
@@ -109,6 +110,40 @@ static bool is_sign_path(const struct json_path *path)
     return last != NULL && load_text_is_sign_name(slice_str(last));
 }
 
+static bool is_listed(const struct load_names *names, const char *name)
+{
+    for (uint32_t i = 0; i < names->count; i++)
+        if (strcasecmp(names->names[i], name) == 0)
+            return true;
+    return false;
+}
+
+static int add_path_fields(const struct schema *schema, const struct load_options *options,
+                           struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    const uint32_t in_rows = mapping->field_count;
+    int err = 0;
+
+    if (options->path_columns.count > PATH_COLUMNS_MAX)
+        return tg_fail(msg, TG_INVALID, "COLUMNS FROM PATH has more than %d names",
+                       PATH_COLUMNS_MAX);
+    for (uint32_t i = 0; i < options->path_columns.count && err == 0; i++) {
+        const char *name = options->path_columns.names[i];
+
+        if (is_listed(&options->columns, name))
+            return tg_fail(msg, TG_INVALID,
+                           "'%s' is in both the column list and COLUMNS FROM PATH; remove one",
+                           name);
+        if (load_text_is_sign_name(slice_str(name)))
+            return tg_fail(msg, TG_INVALID,
+                           "a delete sign cannot come from the path; use DELETE ON");
+        err = add_field(schema, options, mapping, name, msg);
+    }
+    mapping->path_count = mapping->field_count - in_rows;
+    mapping->field_count = in_rows;
+    return err;
+}
+
 static int fill_fields(const struct schema *schema, const struct load_options *options,
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -123,7 +158,8 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     bool has_column = false;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (listed->count == 0 && row_exprs_is_constant(listed, schema->columns[i].name))
+        if (listed->count == 0 && (row_exprs_is_constant(listed, schema->columns[i].name) ||
+                                   is_listed(&options->path_columns, schema->columns[i].name)))
             continue;
         int err = add_field(schema, options, mapping,
                             listed->count > 0 ? listed->names[i] : schema->columns[i].name, msg);
@@ -185,7 +221,7 @@ static int link_sequence(struct row_mapping *mapping, int sequence,
                        name, target->name);
     if (is_assigned(&options->columns, name))
         return 0; /* left to row_exprs_bind */
-    for (uint32_t i = 0; i < mapping->field_count; i++) {
+    for (uint32_t i = 0; i < mapping->field_count + mapping->path_count; i++) {
         struct row_field *field = &mapping->fields[i];
 
         if (field->is_sign || strcasecmp(name, field->name) != 0)
@@ -268,7 +304,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
     uint32_t capacity =
-        (options->columns.count > 0 ? options->columns.count : schema->column_count) + 1;
+        (options->columns.count > 0 ? options->columns.count : schema->column_count) +
+        options->path_columns.count + 1;
     mapping->long_key_count = row_key_may_be_too_long(schema) ? schema->key_count : 0;
     mapping->target_count = schema_stored_count(schema);
     mapping->targets = calloc(mapping->target_count, sizeof *mapping->targets);
@@ -277,6 +314,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     int err = fill_fields(schema, options, mapping, msg);
+    if (err == 0)
+        err = add_path_fields(schema, options, mapping, msg);
     if (err == 0 && options->sequence_field[0] != '\0')
         err = link_sequence(mapping, schema_find_sequence(schema), options, msg);
     if (err == 0)

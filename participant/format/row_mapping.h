@@ -39,7 +39,8 @@ struct row_target {
 struct row_mapping {
     struct expr_program *program; /* NULL if the load has no expressions */
     struct expr *where;
-    uint32_t field_count;
+    uint32_t field_count; /* in each row of the input */
+    uint32_t path_count;  /* further fields, which come from the path of the file */
     struct row_field *fields;
     uint32_t target_count; /* stored columns, in stored order */
     struct row_target *targets;

@@ -24,16 +24,16 @@ struct reader {
     uint64_t bytes; /* input so far, after decompression */
 };
 
-static int reader_open(struct load_run *run, struct reader *reader)
+static int reader_open(struct load_run *run, const struct load_file *file, struct reader *reader)
 {
     const struct load_options *o = run->options;
     size_t chunk = run->context->chunk_bytes;
-    uint64_t hint = run->request->size_hint;
+    uint64_t hint = file->size_hint;
 
     *reader = (struct reader){0};
     if (chunk == 0)
         chunk = o->format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES;
-    if (hint > 0 && hint + CHUNK_SLACK < chunk && o->compression == LOAD_PLAIN)
+    if (hint > 0 && hint + CHUNK_SLACK < chunk && file->compression == LOAD_PLAIN)
         chunk = (size_t)hint + CHUNK_SLACK;
     if (o->format == LOAD_JSON)
         return json_parser_open(&run->mapping, o, chunk, &reader->json);
@@ -292,21 +292,49 @@ static int process_rows(struct load_run *run, struct reader *reader, bool final)
     return err;
 }
 
-static int read_all(struct load_run *run, struct load_source *source)
+static int read_file(struct load_run *run, const struct load_file *file)
 {
+    struct decompressor *decompressor = NULL;
     struct reader reader;
     bool final = false;
-    int err = reader_open(run, &reader);
+    int err = reader_open(run, file, &reader);
 
+    if (err == 0 && file->compression != LOAD_PLAIN)
+        err = decompressor_open(file->compression, file->body, run->context->body_bytes_max,
+                                &decompressor);
+    struct load_source *source =
+        decompressor != NULL ? decompressor_source(decompressor) : file->body;
     if (err != 0)
         internal_error(run, err);
+    else if (source->accept != NULL)
+        source->accept(source);
     while (err == 0 && !final) {
         err = fill(run, source, &reader, &final);
         if (err == 0)
             err = process_rows(run, &reader, final);
     }
     reader_close(&reader);
+    decompressor_close(decompressor);
     return err;
+}
+
+static int read_files(struct load_run *run)
+{
+    for (;;) {
+        struct load_file file = {0};
+        int err = run->source->next_file(run->source, &file, &run->msg);
+
+        run->log.input = file.name;
+        if (err == 0 && file.body == NULL)
+            return 0;
+        if (err == 0)
+            err = path_row_set(&run->converter.path, &run->options->path_columns, file.path,
+                               &run->msg);
+        if (err == 0)
+            err = read_file(run, &file);
+        if (err != 0)
+            return tg_wrap(&run->msg, err, "could not load \"%.200s\"", file.name);
+    }
 }
 
 static int emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content)
@@ -380,23 +408,13 @@ static int prepare(struct load_run *run)
 
 static int write_rows(struct load_run *run)
 {
-    struct decompressor *decompressor = NULL;
-    struct load_source *source = run->source;
+    const struct load_file whole = {.body = run->source,
+                                    .compression = run->options->compression,
+                                    .size_hint = run->request->size_hint};
     int err = prepare(run);
 
-    if (err == 0 && run->options->compression != LOAD_PLAIN) {
-        err = decompressor_open(run->options->compression, source, run->context->body_bytes_max,
-                                &decompressor);
-        if (err != 0)
-            return internal_error(run, err);
-        source = decompressor_source(decompressor);
-    }
-    if (err != 0)
-        return err;
-    if (source->accept != NULL)
-        source->accept(source);
-    err = read_all(run, source);
-    decompressor_close(decompressor);
+    if (err == 0)
+        err = run->source->next_file != NULL ? read_files(run) : read_file(run, &whole);
     if (err == 0)
         err = check_quality(run, true);
     return err == 0 ? seal(run) : err;
