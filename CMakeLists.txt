@@ -32,6 +32,7 @@ tidegate_module(common/arrow USES common/model FOREIGN dep_nanoarrow)
 tidegate_module(common/proto USES common/model)
 tidegate_module(common/access USES common/proto FOREIGN dep_crypto)
 tidegate_module(common/source USES common/model)
+tidegate_module(common/object USES common/source FOREIGN dep_curl dep_expat dep_crypto)
 tidegate_module(common/dml   USES common/expr common/proto)
 # At -O2, gcc vectorizes only loops of known length.
 set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
@@ -97,7 +98,8 @@ tidegate_program(tidegate-participant participant)
 tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
 tidegate_module(client/import        USES client participant/format)
-tidegate_module(client/backup        USES client/import common/arrow FOREIGN dep_zstd dep_crypto)
+tidegate_module(client/backup        USES client/import common/arrow common/object
+                                     FOREIGN dep_zstd dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 

@@ -50,6 +50,7 @@ tidegate_pkg(ssl libssl)
 tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
+tidegate_pkg(expat expat)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
 

@@ -20,6 +20,7 @@ FUNCTION_LINES_MAX = 120
 LIBRARY_HEADERS = {
     "archive": "dep_archive",
     "curl/": "dep_curl",
+    "expat.h": "dep_expat",
     "histedit.h": "dep_edit",
     "ini.h": "dep_inih",
     "llhttp.h": "dep_llhttp",

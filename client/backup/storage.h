@@ -22,5 +22,8 @@ struct storage {
  * the path. */
 int storage_open_directory(const char *path, bool for_writing, struct storage **storage,
                            struct tg_errmsg *msg);
+/* The same for s3://bucket/prefix, with the settings in the AWS_* environment variables. */
+int storage_open_s3(const char *url, bool for_writing, uint64_t retry_s, struct storage **storage,
+                    struct tg_errmsg *msg);
 
 #endif

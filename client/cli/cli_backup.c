@@ -47,10 +47,14 @@ static int run(enum verb verb, const char *path, struct client *clients[2],
     struct backup_manifest manifest = {0};
     struct tg_errmsg msg = {{0}};
     struct storage *storage;
+    int err = strstr(path, "://") != NULL
+                  ? storage_open_s3(path, verb == CREATE, options->retry_s, &storage, &msg)
+                  : storage_open_directory(path, verb == CREATE, &storage, &msg);
 
-    if (storage_open_directory(path, verb == CREATE, &storage, &msg) != 0)
+    if (err != 0)
         return cli_failed(&msg);
-    int err = verb == CREATE ? backup_create(clients[0], clients[1], options, storage, &msg) : 0;
+    if (verb == CREATE)
+        err = backup_create(clients[0], clients[1], options, storage, &msg);
     if (err == 0)
         err = backup_get_manifest(storage, &manifest, &msg);
     if (err == 0 && (verb == VERIFY || options->db[0] == '\0'))
@@ -88,7 +92,9 @@ int cli_backup(int argc, char **argv)
         CLI_CONNECT_TABLE(connect)};
     const struct cli_usage usage = {
         "tidegate backup create|verify|restore [-D DB] DIRECTORY",
-        "Copies all tables of a database as of one instant, while loads continue.\n\n"
+        "Copies all tables of a database as of one instant, while loads continue.\n"
+        "DIRECTORY may be s3://BUCKET/PREFIX; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n"
+        "AWS_REGION and, for other servers than Amazon's, AWS_ENDPOINT_URL.\n\n"
         "  create   back up DB into a new or empty directory\n"
         "  verify   check every file of a backup; needs no cluster\n"
         "  restore  verify it and create its database, or DB, which must not exist",
