@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Resolves names and applies Doris's implicit conversions. */
 #include <ctype.h>
+#include <math.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/param.h>
@@ -159,6 +160,29 @@ static void make_comparable(struct expr_program *p, struct expr **args, uint32_t
     }
 }
 
+/* Rounds a DOUBLE constant to the precision of a FLOAT, unless it is outside that type's range. */
+static struct expr *round_to_float(struct expr_program *p, struct expr *e)
+{
+    if (!e->is_constant || e->type.kind != TYPE_DOUBLE || vector_is_null(e->column, 0))
+        return e;
+    const float rounded = (float)expr_constant(e).f;
+    if (rounded == 0 || !isfinite(rounded))
+        return e;
+    return expr_literal(p, e->type, &(struct expr_value){.f = (double)rounded});
+}
+
+/* Converts the operands of an operator that compares the first with each of the others. A FLOAT
+ * must equal the number that it prints as: Spark passes its conditions on in that form. */
+static void convert_comparison(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    const bool has_float =
+        args[0]->type.kind == TYPE_FLOAT || (count == 2 && args[1]->type.kind == TYPE_FLOAT);
+
+    make_comparable(p, args, count);
+    for (uint32_t i = 0; has_float && i < count && p->err == 0; i++)
+        args[i] = round_to_float(p, args[i]);
+}
+
 /* ---- Calls ---- */
 
 static bool has_name(const char *names, const char *name)
@@ -249,7 +273,9 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     struct column_type common = EXPR_TYPE(BOOLEAN);
     bool typed = false, real = false;
 
-    if (f->signature[0] == '=' || f->signature[0] == 'o')
+    if (f->signature[0] == '=')
+        convert_comparison(p, args, count);
+    else if (f->signature[0] == 'o')
         make_comparable(p, args, count);
     for (uint32_t i = 0; i < count && p->err == 0; i++) {
         char letter = parameter(f->signature, i, count);

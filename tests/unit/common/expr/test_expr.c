@@ -90,6 +90,12 @@ static void test_numbers(void **state)
         {"cast(1.005e0 AS DECIMAL(5,2))", "1.01"},
         {"cast(-1.9 AS SIGNED INTEGER)", "-1"},
         {"'9007199254740993' = 9007199254740992", "0"},
+        {"cast(0.1 AS FLOAT) = 0.1", "1"},
+        {"'0.1' < cast(0.1 AS FLOAT)", "0"},
+        {"cast(-0.7 AS FLOAT) BETWEEN -7.0E-1 AND -0.7", "1"},
+        {"cast('3.4028235E38' AS FLOAT) IN (NULL, 3.4028235E38)", "1"},
+        {"cast(0 AS FLOAT) < 1e-300 AND cast('inf' AS FLOAT) > 1e300", "1"},
+        {"cast(cast(0.1 AS FLOAT) AS DOUBLE) = 0.1", "0"},
         {"6 & 3 | 8 ^ 1", "11"},
         {0},
     };
