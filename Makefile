@@ -8,7 +8,7 @@
 #   make check         C unit tests only
 #   make test          one build and the fast tests; needs no privileges
 #   make ci            the rest of CI (root); STAGES="lint asan" selects stages
-#   make test-engines  a real Flink job
+#   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
 #   make format        format the C and Python sources
 #   make bench         benchmarks
 #   make clean         remove the builds, keeping dependencies; distclean removes those too
@@ -29,7 +29,7 @@
 #   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
 
 JOBS ?= $(shell nproc)
-STAGES ?= lint clang slow privileged chaos failpoints fuzz asan
+STAGES ?= lint clang slow privileged chaos flink failpoints fuzz asan
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
@@ -85,11 +85,12 @@ test: setup-test
 	$(PYTHON) tests/run.py test
 
 ci: setup-ci
+	scripts/setup java
 	$(PYTHON) tests/run.py --strict $(STAGES)
 
 test-engines: setup-test all
-	scripts/setup engines
-	$(PYTHON) -m pytest tests/engines
+	scripts/setup java engines
+	$(PYTHON) -m pytest tests/engines $(ARGS)
 
 format: setup-test
 	find common coordinator participant client tests bench cmake -name '*.[ch]' \

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-pytest.register_assert_rewrite("tide", "background")
+pytest.register_assert_rewrite("tide", "background", "scalars", "shop")
 
 import tide
 
@@ -27,6 +27,16 @@ def cluster(request):
             return started[-1]
 
         yield start
+
+
+@pytest.fixture(scope="module")
+def kafka(tmp_path_factory):
+    """A running kafka_broker.Broker."""
+    import kafka_broker  # only `scripts/setup engines` installs its client
+
+    with contextlib.closing(kafka_broker.Broker(tmp_path_factory.mktemp("kafka"))) as broker:
+        broker.start()
+        yield broker
 
 
 @pytest.fixture

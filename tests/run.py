@@ -231,6 +231,13 @@ def chaos(report):
         pytest(report, "chaos", "build", "-m", "chaos", jobs=0)
 
 
+def flink(report):
+    """a Flink job writes exactly once while tasks and nodes fail"""
+    if build(report, "build", targets=["programs"]):
+        case = "tests/engines/test_flink.py::test_exactly_once[datastream]"
+        pytest(report, "flink", "build", case, jobs=0)
+
+
 def failpoints(report):
     """a kill at each failpoint"""
     directory = "build-failpoints"
@@ -314,6 +321,7 @@ STAGES = {
         slow,
         privileged,
         chaos,
+        flink,
         failpoints,
         fuzz,
         asan,

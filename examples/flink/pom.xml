@@ -1,10 +1,10 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- SPDX-License-Identifier: Apache-2.0 -->
-<!-- Pins the class path of ExactlyOnceJob.java, which test_flink.py compiles and runs. -->
+<!-- Flink, its Doris connector, and the JDBC driver that catalogs and lookup joins need. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tidegate</groupId>
-  <artifactId>flink-test</artifactId>
+  <artifactId>flink-example</artifactId>
   <version>1</version>
 
   <properties>
@@ -16,7 +16,7 @@
       <groupId>org.apache.doris</groupId>
       <artifactId>flink-doris-connector-1.20</artifactId>
       <version>25.0.0</version>
-      <!-- The jar is self-contained; users drop it into Flink's lib directory. -->
+      <!-- The jar is self-contained. -->
       <exclusions>
         <exclusion>
           <groupId>*</groupId>
@@ -31,13 +31,40 @@
     </dependency>
     <dependency>
       <groupId>org.apache.flink</groupId>
-      <artifactId>flink-connector-datagen</artifactId>
+      <artifactId>flink-connector-base</artifactId>
       <version>${flink.version}</version>
     </dependency>
     <dependency>
       <groupId>org.apache.flink</groupId>
-      <artifactId>flink-table-common</artifactId>
+      <artifactId>flink-table-api-java-bridge</artifactId>
       <version>${flink.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.flink</groupId>
+      <artifactId>flink-table-planner-loader</artifactId>
+      <version>${flink.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.flink</groupId>
+      <artifactId>flink-table-runtime</artifactId>
+      <version>${flink.version}</version>
+    </dependency>
+    <dependency>
+      <!-- Only for sinks with the format "arrow". -->
+      <groupId>org.apache.flink</groupId>
+      <artifactId>flink-python</artifactId>
+      <version>${flink.version}</version>
+      <exclusions>
+        <exclusion>
+          <groupId>*</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>com.mysql</groupId>
+      <artifactId>mysql-connector-j</artifactId>
+      <version>8.0.33</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

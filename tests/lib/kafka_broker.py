@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A real single-node Kafka cluster in KRaft mode, on loopback.
+
+It needs `scripts/setup java engines`. Tests get it from the `kafka` fixture and share it,
+so each uses its own topics."""
+
+import contextlib
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+import jvm
+import tide
+
+CLUSTER_ID = "dGlkZWdhdGUtdGVzdC0wMQ"  # any 16 bytes in base64
+
+
+def write_properties(path, properties):
+    path.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
+    return path
+
+
+class Broker:
+    """Keeps its files in `folder`. start() also restarts it, on the same port, after kill()."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self.jars = jvm.classpath("tests/lib/kafka")
+        self.server = None
+        self.ports = tide.Ports()
+        self.address, controller = (f"127.0.0.1:{port}" for port in self.ports.spare[:2])
+        self.client_config = {"bootstrap.servers": self.address}
+        properties = {
+            "node.id": 1,
+            "process.roles": "broker,controller",
+            "listeners": f"PLAINTEXT://{self.address},CONTROLLER://{controller}",
+            "controller.listener.names": "CONTROLLER",
+            "controller.quorum.voters": f"1@{controller}",
+            "log.dirs": folder / "data",
+            "log.cleaner.enable": "false",
+            "auto.create.topics.enable": "false",
+            "offsets.topic.num.partitions": 1,
+            "offsets.topic.replication.factor": 1,
+            "group.initial.rebalance.delay.ms": 0,
+        }
+        self.config = write_properties(folder / "server.properties", properties)
+        tool = ["java", "-cp", self.jars, "kafka.tools.StorageTool"]
+        jvm.run(*tool, "format", "--cluster-id", CLUSTER_ID, "--config", self.config)
+
+    def start(self):
+        self.server = jvm.Server(self.folder / "log", self.jars, "kafka.Kafka", self.config)
+        self.server.wait_until("Kafka listens", lambda: tide.connect(self.address)).close()
+
+    def kill(self):
+        if self.server:
+            self.server.kill()
+
+    def close(self):
+        self.kill()
+        self.ports.close()
+
+    def create_topic(self, topic, partitions=1):
+        admin = AdminClient(self.client_config)
+        admin.create_topics([NewTopic(topic, partitions)])[topic].result(tide.DEADLINE_S)
+
+    def produce(self, topic, values, partition=0):
+        """Appends each value once, in order, and waits for the acknowledgements."""
+        errors = []
+        producer = Producer({**self.client_config, "enable.idempotence": True})
+        for value in values:
+            producer.produce(
+                topic, value, partition=partition, on_delivery=lambda e, _: errors.append(e)
+            )
+        assert producer.flush(tide.DEADLINE_S) == 0
+        assert set(errors) <= {None}, errors
+
+    def committed_offset(self, group, topic, partition=0):
+        """The offset at which the consumer group would resume."""
+        with contextlib.closing(Consumer({**self.client_config, "group.id": group})) as consumer:
+            [found] = consumer.committed([TopicPartition(topic, partition)], tide.DEADLINE_S)
+        assert found.error is None, found.error
+        return max(found.offset, 0)
