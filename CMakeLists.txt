@@ -65,7 +65,9 @@ tidegate_module(coordinator/job        USES coordinator/consensus coordinator/cl
 tidegate_module(coordinator/query      USES coordinator/sql coordinator/archive coordinator/timeline
                                        coordinator/retention coordinator/job)
 tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/query)
-tidegate_module(coordinator/api        USES coordinator/rpc common/dml)
+tidegate_module(coordinator/console    USES common/http)
+tidegate_embed(coordinator/console     coordinator/console/web/* "${CHART_JS}")
+tidegate_module(coordinator/api        USES coordinator/console coordinator/rpc common/dml)
 tidegate_module(coordinator/mysql      USES coordinator/api FOREIGN dep_uv)
 tidegate_module(coordinator            USES coordinator/mysql FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)

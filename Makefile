@@ -5,6 +5,7 @@
 #   make install       install them with services and man pages: PREFIX=/usr/local DESTDIR=
 #   make deb           a Debian package, in build
 #   make demo          start a local cluster and run a guided tour
+#   make playground    leave a cluster with the demo data running, for the web console
 #   make check         C unit tests only
 #   make test          one build and the fast tests; needs no privileges
 #   make ci            the rest of CI (root); STAGES="lint asan" selects stages
@@ -29,7 +30,7 @@
 #   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
 
 JOBS ?= $(shell nproc)
-STAGES ?= lint clang slow privileged chaos flink failpoints fuzz asan
+STAGES ?= lint clang slow browser privileged chaos flink failpoints fuzz asan
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200
@@ -43,7 +44,7 @@ NINJA = ninja -C build -j $(JOBS)
 VENV = build/venv/bin
 PYTHON = $(VENV)/python
 
-.PHONY: all setup setup-test setup-ci rigs demo check test ci test-engines format bench clean \
+.PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
 .PHONY: install deb test-package
 .NOTPARALLEL:
@@ -77,6 +78,10 @@ rigs: setup-ci all
 demo: all
 	scripts/setup demo
 	scripts/demo
+
+playground: all
+	scripts/setup demo
+	scripts/playground
 
 check: setup-test
 	$(PYTHON) tests/run.py unit

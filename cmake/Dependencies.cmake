@@ -59,6 +59,12 @@ if(NOT LEMON)
   message(FATAL_ERROR "the parser generator lemon was not found; ${SETUP_HINT}")
 endif()
 
+find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js)
+if(NOT CHART_JS)
+  message(FATAL_ERROR "Chart.js 3 was not found (libjs-chart.js, or -DCHART_JS=DIR/chart.min.js); "
+                      "${SETUP_HINT}")
+endif()
+
 # consensus/libraft_compat works around defects of this exact raft release, relying on its private
 # structures and trace messages. Review those workarounds before changing the version.
 set(RAFT_REQUIRED 0.22.1)

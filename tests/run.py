@@ -167,7 +167,7 @@ def files(directories, pattern):
 
 # ---- stages ----
 
-BASIC = "not (slow or privileged or failpoints or chaos)"
+BASIC = "not (slow or privileged or failpoints or chaos or browser)"
 
 
 def test(report):
@@ -217,6 +217,12 @@ def slow(report):
             simulation = pool.submit(ctest, report, "slow-c-tests", "build", "-L", "slow")
             pytest(report, "slow-python-tests", "build", "-m", "slow and not privileged")
             simulation.result()
+
+
+def browser(report):
+    """the web console in headless Chromium"""
+    if build(report, "build", targets=["programs"]):
+        pytest(report, "browser-tests", "build", "-m", "browser", jobs=0)
 
 
 def privileged(report):
@@ -319,6 +325,7 @@ STAGES = {
         lint,
         clang,
         slow,
+        browser,
         privileged,
         chaos,
         flink,

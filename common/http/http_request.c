@@ -2,6 +2,7 @@
 /* Request accessors: headers, query parameters and percent-encoding. */
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/http/http_server.h"
 
@@ -20,6 +21,27 @@ const char *http_request_header(const struct http_request *request, const char *
     const char *value = http_request_raw_header(request, name);
 
     return value != NULL && value[0] != '\0' ? value : NULL;
+}
+
+/* Browsers send Sec-Fetch-* (W3C Fetch Metadata) only over HTTPS or to loopback. Elsewhere, Origin
+ * marks every request that can change something or whose response a page could read. */
+bool http_request_is_cross_origin(const struct http_request *request)
+{
+    const char *site = http_request_header(request, "sec-fetch-site");
+    const char *origin = http_request_header(request, "origin");
+
+    if (site != NULL) {
+        const char *dest = http_request_header(request, "sec-fetch-dest");
+        bool is_link =
+            dest != NULL && strcmp(dest, "document") == 0 && strcmp(request->method, "GET") == 0;
+
+        return strcmp(site, "same-origin") != 0 && strcmp(site, "none") != 0 && !is_link;
+    }
+    if (origin == NULL)
+        return false;
+    const char *host = http_request_header(request, "host");
+    const char *authority = strstr(origin, "://"); /* a proxy may have changed the scheme */
+    return host == NULL || authority == NULL || strcasecmp(authority + 3, host) != 0;
 }
 
 static bool has_conflicting_values(const struct http_request *request, const char *name)

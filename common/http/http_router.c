@@ -114,6 +114,12 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
     const struct http_request *request = http_exchange_request(exchange);
     struct http_params params;
     struct buf allow = BUF_INIT;
+    if (http_request_is_cross_origin(request)) {
+        respond_text(exchange, 403, NULL,
+                     "Requests from other web sites are refused. If this is the console behind a "
+                     "proxy, make the proxy pass on the Host header\n");
+        return;
+    }
     for (size_t i = 0; i < count; i++) {
         const struct http_route *route = &routes[i];
         enum http_match match = match_path(route->pattern, request->path, &params);

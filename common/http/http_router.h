@@ -37,9 +37,9 @@ struct http_route {
 typedef bool http_gate(void *ctx, struct http_exchange *exchange, const struct http_route *route,
                        struct http_params *params);
 
-/* Calls the first matching route, if gate is NULL or admits the request. Otherwise responds with 404 (no pattern matches), 405 and an
- * Allow header (wrong method), 400 (bad percent escape, unexpected body) or 414 (segment too
- * long). */
+/* Calls the first matching route, if gate is NULL or admits the request. Otherwise responds with 403
+ * (cross-origin), 404 (no pattern matches), 405 and an Allow header (wrong method), 400 (bad percent
+ * escape, unexpected body) or 414 (segment too long). */
 void http_router_dispatch(const struct http_route *routes, size_t count, http_gate *gate, void *ctx,
                           struct http_exchange *exchange);
 

@@ -76,6 +76,9 @@ const char *http_request_misspelled_header(const struct http_request *request,
 /* Sets values[i] to the raw header names[i]. TG_INVALID if one is conflicting or misspelled. */
 int http_request_read_headers(const struct http_request *request, const char *const *names,
                               size_t count, const char **values, struct tg_errmsg *msg);
+/* True if a browser sent the request for a page of another origin, other than by following a link.
+ * Such a request may carry the user's credentials without the user's consent. */
+bool http_request_is_cross_origin(const struct http_request *request);
 /* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns
  * TG_NOT_FOUND, TG_INVALID (bad escape) or TG_TOO_LARGE. */
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,

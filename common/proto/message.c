@@ -6,6 +6,7 @@
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_coordinator.h"
+#include "common/proto/msg_load_history.h"
 #include "common/proto/msg_member.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_query.h"
@@ -273,3 +274,10 @@ MESSAGE_DEFINE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 MESSAGE_DEFINE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 MESSAGE_DEFINE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
+
+/* ---- msg_load_history.h ---- */
+
+PART_DEFINE(load_interval, LOAD_INTERVAL_FIELDS);
+MESSAGE_DEFINE(msg_load_stats_reply, MSG_LOAD_STATS_REPLY_FIELDS);
+PART_DEFINE(load_error, LOAD_ERROR_FIELDS);
+MESSAGE_DEFINE(msg_load_errors_reply, MSG_LOAD_ERRORS_REPLY_FIELDS);

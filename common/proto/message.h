@@ -41,6 +41,8 @@ enum { MESSAGE_VERSION = 2 };
     X(SQL_OPEN, 70, msg_sql_open_record, msg_sql_reply_record)                        \
     X(SQL_FETCH, 71, msg_sql_cursor_record, msg_sql_reply_record)                     \
     X(SQL_CLOSE, 72, msg_sql_cursor_record, NULL)                                     \
+    X(LOAD_STATS, 75, NULL, msg_load_stats_reply_record)                              \
+    X(LOAD_ERRORS, 76, NULL, msg_load_errors_reply_record)                            \
     /* Between participants. */                                                       \
     X(REPLICATE, 60, msg_replicate_record, NULL)                                      \
     X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)          \

@@ -34,6 +34,8 @@ enum query_kind {
     QUERY_BACKUP, /* db */
     QUERY_LABELS_LIST,   /* db; text: the HTTP query string */
     QUERY_LABELS_IMPORT, /* db; text: one label per line */
+    QUERY_TABLES,        /* db, table; "" matches all */
+    QUERY_UNFINISHED,
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };

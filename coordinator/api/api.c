@@ -13,10 +13,12 @@
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
 #include "coordinator/api/api_forward.h"
+#include "coordinator/api/api_load_history.h"
 #include "coordinator/api/api_query.h"
 #include "coordinator/api/api_request.h"
 #include "coordinator/api/api_retention.h"
 #include "coordinator/api/api_txn.h"
+#include "coordinator/console/console.h"
 #include "coordinator/snapshot/snapshot.h"
 
 enum { SQL_MEMORY_BYTES = 64 << 20, PARTICIPANT_DOWN_MS = 500 };
@@ -151,17 +153,37 @@ static void get_cluster(void *ctx, struct http_exchange *exchange, const struct 
     api_cluster(request);
 }
 
-static void get_replicas(void *ctx, struct http_exchange *exchange,
-                         const struct http_params *params)
+static void query_tables(void *ctx, struct http_exchange *exchange, enum query_kind kind)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
     char db[NAME_BYTES] = "";
     char table[NAME_BYTES] = "";
 
-    (void)params;
     http_query_text(&request->query, "db", db, sizeof db);
     http_query_text(&request->query, "table", table, sizeof table);
-    api_request_query(request, QUERY_REPLICAS, db, table, "", slice_of(NULL, 0));
+    api_request_query(request, kind, db, table, "", slice_of(NULL, 0));
+}
+
+static void get_replicas(void *ctx, struct http_exchange *exchange,
+                         const struct http_params *params)
+{
+    (void)params;
+    query_tables(ctx, exchange, QUERY_REPLICAS);
+}
+
+static void get_tables(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    (void)params;
+    query_tables(ctx, exchange, QUERY_TABLES);
+}
+
+static void get_transactions(void *ctx, struct http_exchange *exchange,
+                             const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+
+    (void)params;
+    api_request_query(request, QUERY_UNFINISHED, "", "", "", slice_of(NULL, 0));
 }
 
 static void get_nodes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -198,6 +220,25 @@ static void get_state(void *ctx, struct http_exchange *exchange, const struct ht
     const struct consensus *consensus = request->api->link->dispatch->consensus;
     buf_printf(&json, "{\"applied_index\":%" PRIu64 ",\"state_hash\":\"%016" PRIx64 "\"}",
                consensus->ops->applied_index(consensus), state_hash(consensus_state(consensus)));
+    api_respond_json(request, &json);
+}
+
+static void get_whoami(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct guard *guard = request->api->options.login.guard;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (!api_request_check_params(request))
+        return;
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_member_str(&out, "user", params->user);
+    json_member_bool(&out, "admin",
+                     guard_check(guard, params->user, PRIV_ADMIN, "", "", NULL) == 0);
+    json_member_uint(&out, "coordinator", request->api->link->dispatch->self);
+    json_writer_object_end(&out);
     api_respond_json(request, &json);
 }
 
@@ -271,6 +312,14 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
 static const struct http_route routes[] = {
     {"GET", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/metrics", get_metrics, HTTP_ANY_BODY, NEED_NOTHING},
+    {"GET", "/ui", console_get_file, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/ui/", console_redirect, HTTP_NO_BODY, NEED_NOTHING},
+    {"GET", "/ui/{file}", console_get_file, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/api/_whoami", get_whoami, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/api/_tables", get_tables, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/api/_transactions", get_transactions, HTTP_NO_BODY, NEED_LOGIN},
+    {"GET", "/api/_load_stats", api_load_stats, HTTP_NO_BODY, PRIV_ADMIN},
+    {"GET", "/api/_load_errors", api_load_errors, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/bootstrap", get_bootstrap, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/api/health", get_health, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/api/backends", api_backends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},

@@ -64,10 +64,16 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 /* ---- Routing ---- */
 
 static query_printer *const printers[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = query_print_schema,     [QUERY_BACKUP] = query_print_backup,
-    [QUERY_COUNT] = query_print_count,       [QUERY_HEALTH] = query_print_health,
-    [QUERY_CLUSTER] = query_print_cluster,   [QUERY_NODES] = query_print_nodes,
-    [QUERY_REPLICAS] = query_print_replicas, [QUERY_INFORMATION_SCHEMA] = query_print_information,
+    [QUERY_SCHEMA] = query_print_schema,
+    [QUERY_COUNT] = query_print_count,
+    [QUERY_HEALTH] = query_print_health,
+    [QUERY_CLUSTER] = query_print_cluster,
+    [QUERY_NODES] = query_print_nodes,
+    [QUERY_REPLICAS] = query_print_replicas,
+    [QUERY_TABLES] = query_print_table_sizes,
+    [QUERY_UNFINISHED] = query_print_unfinished,
+    [QUERY_INFORMATION_SCHEMA] = query_print_information,
+    [QUERY_BACKUP] = query_print_backup,
 };
 
 static void run(const struct query_context *context, const struct msg_query *message,

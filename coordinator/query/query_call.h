@@ -140,6 +140,8 @@ query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;
 query_printer query_print_nodes;
+query_printer query_print_table_sizes;
+query_printer query_print_unfinished;
 query_printer query_print_create_database;
 query_printer query_print_columns;
 query_printer query_print_backends;

@@ -18,6 +18,7 @@
 #include "participant/api/load_response.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load.h"
+#include "participant/ingest/load_history.h"
 
 #define INVALID   "[INVALID_ARGUMENT]"
 #define DETAIL    "TStatus: errCode = 2, detailMessage = "
@@ -34,6 +35,7 @@ struct api_load {
     struct load_services services;
     struct load_calls calls;
     struct load_context context;
+    struct load_history history;
     char address[ADDRESS_BYTES];
     bool https;
 };
@@ -348,6 +350,8 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
         struct load_result result = {.status = LOAD_FAIL};
 
         memcpy(result.message, msg.text, sizeof result.message);
+        load_history_add(&api->history, atomic_load(&api->options.identity->node),
+                         clock_wall_us(api->options.clock), &request, &result);
         finish_upload(upload, &result);
         return;
     }
@@ -464,6 +468,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     a->context = (struct load_context){.calls = &a->calls,
                                        .clock = options->clock,
                                        .live = options->requests,
+                                       .history = &a->history,
                                        .identity = options->identity,
                                        .loop = options->loop,
                                        .loads_max = (unsigned)options->loads_max,

@@ -11,6 +11,7 @@
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_replicate.h"
+#include "participant/ingest/load_history.h"
 #include "participant/store/rowset_store.h"
 #include "participant/tablet/publish.h"
 
@@ -239,6 +240,19 @@ static void handle_archive_range(struct rpc_handlers *handlers, struct rpc_reque
     msg_archive_range_close(&message);
 }
 
+static void handle_load_history(const struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct buf header = BUF_INIT;
+    struct buf payload = BUF_INIT;
+
+    if (atomic_load(&handlers->stopping)) {
+        rpc_request_fail(request, TG_CLOSED, "node is shutting down");
+        return;
+    }
+    load_history_encode(handlers->loads->history, rpc_request_type(request), &header);
+    rpc_request_reply_take(request, header.err, &header, &payload);
+}
+
 void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
 {
     struct rpc_handlers *handlers = ctx;
@@ -266,6 +280,10 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
             rpc_request_fail(request, TG_CANCELED, "node is shutting down");
         else
             task_service_handle(handlers->tasks, request);
+        break;
+    case MSG_LOAD_STATS:
+    case MSG_LOAD_ERRORS:
+        handle_load_history(handlers, request);
         break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);

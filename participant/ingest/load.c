@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
+#include "participant/ingest/load_history.h"
 #include "participant/ingest/load_run.h"
 
 /* Doris's prefix for errors that come from its frontend. */
@@ -470,17 +471,6 @@ static void send_report(struct load *load)
 
 /* ---- DONE ---- */
 
-const char *load_status_name(enum load_status status)
-{
-    static const char *const names[] = {[LOAD_SUCCESS] = "success",
-                                        [LOAD_PUBLISH_TIMEOUT] = "publish_timeout",
-                                        [LOAD_LABEL_EXISTS] = "label_exists",
-                                        [LOAD_FAIL] = "fail",
-                                        [LOAD_UNKNOWN] = "unknown"};
-
-    return names[status];
-}
-
 static void complete(struct load *load)
 {
     struct load_context *context = load->run.context;
@@ -496,6 +486,9 @@ static void complete(struct load *load)
              load_status_name(r->status), r->txn, request->options->label, request->db,
              request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
              log_quote(r->message));
+    if (context->history != NULL)
+        load_history_add(context->history, load->run.node, clock_wall_us(context->clock), request,
+                         r);
     request->done(request->data, r);
 
     if (load->timer != NULL)

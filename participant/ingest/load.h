@@ -42,11 +42,12 @@ struct load_context {
     struct clock *clock;
     struct live_requests *live;
     const struct node_identity *identity;
-    struct error_logs *errors;   /* may be NULL */
-    unsigned loads_max;          /* concurrent loads */
-    uint64_t memory_bytes;       /* memtable limit of one load */
-    uint64_t memory_total_bytes; /* memtable limit, divided evenly among active loads */
-    struct load_memory memory;   /* hard limit on memtables and buffers together */
+    struct error_logs *errors;    /* may be NULL */
+    struct load_history *history; /* may be NULL; used on the loop */
+    unsigned loads_max;           /* concurrent loads */
+    uint64_t memory_bytes;        /* memtable limit of one load */
+    uint64_t memory_total_bytes;  /* memtable limit, divided evenly among active loads */
+    struct load_memory memory;    /* hard limit on memtables and buffers together */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
@@ -146,6 +147,15 @@ void load_input_ready(struct load *load);
 void load_cancel(struct load *load);
 
 /* "success", "fail", ..., for logs and metrics. */
-const char *load_status_name(enum load_status status);
+static inline const char *load_status_name(enum load_status status)
+{
+    static const char *const names[] = {[LOAD_SUCCESS] = "success",
+                                        [LOAD_PUBLISH_TIMEOUT] = "publish_timeout",
+                                        [LOAD_LABEL_EXISTS] = "label_exists",
+                                        [LOAD_FAIL] = "fail",
+                                        [LOAD_UNKNOWN] = "unknown"};
+
+    return names[status];
+}
 
 #endif

@@ -87,8 +87,8 @@ def c(cluster):
 # The policy, stated independently of the servers' tables. A route is named by its last constant
 # segment; "*" means that the privilege is needed on the whole database.
 ROUTES = {
-    "public": "/ metrics bootstrap health _load_error_log",
-    "login": "backends frontends query",
+    "public": "/ /ui/ metrics bootstrap health _load_error_log",
+    "login": "backends frontends query ui _whoami _tables _transactions _load_errors",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
     "SELECT *": "/api/{db}/_changes _backup GET:_labels",
@@ -96,7 +96,7 @@ ROUTES = {
     "ALTER": "_compact _clean _cluster _savepoint",
     "LOAD ALTER": "_restore",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
-    "_labels",
+    "_labels _load_stats",
 }
 
 STATEMENTS = {

@@ -103,12 +103,48 @@ static void test_userinfo_round_trip(void **state)
     buf_close(&out);
 }
 
+static void test_cross_origin(void **state)
+{
+    static const struct {
+        const char *method, *site, *dest, *origin;
+        bool refused;
+    } cases[] = {
+        {"POST", "", "", "", false},
+        {"POST", "", "", "http://db:8030", false},
+        {"POST", "", "", "https://DB:8030", false},
+        {"POST", "", "", "http://db:803", true},
+        {"POST", "", "", "http://db:8030.example.com", true},
+        {"POST", "", "", "null", true},
+        {"GET", "", "", "http://db", true},
+        {"POST", "same-origin", "empty", "https://proxy", false},
+        {"POST", "same-site", "empty", "http://db:8030", true},
+        {"POST", "cross-site", "document", "", true},
+        {"GET", "cross-site", "script", "", true},
+        {"GET", "cross-site", "iframe", "", true},
+        {"GET", "cross-site", "document", "", false},
+        {"GET", "none", "empty", "", false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct http_header headers[] = {{"host", "db:8030"},
+                                              {"sec-fetch-site", cases[i].site},
+                                              {"sec-fetch-dest", cases[i].dest},
+                                              {"origin", cases[i].origin}};
+        const struct http_request request = {
+            .method = cases[i].method, .headers = headers, .header_count = 4};
+
+        if (http_request_is_cross_origin(&request) != cases[i].refused)
+            fail_msg("case %zu", i);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_query_parameters),    cmocka_unit_test(test_conflicting_headers),
         cmocka_unit_test(test_unknown_parameter),   cmocka_unit_test(test_segment_decoding),
-        cmocka_unit_test(test_userinfo_round_trip),
+        cmocka_unit_test(test_userinfo_round_trip), cmocka_unit_test(test_cross_origin),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Combines the load histories of the participants. Those that do not respond are named. */
+#include "coordinator/api/api_load_history.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "common/proto/msg_load_history.h"
+#include "coordinator/api/api_request.h"
+
+enum { CALL_MS = 3000, ERRORS_LISTED_MAX = 1000 };
+
+/* Zero or "" matches all. */
+struct error_filter {
+    char db[NAME_BYTES];
+    char table[NAME_BYTES];
+    txn_id txn;
+    uint64_t time_us;
+};
+
+/* A request to all participants. Freed once each call has ended. */
+struct survey {
+    struct api_request *request;
+    uint16_t type;
+    int (*add)(struct survey *survey, struct slice reply);
+    void (*print)(const struct survey *survey, struct json_writer *out);
+    uint32_t pending;
+    uint32_t call_count;
+    struct survey_call {
+        struct survey *survey;
+        node_id node;
+        bool responded;
+    } calls[NODES_MAX];
+
+    uint64_t first_interval;
+    struct load_interval *intervals; /* LOAD_INTERVALS sums, oldest first */
+    struct error_filter filter;
+    struct buf errors; /* of struct load_error, newest first */
+};
+
+static void respond(const struct survey *survey)
+{
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    survey->print(survey, &out);
+    json_writer_key(&out, "missing_participants");
+    json_writer_array(&out);
+    for (uint32_t i = 0; i < survey->call_count; i++)
+        if (!survey->calls[i].responded)
+            json_writer_uint(&out, survey->calls[i].node);
+    json_writer_array_end(&out);
+    json_writer_object_end(&out);
+    api_respond_json(survey->request, &json);
+}
+
+static void release(struct survey *survey)
+{
+    if (--survey->pending > 0)
+        return;
+    if (survey->request->exchange != NULL)
+        respond(survey);
+    api_request_unref(survey->request);
+    buf_close(&survey->errors);
+    free(survey->intervals);
+    free(survey);
+}
+
+static void on_reply(void *data, const struct rpc_reply *reply)
+{
+    struct survey_call *call = data;
+
+    call->responded = reply->err == 0 && call->survey->add(call->survey, reply->header) == 0;
+    release(call->survey);
+}
+
+static void start(const struct survey *initial)
+{
+    struct api *api = initial->request->api;
+    const struct members *members = &consensus_state(api->link->dispatch->consensus)->members;
+    struct survey *survey = tg_must_calloc(1, sizeof *survey);
+
+    *survey = *initial;
+    survey->pending = 1; /* a call may complete synchronously */
+    survey->call_count = members->count;
+    api_request_ref(survey->request);
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *member = &members->list[i];
+        struct rpc_client *client =
+            rpc_pool_client(&api->participants, member->node, member->rpc, NULL);
+
+        survey->calls[i] = (struct survey_call){.survey = survey, .node = member->node};
+        if (client == NULL)
+            continue;
+        survey->pending++;
+        rpc_client_call(client, survey->type, slice_of(NULL, 0), slice_of(NULL, 0), CALL_MS,
+                        on_reply, &survey->calls[i]);
+    }
+    release(survey);
+}
+
+/* ---- _load_stats ---- */
+
+static int add_stats(struct survey *survey, struct slice header)
+{
+    struct msg_load_stats_reply reply;
+    int err = msg_load_stats_reply_decode(header, &reply);
+
+    for (uint32_t i = 0; i < reply.count; i++) {
+        uint64_t index = reply.intervals[i].number - survey->first_interval; /* wraps if older */
+
+        if (index < LOAD_INTERVALS)
+            load_interval_merge(&survey->intervals[index], &reply.intervals[i]);
+    }
+    msg_load_stats_reply_close(&reply);
+    return err;
+}
+
+static void print_percentile(const struct load_interval *interval, const char *name,
+                             unsigned percent, struct json_writer *out)
+{
+    json_writer_key(out, name);
+    if (interval->succeeded > 0)
+        json_writer_uint(out, load_interval_percentile(interval, percent));
+    else
+        json_writer_null(out);
+}
+
+static void print_stats(const struct survey *survey, struct json_writer *out)
+{
+    json_member_uint(out, "interval_s", LOAD_INTERVAL_US / 1000000);
+    json_writer_key(out, "intervals");
+    json_writer_array(out);
+    for (uint32_t i = 0; i < LOAD_INTERVALS; i++) {
+        const struct load_interval *interval = &survey->intervals[i];
+
+        json_writer_object(out);
+        json_member_uint(out, "start_us", (survey->first_interval + i) * LOAD_INTERVAL_US);
+        json_member_uint(out, "succeeded", interval->succeeded);
+        json_member_uint(out, "failed", interval->failed);
+        json_member_uint(out, "rows", interval->rows);
+        json_member_uint(out, "bytes", interval->bytes);
+        print_percentile(interval, "p50_ms", 50, out);
+        print_percentile(interval, "p99_ms", 99, out);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+}
+
+void api_load_stats(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct survey survey = {
+        .request = request, .type = MSG_LOAD_STATS, .add = add_stats, .print = print_stats};
+
+    (void)params;
+    if (!api_request_check_params(request))
+        return;
+    survey.first_interval = clock_wall_us(request->api->link->dispatch->clock) / LOAD_INTERVAL_US -
+                            (LOAD_INTERVALS - 1);
+    survey.intervals = tg_must_calloc(LOAD_INTERVALS, sizeof *survey.intervals);
+    start(&survey);
+}
+
+/* ---- _load_errors ---- */
+
+static bool matches(const struct error_filter *filter, const struct load_error *error)
+{
+    return (filter->db[0] == '\0' || strcmp(filter->db, error->db) == 0) &&
+           (filter->table[0] == '\0' || strcmp(filter->table, error->table) == 0) &&
+           (filter->txn == 0 || filter->txn == error->txn) &&
+           (filter->time_us == 0 || filter->time_us == error->time_us);
+}
+
+/* The message and the error log quote rows, so the loads of others need SELECT_PRIV. */
+static int authorize(const struct api_request *request, const struct load_error *error)
+{
+    const char *user = request->user.user;
+
+    return guard_check(request->api->options.login.guard, user,
+                       strcmp(error->user, user) == 0 ? NEED_ANY : PRIV_SELECT, error->db,
+                       error->table, NULL);
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    uint64_t x = ((const struct load_error *)a)->time_us;
+    uint64_t y = ((const struct load_error *)b)->time_us;
+
+    return (x < y) - (x > y);
+}
+
+static int add_errors(struct survey *survey, struct slice header)
+{
+    const size_t size = sizeof(struct load_error);
+    struct buf *errors = &survey->errors;
+    struct msg_load_errors_reply reply;
+    int err = msg_load_errors_reply_decode(header, &reply);
+
+    for (uint32_t i = 0; i < reply.count; i++) {
+        if (!matches(&survey->filter, &reply.errors[i]))
+            continue;
+        int refusal = authorize(survey->request, &reply.errors[i]);
+        if (refusal == 0)
+            buf_append(errors, &reply.errors[i], size);
+        else if (refusal != TG_REFUSED)
+            err = refusal;
+    }
+    msg_load_errors_reply_close(&reply);
+    if (errors->len > 0)
+        qsort(errors->data, errors->len / size, size, newest_first);
+    errors->len = MIN(errors->len, ERRORS_LISTED_MAX * size);
+    return err != 0 ? err : errors->err;
+}
+
+static void print_errors(const struct survey *survey, struct json_writer *out)
+{
+    const struct load_error *error = (const void *)survey->errors.data;
+
+    json_writer_key(out, "loads");
+    json_writer_array(out);
+    for (size_t left = survey->errors.len / sizeof *error; left > 0; left--, error++) {
+        json_writer_object(out);
+        json_member_uint(out, "participant", error->node);
+        json_member_uint(out, "time_us", error->time_us);
+        json_member_uint(out, "txn", error->txn);
+        json_member_str(out, "db", error->db);
+        json_member_str(out, "table", error->table);
+        json_member_str(out, "label", error->label);
+        json_member_str(out, "user", error->user);
+        json_member_str(out, "status", error->status);
+        json_member_str(out, "message", error->message);
+        json_member_uint(out, "total_rows", error->total_rows);
+        json_member_uint(out, "filtered_rows", error->filtered_rows);
+        if (error->error_file[0] != '\0')
+            json_member_str(out, "error_file", error->error_file);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+}
+
+void api_load_errors(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct survey survey = {
+        .request = request, .type = MSG_LOAD_ERRORS, .add = add_errors, .print = print_errors};
+    struct error_filter *filter = &survey.filter;
+
+    (void)params;
+    http_query_text(&request->query, "db", filter->db, sizeof filter->db);
+    http_query_text(&request->query, "table", filter->table, sizeof filter->table);
+    filter->txn = http_query_uint(&request->query, "txn", 1, UINT64_MAX, 0);
+    filter->time_us = http_query_uint(&request->query, "time_us", 1, UINT64_MAX, 0);
+    if (api_request_check_params(request))
+        start(&survey);
+}

@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+// A client of the public HTTP API. The browser adds the credentials.
+import { parseCsv } from "./csv.js";
+import { message } from "./format.js";
+import { url } from "./url.js";
+
+const TIMEOUT_MS = 60_000;
+const READ_CHARS_MAX = 8 << 20;
+
+class ApiError extends Error {
+  /** `code` is an HTTP status, the code in a response's envelope, or 0 without a response. */
+  constructor(code, text) {
+    super(message(text));
+    this.code = code;
+    this.unavailable = code === 0 || code >= 500;
+  }
+}
+
+async function errorOf(response) {
+  const type = response.headers.get("Content-Type") ?? "";
+  let text = `The server responded with HTTP ${response.status}.`; // such as a proxy's error page
+  if (type.startsWith("text/plain")) text = await response.text();
+  if (type.startsWith("application/json")) {
+    const body = await response.json();
+    text = body.data ?? body.msg ?? text;
+  }
+  return new ApiError(response.status, text);
+}
+
+/** Paths are arrays of the segments after /api. Aborting the signal cancels all requests. */
+export class Api {
+  constructor(signal) {
+    this.signal = signal;
+  }
+
+  async request(path, params, options) {
+    const signal = AbortSignal.any([this.signal, AbortSignal.timeout(TIMEOUT_MS)]);
+    // fetch refuses a relative address if that of the page includes credentials.
+    const address = location.origin + url(["api", ...path], params);
+    const response = await fetch(address, { signal, cache: "no-store", ...options }).catch(() => {
+      throw new ApiError(0, `No response from ${location.host}; try another coordinator.`);
+    });
+    if (!response.ok) throw await errorOf(response);
+    return response;
+  }
+
+  /** Returns the `data` of the response's envelope. */
+  async call(path, params, options) {
+    const { code, data } = await (await this.request(path, params, options)).json();
+    if (code !== 0) throw new ApiError(code, data);
+    return data;
+  }
+
+  /** Runs a statement about the catalog. Returns an object for each row. */
+  async sql(stmt) {
+    const options = { method: "POST", body: JSON.stringify({ stmt }) };
+    const { meta, data } = await this.call(["query", "internal"], {}, options);
+    return data.map((row) => Object.fromEntries(meta.map(({ name }, i) => [name, row[i]])));
+  }
+
+  async abort({ db, txn }) {
+    const options = { method: "PUT", headers: { txn_id: txn, txn_operation: "abort" } };
+    const response = await this.request([db, "_stream_load_2pc"], {}, options);
+    const { status, msg } = await response.json();
+    if (status !== "Success") throw new ApiError(1, msg);
+  }
+
+  /** Reads at most `max` CSV records. `truncated` says that the response had more. */
+  async rows(path, params, max) {
+    const { body, headers } = await this.request(path, { format: "csv", ...params });
+    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+    let text = "";
+    while (text.length < READ_CHARS_MAX) {
+      const { done, value } = await reader.read();
+      if (done) break;
+      text += value;
+    }
+    await reader.cancel();
+    const rows = parseCsv(text);
+    return {
+      rows: rows.slice(0, max),
+      truncated: rows.length > max || text.length >= READ_CHARS_MAX,
+      next: headers.get("X-Tidegate-More") === "true" ? headers.get("X-Tidegate-Token") : null,
+    };
+  }
+}

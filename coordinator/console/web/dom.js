@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+// Builds elements. Strings always become text nodes, so data is never parsed as HTML.
+
+/**
+ * h("a.button", { href, onclick }, "text", [more, children]). The attributes are optional.
+ * Attributes and children that are null, undefined or false are left out.
+ */
+export function h(selector, ...children) {
+  const [tag, ...classes] = selector.split(".");
+  const element = document.createElement(tag);
+  element.classList.add(...classes);
+  const attributes = children[0]?.constructor === Object ? children.shift() : {};
+  for (const [name, value] of Object.entries(attributes)) {
+    if (name === "style") Object.assign(element.style, value);
+    else if (name.startsWith("on")) element.addEventListener(name.slice(2), value);
+    else if (isPresent(value)) element.setAttribute(name, value);
+  }
+  element.append(...children.flat(Infinity).filter(isPresent));
+  return element;
+}
+
+const isPresent = (value) => value != null && value !== false;
+
+export const link = (href, ...text) => h("a", { href }, text);
+export const muted = (text) => h("span.muted", text);
+export const empty = (title, hint) => h("div.empty", h("strong", title), h("p", hint));
+export const footer = (...content) => h("footer", content);
+
+/** A tone is good, warn, bad, info or plain. */
+export const badge = (tone, text) => h(`span.badge.${tone}`, text);
+export const notice = (tone, ...text) =>
+  h(`p.notice.${tone}`, { role: tone === "bad" ? "alert" : "status" }, text);
+
+export const heading = (title, ...tools) => h("div.heading", h("h1", title), tools);
+export const card = (title, body, ...tools) =>
+  h("section.card", { "aria-label": title }, h("header", h("h2", title), tools), body);
+export const stat = (name, value, note) => h("div.stat", muted(name), h("strong", value), note);
+export const tab = (href, text, current) => h("a", { href, "aria-current": current }, text);
+
+/** Names and values, from an object. */
+export function facts(values) {
+  const present = Object.entries(values).filter(([, value]) => isPresent(value));
+  return h(
+    "dl",
+    present.map(([name, value]) => h("div", h("dt", name), h("dd", value))),
+  );
+}
+
+/** A column is [title, item => content, optional class]. */
+export function grid(items, columns, rowAttributes = () => ({})) {
+  const head = columns.map(([title, , style]) => h("th", { class: style, scope: "col" }, title));
+  const cells = (item) => columns.map(([, cell, style]) => h("td", { class: style }, cell(item)));
+  const rows = items.map((item) => h("tr", rowAttributes(item), cells(item)));
+  return h("div.scroll", h("table", h("thead", h("tr", head)), h("tbody", rows)));
+}
+
+/** An input that goes to the address href(text) on Enter. */
+export function field(name, value, href, attributes) {
+  const input = h("input", { "aria-label": name, placeholder: name, value, ...attributes });
+  const onsubmit = (event) => {
+    event.preventDefault();
+    location.hash = href(input.value.trim());
+  };
+  return h("form", { onsubmit }, input);
+}
+
+/**
+ * Asks before running an action. If that fails, the dialog stays open with the error. It cannot be
+ * confirmed until the optional promise `ready` is fulfilled.
+ */
+export function confirmAction({ title, body, verb, action, ready }) {
+  const outcome = h("div");
+  const proceed = h("button.danger", { onclick: run, disabled: Boolean(ready) }, verb);
+  const cancel = h("button", { autofocus: true, onclick: () => dialog.close() }, "Cancel");
+  const attributes = { "aria-label": title, onclose: () => dialog.remove() };
+  const dialog = h("dialog", attributes, h("h2", title), body, outcome, footer(cancel, proceed));
+
+  async function run() {
+    proceed.disabled = true;
+    try {
+      await action();
+      dialog.close();
+    } catch (error) {
+      const doubt = error.unavailable && " The request may have been applied all the same.";
+      outcome.replaceChildren(notice("bad", error.message, doubt));
+      proceed.disabled = false;
+    }
+  }
+  ready?.then(() => (proceed.disabled = false)).catch(() => {}); // the body shows the error
+  document.body.append(dialog);
+  dialog.showModal();
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+// Recent loads that failed or filtered rows, and those rows.
+import { missingNotice } from "./charts.js";
+import { badge, card, empty, facts, footer, grid, h, heading, link, notice } from "./dom.js";
+import { count, exactTime, message, plural, time } from "./format.js";
+import { filterField, pagedGrid } from "./list.js";
+import { value } from "./rows.js";
+import { fullName, tableLink } from "./tables.js";
+import { pageHref } from "./url.js";
+
+const loadId = (load) => `${load.participant}-${load.time_us}`;
+const succeeded = (load) => load.status === "success" || load.status === "publish_timeout";
+
+function outcome(load) {
+  if (succeeded(load)) return badge("warn", "Rows filtered");
+  return load.status === "unknown" ? badge("warn", "Unknown") : badge("bad", "Failed");
+}
+
+const explanation = (load) =>
+  succeeded(load) ? "Loaded without its bad rows." : message(load.message);
+
+const loadLink = (load, text) => link(pageHref(["failed-loads"], { load: loadId(load) }), text);
+
+const COLUMNS = [
+  ["Time", (load) => time(load.time_us)],
+  ["Label", (load) => loadLink(load, load.label || "(none)"), "wrap"],
+  ["Table", fullName, "wrap"],
+  ["User", (load) => load.user],
+  ["Outcome", outcome],
+  ["Message", explanation, "wrap"],
+  ["Bad rows", (load) => count(load.filtered_rows), "number"],
+];
+
+/** A notice with a link to the bad rows of a transaction, if they are still known. */
+export async function badRowsNotice(api, { db, table }, txn) {
+  const { loads } = await api.call(["_load_errors"], { db, table, txn });
+  return loads
+    .filter((load) => load.error_file)
+    .map((load) => notice("warn", loadLink(load, `Show ${plural(load.filtered_rows, "bad row")}`)));
+}
+
+async function badRows(api, load) {
+  if (load.filtered_rows === 0) return empty("No bad rows", "The load failed for another reason.");
+  if (!load.error_file) return empty("Not available", "The participant did not store the rows.");
+  let log;
+  try {
+    const path = ["nodes", load.participant, "_load_error_log"];
+    log = await (await api.request(path, { file: load.error_file })).text();
+  } catch (error) {
+    if (error.code !== 404) throw error;
+    return empty("No longer available", "Bad rows are kept for up to 48 hours.");
+  }
+  const rows = [...log.matchAll(/Reason: (.*?)\. src line \[(.*?)\]; \n(?=Reason: |$)/gsy)];
+  const columns = [
+    ["Input", ([, , line]) => value(line), "value"],
+    ["Reason", ([, reason]) => reason, "wrap"],
+  ];
+  const more = load.filtered_rows > rows.length;
+  return [grid(rows, columns), more && footer(`Only the first ${rows.length} are kept.`)];
+}
+
+async function details(view) {
+  const [participant, time_us] = view.params.load.split("-");
+  const result = await view.api.call(["_load_errors"], { time_us });
+  const load = result.loads.find((load) => String(load.participant) === participant);
+  if (!load) {
+    const hint = "Participants list only recent loads, and forget them on restart.";
+    return [missingNotice(result), empty("This load is no longer listed", hint)];
+  }
+  const summary = facts({
+    Table: tableLink(load, { label: load.label }),
+    Time: exactTime(load.time_us),
+    User: load.user,
+    Transaction: load.txn > 0 && load.txn,
+    Participant: load.participant,
+    "Bad rows": `${count(load.filtered_rows)} of ${count(load.total_rows)}`,
+  });
+  const tone = succeeded(load) ? "warn" : "bad";
+  return [
+    card(`Load ${load.label}`, [summary, notice(tone, explanation(load))], outcome(load)),
+    card(
+      "Bad rows",
+      view.panel(() => badRows(view.api, load)),
+    ),
+  ];
+}
+
+async function list(view) {
+  const result = await view.api.call(["_load_errors"]);
+  const text = (load) => [load.label, fullName(load), load.user, load.message].join(" ");
+  return [
+    missingNotice(result),
+    result.loads.length === 0
+      ? empty(
+          "No recent failures",
+          "Loads that fail or filter rows appear here with their bad rows.",
+        )
+      : pagedGrid(view, result.loads, { columns: COLUMNS, text }),
+  ];
+}
+
+export function failedLoadsPage(view) {
+  if (view.params.load) {
+    return [
+      heading("Failed loads", link(pageHref(view.path), "Back to the list")),
+      view.panel(() => details(view)),
+    ];
+  }
+  return [
+    heading("Failed loads", filterField(view, "Filter by label, table or message")),
+    h(
+      "div.card",
+      view.panel(() => list(view), { live: true }),
+    ),
+  ];
+}

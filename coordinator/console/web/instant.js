@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+// The details of the instant that is selected in a timeline, and how to undo it.
+import { card, confirmAction, empty, facts, field, h, notice, tab } from "./dom.js";
+import { badRowsNotice } from "./failed_loads.js";
+import { bytes, count, exactTime, message, plural, shellWord } from "./format.js";
+import { versionChanges, versionRows } from "./rows.js";
+import { fullName } from "./tables.js";
+import { tableHref } from "./url.js";
+
+/** The version that an instant created, or null. Maintenance only refers to versions. */
+export const versionOf = ({ txn, state, version }) =>
+  txn && state === "COMPLETED" ? version : null;
+
+function instantFacts(instant) {
+  const { txn, statistics, partitions, partition_count } = instant;
+  const names = partitions?.slice(0, 5).map(({ name }) => name);
+  const others = partition_count - names?.length;
+  return facts({
+    Label: instant.label,
+    User: instant.user,
+    Transaction: txn && `${txn} (${instant.transaction_state})`,
+    Requested: exactTime(instant.requested_us),
+    Completed: instant.completed_us && exactTime(instant.completed_us),
+    Written: instant.bytes > 0 && `${plural(instant.rows, "row")}, ${bytes(instant.bytes)}`,
+    "Restores version": instant.restored_version,
+    Partitions: names && names.join(", ") + (others > 0 ? ` and ${count(others)} more` : ""),
+    Version: !txn && instant.version,
+    Rewritten: statistics?.bytes_written > 0 && bytes(statistics.bytes_written),
+    Freed: statistics?.bytes_freed > 0 && bytes(statistics.bytes_freed),
+    "Expired versions": statistics?.versions > 0 && count(statistics.versions),
+  });
+}
+
+/** The restore is conditional, so it undoes only the versions that the dialog named. */
+function confirmUndo(view, { db, table }, version) {
+  const target = version - 1;
+  const command =
+    `tidegate restore -D ${shellWord(db)} -t ${shellWord(table)} --version ${target} \\\n` +
+    `    --url ${shellWord(location.origin)} -u ${shellWord(view.session.user)} -W`;
+  const latest = view.api.call([db, table, "_timeline"], { limit: 1 });
+
+  async function consequences() {
+    const { committed } = await latest;
+    const later = committed - version;
+    return [
+      h(
+        "p",
+        `${fullName({ db, table })} gets a new version with the rows and columns of version `,
+        `${target}. Nothing is deleted: restoring version ${committed} reverses this.`,
+      ),
+      later > 0 && notice("warn", `This also undoes ${plural(later, "later version")}.`),
+      h("p.muted", "This fails if the table changes meanwhile. To restore it regardless:"),
+      h("pre", command),
+    ];
+  }
+  async function action() {
+    const params = { version: target, if_version: (await latest).committed };
+    const result = await view.api.call([db, table, "_restore"], params, { method: "POST" });
+    const selected = result.state === "COMPLETED" ? result.version : null;
+    location.hash = tableHref({ db, table }, { version: selected });
+  }
+  const title = `Undo version ${version}?`;
+  confirmAction({
+    title,
+    body: view.panel(consequences),
+    verb: `Restore version ${target}`,
+    action,
+    ready: latest,
+  });
+}
+
+function versionData(view, table, version) {
+  const showRows = view.params.show === "rows";
+  const href = (changes) => view.href({ token: null, ...changes });
+  const choice = h(
+    "nav.choice",
+    tab(href({ show: null }), `Difference from version ${version - 1}`, !showRows),
+    tab(href({ show: "rows" }), "Rows", showRows),
+  );
+  const hint = { placeholder: "Condition, such as id > 100", size: 36 };
+  const condition = field("Condition", view.params.where, (where) => href({ where }), hint);
+
+  async function render() {
+    try {
+      return await (showRows ? versionRows : versionChanges)(view, table, version);
+    } catch (error) {
+      if (error.code === 410) return empty("No longer retained", error.message);
+      if (error.code === 403) return empty("You may not read these rows", error.message);
+      throw error;
+    }
+  }
+  return [h("div.toolbar", choice, condition), h("div.rows", view.panel(render))];
+}
+
+export function instantCard(view, table, instant) {
+  const version = versionOf(instant);
+  const body = [
+    instantFacts(instant),
+    instant.reason && notice("bad", message(instant.reason)),
+    instant.lost && notice("bad", "Rows of this version were declared lost."),
+    instant.txn &&
+      h(
+        "div.optional",
+        view.panel(() => badRowsNotice(view.api, table, instant.txn)),
+      ),
+    version && versionData(view, table, version),
+  ];
+  if (!version) return card(instant.action[0].toUpperCase() + instant.action.slice(1), body);
+  const undo = h("button", { onclick: () => confirmUndo(view, table, version) }, "Undo…");
+  return card(`Version ${version}`, body, undo);
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routes addresses to pages. A page is a function from a View to elements.
+import { empty, h, notice, tab } from "./dom.js";
+import { failedLoadsPage } from "./failed_loads.js";
+import { overviewPage } from "./overview.js";
+import { tablePage } from "./table.js";
+import { tablesPage } from "./tables.js";
+import { transactionsPage } from "./transactions.js";
+import { pageHref } from "./url.js";
+import { View, replaceContent } from "./view.js";
+
+const PAGES = [
+  { name: "overview", title: "Overview", render: overviewPage, admin: true },
+  {
+    name: "tables",
+    title: "Tables",
+    render: (view) => (view.path.length > 2 ? tablePage(view) : tablesPage(view)),
+  },
+  { name: "transactions", title: "Transactions", render: transactionsPage },
+  { name: "failed-loads", title: "Failed loads", render: failedLoadsPage },
+];
+
+/** The old page stays this long while the new one loads, which avoids flicker. */
+const SWAP_MS = 400;
+
+const main = document.querySelector("main");
+let current;
+
+async function show(view, previous) {
+  view.session ??= await view.api.call(["_whoami"]);
+  const { user, admin, coordinator } = view.session;
+  const pages = PAGES.filter((page) => admin || !page.admin);
+  view.path[0] ??= pages[0].name;
+  const page = PAGES.find(({ name }) => name === view.path[0]);
+  const tabs = pages.map((p) => tab(pageHref([p.name]), p.title, p === page));
+  document.getElementById("pages").replaceChildren(...tabs);
+  document.getElementById("session").textContent = `${user} · coordinator ${coordinator} · UTC`;
+  document.title = `${view.path.slice(1, 3).join(".") || page?.title || "Not found"} · Tidegate`;
+
+  const content = pages.includes(page)
+    ? page.render(view)
+    : empty(page ? "This page needs ADMIN_PRIV" : "No such page", "Choose one of the pages above.");
+  await Promise.race([view.loaded(), new Promise((resolve) => setTimeout(resolve, SWAP_MS))]);
+  if (view.signal.aborted) return;
+  replaceContent(main, h("div", content));
+  if (String(view.path) !== String(previous?.path)) scrollTo(0, 0);
+  await view.loaded();
+  if (!view.signal.aborted) main.querySelector(".details")?.scrollIntoView({ block: "nearest" });
+}
+
+async function navigate() {
+  const previous = current;
+  let view;
+  previous?.close();
+  main.firstElementChild.classList.add("leaving");
+  document.querySelector("dialog")?.close();
+  try {
+    current = view = new View(location.hash, previous?.session);
+    await show(view, previous);
+  } catch (error) {
+    if (view?.signal.aborted) return;
+    main.replaceChildren(notice("bad", `Could not open this page: ${error.message}`));
+  }
+}
+
+addEventListener("hashchange", navigate);
+navigate();

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: Apache-2.0
+// The rows of a version, and its difference from the one before.
+import { badge, empty, footer, grid, h, link, muted } from "./dom.js";
+import { count, plural } from "./format.js";
+
+const PAGE_ROWS = 100;
+const CHANGES_MAX = 1000; // a page of the feed exceeds its limit to finish a DUPLICATE key
+const PREVIEW_CHARS = 200;
+const NARROW = "Add a condition to see others.";
+
+/** Control characters, zero-width spaces and direction overrides could disguise a value. */
+const INVISIBLE = /([\p{Cc}\p{Bidi_Control}\u200b\ufeff]+)/u;
+const ESCAPES = { "\t": "\\t", "\n": "\\n", "\r": "\\r" };
+const escapeChar = (c) => ESCAPES[c] ?? `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
+function visibleText(text) {
+  const span = h("span");
+  text.split(INVISIBLE).forEach((part, i) => {
+    span.append(i % 2 === 0 ? part : muted([...part].map(escapeChar).join("")));
+  });
+  return span;
+}
+
+/** Shows a string or null. A long string expands on request. */
+export function value(text) {
+  if (text === null) return h("i.muted", "NULL");
+  if (text.length <= PREVIEW_CHARS) return visibleText(text);
+  const preview = visibleText(text.slice(0, PREVIEW_CHARS));
+  const onclick = () => preview.replaceWith(visibleText(text));
+  preview.append("… ", h("button", { onclick }, "Show all"));
+  return preview;
+}
+
+function valueColumns(names, rows, cell) {
+  const isNumber = (text) => text === null || /^-?\d+(\.\d+)?(e[-+]?\d+)?$/.test(text);
+  const style = (i) => (rows.every((row) => isNumber(row[i])) ? "value number" : "value");
+  return names.map((name, i) => [name, (row) => cell(row, i), style(i)]);
+}
+
+async function scan(api, { db, table }, params) {
+  const path = [db, table, "_scan"];
+  const result = await api.rows(path, { ...params, format: "csv_with_names" }, 1 + PAGE_ROWS);
+  return { ...result, names: result.rows.shift() };
+}
+
+export async function versionRows(view, table, version) {
+  const { where } = view.params;
+  const params = { version, where, order: "key", limit: PAGE_ROWS + 1 };
+  const { names, rows, truncated } = await scan(view.api, table, params);
+  if (rows.length === 0 && !truncated) {
+    return empty("No rows", where ? "None matches the condition." : "This version is empty.");
+  }
+  const total = plural(rows.length, "row");
+  return [
+    grid(
+      rows,
+      valueColumns(names, rows, (row, i) => value(row[i])),
+    ),
+    footer(truncated ? `The first ${total} in key order. ${NARROW}` : total),
+  ];
+}
+
+const FEED_FIELDS = ["_version", "_time_us", "_op"];
+const operation = ([, , op]) => op.split(":")[0]; // such as "delete:restore"
+const CHANGES = {
+  insert: ["good", "inserted"],
+  update_after: ["warn", "updated"],
+  delete: ["bad", "deleted"],
+};
+
+export async function versionChanges(view, { db, table }, version) {
+  const { where, token } = view.params;
+  const start = token ? { token } : { after: version - 1 };
+  const params = { ...start, until: version, where, mode: "net", before: true, limit: PAGE_ROWS };
+  // The feed refuses to name the columns if one of them is called _op or the like.
+  const [{ names }, { rows, truncated, next }] = await Promise.all([
+    scan(view.api, { db, table }, { version, limit: 1 }),
+    view.api.rows([db, table, "_changes"], params, CHANGES_MAX),
+  ]);
+  if (rows.length === 0 && !truncated && !next && !token) {
+    const subject = where ? "The matching rows" : "The rows";
+    return empty("No difference", `${subject} are the same as in version ${version - 1}.`);
+  }
+  // An update is a pair of rows, shown as one.
+  const previous = new Map(rows.map((row, i) => [row, rows[i - 1]]));
+  const changes = rows.filter((row) => operation(row) !== "update_before");
+  function cell(row, i) {
+    const old = operation(row) === "update_after" ? previous.get(row)[i] : row[i];
+    return old === row[i] ? value(old) : [h("del", value(old)), " → ", h("ins", value(row[i]))];
+  }
+  const columns = [
+    ["Change", (row) => badge(...CHANGES[operation(row)]), "narrow"],
+    ...valueColumns([...FEED_FIELDS, ...names], rows, cell).slice(FEED_FIELDS.length),
+  ];
+  const totals = Object.entries(CHANGES).map(
+    ([op, [, verb]]) => `${count(changes.filter((row) => operation(row) === op).length)} ${verb}`,
+  );
+  return [
+    grid(changes, columns),
+    footer(
+      `${totals.join(", ")}${next || token || truncated ? " on this page" : ""}.`,
+      truncated && ` It is too large to show in full. ${NARROW}`,
+      token && link(view.href({ token: null }), "First page"),
+      next && link(view.href({ token: next }), "Next page"),
+    ),
+  ];
+}

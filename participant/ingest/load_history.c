@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recent load statistics and errors. */
+#include "participant/ingest/load_history.h"
+
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "participant/ingest/load.h"
+
+#define COPY_TEXT(to, from) snprintf(to, sizeof(to), "%.*s", (int)sizeof(to) - 1, from)
+
+static void add_error(struct load_history *history, node_id node, uint64_t now_us,
+                      const struct load_request *request, const struct load_result *result)
+{
+    struct load_error *error = &history->errors[history->error_count++ % LOAD_ERRORS_MAX];
+
+    history->last_error_us = MAX(now_us, history->last_error_us + 1);
+    *error = (struct load_error){.node = node,
+                                 .time_us = history->last_error_us,
+                                 .txn = result->txn,
+                                 .total_rows = result->total_rows,
+                                 .filtered_rows = result->filtered_rows};
+    COPY_TEXT(error->db, request->db);
+    COPY_TEXT(error->table, request->table);
+    COPY_TEXT(error->label, result->txn != 0 ? result->label : request->options->label);
+    COPY_TEXT(error->user, request->user);
+    COPY_TEXT(error->status, load_status_name(result->status));
+    COPY_TEXT(error->message, result->message);
+    COPY_TEXT(error->error_file, result->error_file);
+}
+
+void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
+                      const struct load_request *request, const struct load_result *result)
+{
+    uint64_t number = now_us / LOAD_INTERVAL_US;
+    struct load_interval *interval = &history->intervals[number % LOAD_INTERVALS];
+    bool failed = result->status == LOAD_FAIL || result->status == LOAD_UNKNOWN;
+
+    if (request->system || request->copy != NULL || result->status == LOAD_LABEL_EXISTS)
+        return;
+    if (interval->number != number)
+        *interval = (struct load_interval){.number = number};
+    if (failed) {
+        interval->failed++;
+    } else {
+        interval->succeeded++;
+        interval->rows += result->loaded_rows;
+        interval->bytes += result->bytes;
+        load_interval_add_latency(interval, result->load_ms);
+    }
+    if (failed || result->filtered_rows > 0)
+        add_error(history, node, now_us, request, result);
+}
+
+void load_history_encode(struct load_history *history, uint16_t type, struct buf *out)
+{
+    struct msg_load_stats_reply stats = {.count = LOAD_INTERVALS, .intervals = history->intervals};
+    struct msg_load_errors_reply errors = {
+        .count = (uint32_t)MIN(history->error_count, LOAD_ERRORS_MAX), .errors = history->errors};
+
+    if (type == MSG_LOAD_STATS)
+        msg_load_stats_reply_encode(&stats, out);
+    else
+        msg_load_errors_reply_encode(&errors, out);
+}

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The recent loads of this node, in memory: an hour of statistics, and the last loads that failed or
+ * filtered rows. Coordinators combine those of all nodes on request. Not thread-safe. */
+#ifndef TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
+#define TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
+
+#include "common/proto/msg_load_history.h"
+
+struct load_request;
+struct load_result;
+
+/* Two ring buffers. Zeroed is empty. */
+struct load_history {
+    struct load_interval intervals[LOAD_INTERVALS];
+    struct load_error errors[LOAD_ERRORS_MAX];
+    uint64_t error_count; /* including overwritten ones */
+    uint64_t last_error_us;
+};
+
+/* Records a load that ended at the wall clock time now_us. Ignores internal loads, and those refused
+ * for their label, which is how a retry normally ends. */
+void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
+                      const struct load_request *request, const struct load_result *result);
+/* Appends the reply to MSG_LOAD_STATS or MSG_LOAD_ERRORS. */
+void load_history_encode(struct load_history *history, uint16_t type, struct buf *out);
+
+#endif

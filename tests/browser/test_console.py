@@ -1,0 +1,339 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The web console in headless Chromium, which is found on PATH or in $CHROMIUM.
+
+Every test also fails on a script error, a violation of the content security policy, or a request
+to another host."""
+
+import http.server
+import json
+import os
+import re
+import shutil
+import threading
+
+import pytest
+from playwright.sync_api import expect, sync_playwright
+
+import tide
+
+pytestmark = pytest.mark.browser
+expect.set_options(timeout=tide.DEADLINE_S * 1000)
+
+HOSTILE = '"><img src=x onerror=alert(1)><script>alert(2)</script>'
+FLAGS = [
+    *"--disable-gpu --disable-quic --no-first-run --disable-background-networking".split(),
+    *"--disable-component-update --disable-sync --no-proxy-server".split(),
+    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+
+
+@pytest.fixture(scope="module")
+def browser():
+    path = shutil.which(os.environ.get("CHROMIUM", "chromium")) or pytest.skip("needs Chromium")
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=path, args=FLAGS)
+
+
+@pytest.fixture
+def console(browser):
+    """console(cluster, fragment) logs in and returns the page."""
+    problems = []
+
+    def on_message(message):
+        if message.type == "error" and not message.text.startswith("Failed to load resource"):
+            problems.append(message.text)
+
+    def open_page(c, fragment="", user="root", password="", host="127.0.0.1"):
+        origin = c.address().replace("127.0.0.1", host if "//" in host else f"http://{host}")
+        context = browser.new_context(
+            base_url=origin,
+            ignore_https_errors=True,
+            http_credentials={"username": user, "password": password},
+            viewport={"width": 1280, "height": 960},
+        )
+        context.set_default_timeout(tide.DEADLINE_S * 1000)
+        page = context.new_page()
+        page.on("console", on_message)
+        page.on("pageerror", lambda error: problems.append(error))
+        page.on("request", lambda r: r.url.startswith(origin + "/") or problems.append(r.url))
+        page.clock.install()
+        page.goto(f"/ui{fragment}")
+        return page
+
+    yield open_page
+    for context in browser.contexts:
+        context.close()
+    assert not problems
+
+
+@pytest.fixture
+def c(cluster):
+    return create_table(cluster())
+
+
+def create_table(c):
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL, v STRING", key="UNIQUE")
+    return c
+
+
+def click(page, name, role="link"):
+    page.get_by_role(role, name=name, exact=True).click()
+
+
+def enter(page, name, text):
+    page.get_by_label(name).fill(text)
+    page.get_by_label(name).press("Enter")
+
+
+def sees(page, text):
+    expect(page.locator("body")).to_contain_text(text)
+
+
+def refresh_until(page, what, condition=None):
+    """Advances the page's clock, so that it refreshes early. Requests must not time out early."""
+    page.evaluate("() => { AbortSignal.timeout = () => new AbortController().signal }")
+
+    def refreshed():
+        page.clock.fast_forward(5000)
+        return condition() if condition else what in page.inner_text("body")
+
+    tide.wait_until(what, refreshed, every=0.3)
+
+
+def test_undo_the_bad_load_of_the_playground(cluster, console):
+    c = cluster(start=False)
+    env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
+    output = tide.run(tide.SOURCE / "scripts/playground", c.folder, env=env)
+    c.refresh()
+    assert f"http://{c.address()}/ui" in output
+    page = console(c)
+    expect(page.get_by_text("All live")).to_have_count(2)
+    plotted = (
+        "cs => cs.filter(c => Chart.getChart(c).data.datasets[0].data.some(p => p.y > 0)).length"
+    )
+    refresh_until(page, "charts", lambda: page.locator("canvas").evaluate_all(plotted) == 3)
+
+    for name in ("Tables", "demo.orders", "price-update"):
+        click(page, name)
+    sees(page, "0 inserted, 5 updated, 0 deleted")
+    sees(page, "5.05 → 505.00")
+    if path := os.environ.get("CONSOLE_SCREENSHOT"):
+        page.screenshot(path=path, full_page=True)
+    click(page, "Undo…", "button")
+    sees(page, "This also undoes 1 later version.")
+    command = page.inner_text("dialog pre").split()
+
+    c.sql("INSERT INTO demo.orders (id) VALUES (0)")  # the dialog did not warn of this one
+    click(page, "Restore version 5", "button")
+    expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("version is 8, not 7")
+    click(page, "Cancel", "button")
+    click(page, "Undo…", "button")
+    sees(page, "This also undoes 2 later versions.")
+    click(page, "Restore version 5", "button")
+    sees(page, "505.00 → 5.05")
+    assert "version 10 restores version 5" in tide.run(
+        *(w for w in command if w not in ("-W", "\\"))
+    )
+
+    click(page, "Overview")
+    sees(page, "All live")
+    c.participants[2].kill()
+    refresh_until(page, "no response from participant 3")
+    for node in c.coordinators[1:]:
+        node.kill()
+    refresh_until(page, "No leader responds")
+
+
+def test_values_are_exact_and_inert(c, console):
+    columns = "k BIGINT, `2` LARGEINT, `1` DECIMAL(38,10), __proto__ JSON, _op STRING, "
+    c.create_table("x", columns + f"`<b>` STRING DEFAULT '{HOSTILE}' COMMENT '{HOSTILE}', n STRING")
+    values = [str(2**63 - 1), str(-(2**127) + 1), "1234567890123456789012345678.0123456780"]
+    values.append('{"n":9007199254740993}')
+    row = dict(zip(["k", "2", "1", "__proto__", "_op"], [*values, 'a,"b"\n\u202ec']))
+    c.load_ok("x", json.dumps(row), {"format": "json", "label": "javascript:alert"})
+    c.load("t", f"{HOSTILE}\tv\n", {"label": "bad-row"})
+    c.load("t", "1\tv\n", {"label": HOSTILE})
+    c.load("%3Cimg%20src=x%3E", "1\tv\n")
+    shown = [*values, r'a,"b"\n\u202ec', HOSTILE, "NULL"]
+
+    page = console(c, "#/tables/d/x")
+    click(page, "javascript:alert")
+    expect(page.locator(".rows td")).to_have_text(["inserted", *shown])
+    click(page, "Rows")
+    expect(page.locator(".rows td")).to_have_text(shown)
+    expect(page.locator(".rows th")).to_have_text([*row, "<b>", "n"])
+    click(page, "Schema")
+    expect(page.locator("pre")).to_contain_text(HOSTILE)
+    click(page, "Failed loads")
+    sees(page, "d.<img src=x>")
+    sees(page, HOSTILE)
+    page.goto("/ui#/tables/d/t")
+    sees(page, "Request to completion")
+    click(page, "bad-row")
+    click(page, "Show 1 bad row")
+    expect(page.locator("td.value")).to_have_text(HOSTILE + r"\tv")
+    page.goto("/ui#/tables/d/<img src=x>")
+    expect(page.get_by_role("alert")).to_contain_text("<img src=x>")
+
+    # Even a mistake in the console could not inject markup.
+    other = page.context.new_page()
+    other.goto("/ui")
+    with pytest.raises(Exception, match="TrustedHTML"):
+        other.evaluate("document.body.innerHTML = '<b>'")
+
+
+def test_timeline_pages_links_and_bars(c, console):
+    outer = c.load_ok("t", "0\tslow\n", {"label": "outer", "two_phase_commit": "true"})["TxnId"]
+    c.load_ok("t", "".join(f"{k}\tv\n" for k in range(1, 151)), {"label": "inner"})
+    c.commit(outer)
+    for version in range(3, 24):
+        c.load_ok("t", f"1\tv{version}\n", {"label": f"load_{version}"})
+
+    page = console(c, "#/tables/d/t")
+    versions = page.locator(".selectable td:first-child")
+    for newest in (23, 13):
+        expect(versions).to_have_text([str(newest - i) for i in range(10)])
+        click(page, "Older")
+    expect(versions).to_have_text(["3", "2", "1"])
+    edges = "bars => bars.map(b => [b.style.marginLeft, b.style.width].map(parseFloat))"
+    after, outer, inner = [(x, x + w) for x, w in page.locator(".bar").evaluate_all(edges)]
+    assert outer[0] < inner[0] < inner[1] < outer[1] < after[0]
+
+    click(page, "inner")
+    sees(page, "100 inserted")
+    click(page, "Next page")
+    sees(page, "50 inserted")
+    enter(page, "Condition", "k > 147")
+    sees(page, "3 inserted")
+    page.reload()
+    sees(page, "3 inserted")
+    enter(page, "Go to version", "7")
+    sees(page, "v6 → v7")
+    expect(page.locator("tr[aria-current]")).to_contain_text("load_7")
+    enter(page, "Label contains", "d_2")
+    expect(versions).to_have_text(["23", "22", "21", "20"])
+    enter(page, "Go to time", "2001-02-03")
+    sees(page, "Nothing matches")
+    enter(page, "Go to version", "99")
+    sees(page, "There is no version 99")
+    c.sql("ALTER TABLE d.t RENAME COLUMN v w")
+    c.sql("TRUNCATE TABLE d.t")
+    for version, column, text in (
+        ("24", "", "No difference"),
+        ("25", "w", "100 deleted"),
+        ("8", "v", "v8"),
+    ):
+        enter(page, "Go to version", version)
+        sees(page, text)
+        expect(page.locator(".rows th")).to_have_text(["Change", "k", column] if column else [])
+    c.sql("CLEAN TABLE d.t KEEP 1")
+    enter(page, "Go to version", "7")
+    sees(page, "No longer retained")
+
+
+def test_abort_a_stuck_transaction(c, console):
+    c.load_ok("t", "1\ta\n", {"label": "fine", "two_phase_commit": "true"})
+    begin = {"txn_operation": "begin", "label": "broken"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+
+    def age(route):
+        body = tide.request(c.address(), "GET", "/api/_transactions").json()
+        for item in body["data"]["transactions"]:
+            item["state_ms"] += 3600_000 * (item["txn"] == int(txn))
+        route.fulfill(json=body)
+
+    page = console(c, host="db.test")
+    sees(page, "None stuck")
+    page.route("**/_transactions", age)
+    refresh_until(page, "1 stuck")
+    click(page, "Transactions")
+    rows = page.locator("tbody tr")
+    expect(rows).to_have_text([re.compile("broken.*Stuck"), re.compile(r"fine.*PRECOMMITTED\d")])
+    click(page, "Abort broken", "button")
+    click(page, "Abort transaction", "button")
+    expect(rows).to_have_count(1)
+    assert [c.load_state("broken"), c.load_state("fine")] == ["ABORTED", "PRECOMMITTED"]
+
+
+def test_empty_pages_and_an_outage(c, console):
+    page = console(c, "/")
+    for fragment, text in {
+        "transactions": "No open transactions",
+        "failed-loads": "No recent failures",
+        "failed-loads?load=1-1": "no longer listed",
+        "tables/d/t": "Nothing has been loaded yet",
+        "tables/d/t/schema": "k key",
+        "tables/d/t/partitions": "Buckets",
+        "tables/d/t/replicas": "1: healthy",
+        "nowhere": "No such page",
+        "%ff": "Could not open this page",
+        "tables?q=zebra": "Nothing matches",
+        "tables": "Last change",
+    }.items():
+        page.goto(f"/ui#/{fragment}")
+        sees(page, text)
+    c.coordinators[0].kill()
+    refresh_until(page, "No response from")
+    expect(page.locator(".stale")).to_contain_text("d.t")
+    c.coordinators[0].start()
+    refresh_until(page, "the error is gone", lambda: page.get_by_role("alert").count() == 0)
+
+
+def test_a_limited_user_over_tls(cluster, console):
+    c = create_table(cluster(tls=True))
+    c.create_table("secret", "k INT NOT NULL")
+    c.load_ok("t", "1\tprivate\n", {"label": "first"})
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO ann")
+    page = console(c, user="ann", password="pw", host="https://127.0.0.1")
+    expect(page.locator("#pages a")).to_have_text(["Tables", "Transactions", "Failed loads"])
+    expect(page.locator("td a")).to_have_text(["d.t"])
+    click(page, "d.t")
+    click(page, "first")
+    sees(page, "You may not read these rows")
+    expect(page.get_by_role("alert")).to_have_count(0)
+    c.sql("GRANT SELECT_PRIV ON d.t TO ann")
+    page.reload()
+    sees(page, "private")
+    click(page, "Undo…", "button")
+    click(page, "Restore version 0", "button")
+    expect(page.get_by_role("alert")).to_contain_text("_PRIV")
+    page.goto("/ui#/overview")
+    sees(page, "This page needs ADMIN_PRIV")
+
+
+@pytest.fixture
+def other_site():
+    """The port of a web server with only an error page."""
+    handler = http.server.BaseHTTPRequestHandler
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        yield server.server_port
+        server.shutdown()
+
+
+# A browser sends Sec-Fetch-Site to loopback addresses, but only Origin to other plain HTTP hosts.
+@pytest.mark.parametrize("host, attacker", [("127.0.0.1", "127.0.0.1"), ("db.test", "evil.test")])
+def test_another_site_cannot_use_the_login(c, console, other_site, host, attacker):
+    c.load_ok("t", "1\ta\n")
+    victim = console(c, "#/tables", host=host)
+    sees(victim, "d.t")
+    origin = victim.evaluate("location.origin")
+    page = victim.context.new_page()
+    page.goto(f"http://{attacker}:{other_site}/")
+    page.set_content(f"""<iframe src="{origin}/ui"></iframe>
+        <a href="{origin}/ui#/tables" target=_blank>link</a>
+        <form method=post action="{origin}/api/d/t/_restore?version=0"><button>form</button></form>""")
+    assert page.frames[1].locator("#pages").count() == 0
+    page.evaluate(
+        """url => fetch(url, {method: "POST", mode: "no-cors", credentials: "include",
+                              body: '{"stmt": "DROP TABLE d.t"}'}).catch(() => {})""",
+        f"{origin}/api/query/internal",
+    )
+    with page.context.expect_page() as linked:
+        click(page, "link")
+    sees(linked.value, "d.t")
+    click(page, "form", "button")
+    sees(page, "Requests from other web sites are refused")
+    assert c.scan("t") == [["1", "a"]]

@@ -1,0 +1,70 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The console's files and the routes that it reads. tests/browser tests the pages."""
+
+import tide
+
+
+def test_files(cluster):
+    address = cluster().address()
+    assert tide.request(address, "GET", "/ui", auth=None).status == 401
+    assert tide.request(address, "GET", "/ui/..%2Fconsole.c").status == 404
+    response = tide.request(address, "GET", "/ui/main.js")
+    assert response.text() == (tide.SOURCE / "coordinator/console/web/main.js").read_text()
+    assert "default-src 'none'" in response.headers["content-security-policy"]
+    cached = {"If-None-Match": response.headers["etag"]}
+    assert tide.request(address, "GET", "/ui/main.js", headers=cached).status == 304
+    assert tide.request(address, "GET", "/ui/api.js", headers=cached).status == 200
+
+
+def test_loads_of_all_participants(cluster):
+    c = cluster(participants=2)
+    first, second = (node.http for node in c.participants)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL", buckets=8)
+    c.load_ok("t", "1\n2\n", {"label": "good"}, node=first)
+    c.load("t", "1\n2\n", {"label": "good"}, node=first)
+    c.load_ok("t", "3\nx\n", {"label": "partly", "max_filter_ratio": "1"}, node=second)
+    txn = c.load("t", "wrong\n", {"label": "rows"}, node=first)["TxnId"]
+    c.load("t", "4\n", {"label": "header", "format": "xml"}, node=second)
+    tide.request(first, "PUT", "/api/d/t/_stream_load", "5\n", auth=None)
+
+    intervals = c.status("/api/_load_stats")["intervals"]
+    totals = [sum(i[name] for i in intervals) for name in ("succeeded", "failed", "rows", "bytes")]
+    assert totals == [2, 2, 3, 8]
+    loads = c.status("/api/_load_errors")["loads"]
+    assert [load["label"] for load in loads] == ["header", "rows", "partly"]
+    (load,) = c.status(f"/api/_load_errors?txn={txn}")["loads"]
+    path = f"/api/nodes/{load['participant']}/_load_error_log?file={load['error_file']}"
+    assert "[wrong]" in c.coordinators[0].get(path).text()
+
+    def has_size():
+        (table,) = c.status("/api/_tables")["tables"]
+        return table["stored_bytes"] > 0 and table["unreported_replicas"] == 0
+
+    tide.wait_until("all replicas have reported", has_size)
+    c.participants[1].kill()
+    assert c.status("/api/_load_errors") == {"loads": [load], "missing_participants": [2]}
+
+
+def test_lists_follow_the_grants(cluster):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    for table in ("loaded", "read", "secret"):
+        c.create_table(f"`{table}`", "k INT NOT NULL")
+        c.load(table, "x\n", {"label": f"bad-{table}"})
+        c.load_ok(table, "1\n", {"label": table, "two_phase_commit": "true"})
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.loaded TO ann")
+    c.sql("GRANT SELECT_PRIV ON d.`read` TO ann")
+    ann = tide.basic_auth("ann", "pw")
+    path = "/api/d/loaded/_stream_load"
+    tide.request(c.address(), "PUT", path, "x\n", {"label": "own"}, auth=ann)
+
+    def listed(route, name, field):
+        data = tide.request(c.address(), "GET", f"/api/{route}", auth=ann).json()["data"]
+        return [item[field] for item in data[name]]
+
+    assert listed("_tables", "tables", "table") == ["loaded", "read"]
+    assert listed("_tables?db=d&table=secret", "tables", "table") == []
+    assert listed("_transactions", "transactions", "label") == ["loaded", "read"]
+    assert listed("_load_errors", "loads", "label") == ["own", "bad-read"]
