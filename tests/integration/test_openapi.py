@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: Apache-2.0
+"""docs/openapi.yaml is valid, lists exactly the servers' routes, and describes their responses."""
+
+import json
+import re
+import uuid
+from urllib.parse import urlencode
+
+import jsonschema
+import openapi_spec_validator
+import yaml
+
+import routes
+import tide
+
+SPEC = yaml.load((tide.SOURCE / "docs/openapi.yaml").read_text(), yaml.CSafeLoader)
+
+
+def expand(node):
+    """Resolves references, and makes objects reject fields that are not described."""
+    if isinstance(node, list):
+        return [expand(item) for item in node]
+    if not isinstance(node, dict):
+        return node
+    if "$ref" in node:
+        kind, name = node["$ref"].split("/")[2:]
+        return expand(SPEC["components"][kind][name])
+    closed = {"additionalProperties": False} if {"type", "properties"} <= set(node) else {}
+    return closed | {key: expand(value) for key, value in node.items()}
+
+
+def operations():
+    for path, item in expand(SPEC["paths"]).items():
+        for method, operation in item.items():
+            for server in operation.get("servers", SPEC["servers"]):
+                yield server["url"].strip("{}"), method.upper(), path, operation
+
+
+def test_valid():
+    openapi_spec_validator.validate(SPEC)
+
+
+def test_routes_and_privileges():
+    def name(need):
+        return re.sub("PRIV_(.*)", r"\1_PRIV", need).removeprefix("NEED_")
+
+    described = {
+        (role, method, path): {"NOTHING"} if op.get("security") == [] else set(op["x-requires"])
+        for role, method, path, op in operations()
+    }
+    assert described == {
+        (role, route.method.replace("HEAD", "GET"), route.pattern): set(map(name, route.need))
+        for role in ("coordinator", "participant")
+        for route in routes.of(role)
+    }
+
+
+def send_example(node, method, path, operation, **extra):
+    values = {"path": {}, "query": extra, "header": {"label": str(uuid.uuid4())}}
+    for parameter in operation.get("parameters", []):
+        if "example" in parameter:
+            example = parameter["example"]
+            values[parameter["in"]][parameter["name"]] = "true" if example is True else example
+    body = None
+    for content in operation.get("requestBody", {}).get("content", {}).values():
+        body = content["example"]
+    target = f"{path.format(**values['path'])}?{urlencode(values['query'], doseq=True)}"
+    body = json.dumps(body) if isinstance(body, dict) else body
+    return tide.request(node.http, method, target, body, values["header"])
+
+
+def check_response(operation, response):
+    assert str(response.status) in operation["responses"], response.text()
+    if content := operation["responses"][str(response.status)].get("content"):
+        media_type = response.headers["content-type"].split(";")[0]
+        assert media_type in content
+        if media_type == "application/json":
+            body = response.json()
+            assert body.get("code", 0) == 0, body
+            assert body.get("Status", body.get("status", "OK")) in ("Success", "OK"), body
+            jsonschema.Draft202012Validator(content[media_type]["schema"]).validate(body)
+
+
+def test_examples(cluster, subtests):
+    c = cluster()
+    c.sql("CREATE DATABASE shop")
+    c.create_table("orders", "id INT NOT NULL, price DECIMAL(9,2)", key="UNIQUE", db="shop")
+    c.load_ok("orders", "1\t2.50\nx\t0\n", {"max_filter_ratio": "1"}, db="shop")
+    begin = {"txn_operation": "begin", "label": "monday"}
+    tide.request(c.address(), "PUT", "/api/shop/_stream_load_2pc", b"", begin)
+    nodes = {node.role: node for node in c.nodes()}
+    compared = 0
+
+    for role, method, path, operation in operations():
+        parameters = operation.get("parameters", [])
+        incomplete = any(p.get("required") and "example" not in p for p in parameters)
+        if incomplete or operation["operationId"] == "declareLost":
+            continue
+        with subtests.test(f"{role}: {method} {path}"):
+            check_response(operation, send_example(nodes[role], method, path, operation))
+            # Most routes list their parameters when they get an unknown one.
+            error = send_example(nodes[role], method, path, operation, zzz=1).text()
+            if known := re.search(
+                r"unknown parameter 'zzz'(?:; expected one of:?)?([\w, ]*)", error
+            ):
+                described = {p["name"] for p in parameters if p["in"] == "query"}
+                assert described == set(re.findall(r"\w+", known[1]))
+                compared += 1
+    assert compared >= 30
