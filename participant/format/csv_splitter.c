@@ -16,6 +16,7 @@
 #include "participant/format/body_signature.h"
 #include "participant/format/csv_row.h"
 #include "participant/format/csv_scan.h"
+#include "participant/format/frame.h"
 
 enum {
     POSITIONS_MAX = 64 * 1024, /* separators per batch */
@@ -32,6 +33,7 @@ struct csv_splitter {
     size_t capacity; /* of the text area */
     size_t len;
     size_t from; /* start of the first unconsumed row */
+    size_t message_left; /* see frame_next */
     bool may_rewrite;
     bool at_start;    /* the signature has not been checked yet */
     bool skipping;    /* inside a row that is too long */
@@ -81,7 +83,7 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->chunk_bytes = chunk_bytes;
     s->capacity = chunk_bytes;
     s->skip_lines = format->skip_lines;
-    s->at_start = true;
+    s->at_start = !format->framed;
     s->may_rewrite = format->enclose >= 0 || format->escape >= 0;
     size_t limit = chunk_bytes / POSITION_BYTES + CSV_SCAN_SLACK;
     s->positions = limit < POSITIONS_MAX ? (uint32_t)limit : POSITIONS_MAX;
@@ -355,16 +357,16 @@ static void split_by_candidates(struct csv_splitter *s)
     }
 }
 
-static void split_row_by_row(struct csv_splitter *s, bool final, uint32_t limit)
+static void split_row_by_row(struct csv_splitter *s, size_t end, bool final, uint32_t limit)
 {
     const uint32_t columns = s->format.columns;
     struct csv_row row;
-    bool high = csv_scan_high(s->data + s->from, s->len - s->from);
+    bool high = csv_scan_high(s->data + s->from, end - s->from);
 
     for (; limit > 0 && s->bad_count < s->bad_max; limit--) {
         uint32_t at = s->rows * columns;
         if (at + columns > s->positions ||
-            !csv_row_split(&s->format, s->data, s->from, s->len, final, s->begins + at,
+            !csv_row_split(&s->format, s->data, s->from, end, final, s->begins + at,
                            s->ends + at, &row))
             return;
         if (row.open)
@@ -534,7 +536,7 @@ static void split_whole_rows(struct csv_splitter *s)
     if (!narrow && !escapes && s->format.enclose < 0)
         split_by_candidates(s);
     else
-        split_row_by_row(s, false, UINT32_MAX);
+        split_row_by_row(s, s->len, false, UINT32_MAX);
 }
 
 /* Splits one batch. Returns true if no complete row remains. */
@@ -547,13 +549,27 @@ static bool split_batch(struct csv_splitter *s, bool final)
     /* The fast paths cannot split a last row without a delimiter, or a row with more fields than
      * the position arrays hold. */
     if (s->from == before && s->from < s->len)
-        split_row_by_row(s, final, 1);
+        split_row_by_row(s, s->len, final, 1);
     if (s->from == before && s->len - s->from >= CSV_ROW_BYTES_MAX && !final) {
         add_bad(s, FIELD_BAD_TOO_LONG, 0, s->from, s->from + BAD_LINE_MAX);
         s->from = s->len;
         s->skipping = true;
     }
     return s->from == before || s->from == s->len;
+}
+
+/* Like split_batch, for framed input. */
+static bool split_messages(struct csv_splitter *s)
+{
+    while (frame_next(s->data, s->len, &s->from, &s->message_left)) {
+        const size_t end = s->from + s->message_left;
+
+        split_row_by_row(s, end, true, UINT32_MAX);
+        s->message_left = end - s->from;
+        if (s->message_left > 0)
+            return false;
+    }
+    return true;
 }
 
 int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_rows *rows)
@@ -568,7 +584,9 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
     memset(s->data + s->len, 0, CSV_SCAN_PADDING);
     if (s->at_start)
         check_signature(s);
-    if (read_preamble(s, final) && (!s->skipping || skip_long_row(s, final)))
+    if (s->format.framed)
+        done = split_messages(s);
+    else if (read_preamble(s, final) && (!s->skipping || skip_long_row(s, final)))
         done = split_batch(s, final);
     if (s->rows > 0 || s->bad_count > 0)
         s->wide_header = false;

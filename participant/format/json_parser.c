@@ -8,11 +8,12 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "participant/format/body_signature.h"
+#include "participant/format/frame.h"
 #include "participant/format/json_rows.h"
 
 enum { PADDING = 64, EXCERPT_BYTES = 64 * 1024 };
 
-enum mode { BY_LINE, ARRAY, DOCUMENT };
+enum mode { BY_LINE, ARRAY, DOCUMENT, MESSAGES };
 
 /* The position within the outer array. */
 enum array_state { BEFORE_ARRAY, BEFORE_FIRST, BEFORE_ELEMENT, AFTER_ELEMENT, AFTER_ARRAY };
@@ -24,6 +25,7 @@ struct json_parser {
     size_t capacity;
     size_t len;
     size_t from;
+    size_t message_left; /* see frame_next */
     bool at_start;
     bool broken;
     bool skipping;    /* inside an oversized line */
@@ -49,12 +51,14 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     if (p == NULL)
         return TG_NOMEM;
     p->options = options;
-    p->at_start = true;
-    if (options->by_line)
+    p->at_start = !options->framed;
+    if (options->framed)
+        p->mode = MESSAGES;
+    else if (options->by_line)
         p->mode = BY_LINE;
     else
         p->mode = load_options_is_document(options) ? DOCUMENT : ARRAY;
-    p->may_be_flat = options->by_line && !options->strip_outer_array && !options->has_json_root &&
+    p->may_be_flat = !options->strip_outer_array && !options->has_json_root &&
                      options->jsonpaths.count == 0;
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = malloc(p->capacity + PADDING);
@@ -274,6 +278,19 @@ static int extend_line(struct json_parser *p, struct slice *line, bool final)
     return 0;
 }
 
+/* Adds the document just parsed from `line`, or a bad row if that failed with `err`. */
+static int add_parsed(struct json_parser *p, struct slice line, int err, const struct tg_errmsg *reason)
+{
+    if (err == 0)
+        return add_document(p, json_doc_root(p->doc), line, line);
+    p->doc = NULL;
+    if (err == TG_NOMEM)
+        return err;
+    return json_rows_add_bad(p->rows, excerpt(line),
+                             "Parse json data for JsonDoc failed. code: 3, error info: %s",
+                             reason->text);
+}
+
 static int add_line(struct json_parser *p, struct slice line, bool final)
 {
     struct tg_errmsg reason;
@@ -284,15 +301,7 @@ static int add_line(struct json_parser *p, struct slice line, bool final)
     int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
     if (err == TG_SYNTAX && p->options->multi_line && (err = extend_line(p, &line, final)) == 0)
         err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
-    if (err == TG_NOMEM || err == TG_INCOMPLETE)
-        return err;
-    if (err != 0) {
-        p->doc = NULL;
-        return json_rows_add_bad(p->rows, excerpt(line),
-                                 "Parse json data for JsonDoc failed. code: 3, error info: %s",
-                                 reason.text);
-    }
-    return add_document(p, json_doc_root(p->doc), line, line);
+    return err == TG_INCOMPLETE ? err : add_parsed(p, line, err, &reason);
 }
 
 static const uint8_t *find_line_end(const struct json_parser *p)
@@ -328,6 +337,41 @@ static int split_lines(struct json_parser *p, bool final)
         }
     }
     return err == TG_INCOMPLETE ? 0 : err;
+}
+
+/* ---- by message ---- */
+
+/* Adds the first document of `text` and sets *used to its length. After a syntax error, all of the text
+ * is one bad row. */
+static int add_first_document(struct json_parser *p, struct slice text, size_t *used)
+{
+    struct tg_errmsg reason;
+
+    *used = text.len;
+    if (text.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, text)))
+        return 0;
+    int err = json_doc_parse_first(text.data, text.len, p->pool, &p->doc, used, &reason);
+    /* A scalar is no row, and what follows it is probably the rest of a truncated object. */
+    if (err != 0 || (text.data[0] != '{' && text.data[0] != '['))
+        *used = text.len;
+    return add_parsed(p, slice_of(text.data, *used), err, &reason);
+}
+
+static int split_messages(struct json_parser *p)
+{
+    int err = 0;
+
+    while (err == 0 && !json_rows_full(p->rows) && !p->in_array &&
+           frame_next(p->data, p->len, &p->from, &p->message_left)) {
+        size_t used;
+
+        for (; p->message_left > 0 && is_blank(p->data[p->from]); p->message_left--)
+            p->from++;
+        err = add_first_document(p, slice_of(p->data + p->from, p->message_left), &used);
+        p->from += used;
+        p->message_left -= used;
+    }
+    return err;
 }
 
 /* ---- element by element ---- */
@@ -465,6 +509,8 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
     if (err == 0 && !p->in_array && !p->broken) {
         if (p->mode == BY_LINE)
             err = split_lines(p, final);
+        else if (p->mode == MESSAGES)
+            err = split_messages(p);
         else if (p->mode == ARRAY)
             err = split_array(p, final);
         else

@@ -5,6 +5,8 @@
  * - strip_outer_array: one array, streamed by element; a syntax error fails the load.
  * - Neither, or an array with json_root: one document of up to JSON_DOCUMENT_BYTES_MAX.
  *
+ * With framed input, each message is instead a sequence of documents.
+ *
  * Numbers keep their source text. A missing key gets the column's default; null is NULL. */
 #ifndef TG_PARTICIPANT_FORMAT_JSON_PARSER_H
 #define TG_PARTICIPANT_FORMAT_JSON_PARSER_H

@@ -532,7 +532,7 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 
 bool load_options_is_document(const struct load_options *options)
 {
-    return options->format == LOAD_JSON && !options->by_line &&
+    return options->format == LOAD_JSON && !options->by_line && !options->framed &&
            (!options->strip_outer_array || options->has_json_root);
 }
 

@@ -39,6 +39,7 @@ struct load_options {
     char comment[LOAD_COMMENT_MAX];
     enum load_format format;
     enum load_compression compression;
+    bool framed; /* see frame.h; set by the source, not by a header */
     uint64_t timeout_ms;
     bool two_phase_commit;
     bool group_commit; /* changes only the label and the fields of the response */

@@ -291,7 +291,8 @@ struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                .dialect = options->dialect,
                                .trim_double_quotes = options->trim_double_quotes,
                                .columns = mapping->field_count,
-                               .last_optional = mapping->sign_optional,
+                               .last_optional = mapping->sign_optional && !options->framed,
+.framed = options->framed,
                                .skip_lines = options->skip_lines,
                                .named_header = options->named_header};
 }
