@@ -47,7 +47,7 @@ tidegate_module(common/login USES common/access common/leader common/http FOREIG
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/sql        USES common/expr common/access)
+tidegate_module(coordinator/sql        USES common/expr common/access common/source)
 tidegate_module(coordinator/state      USES common/access)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)
@@ -87,12 +87,13 @@ tidegate_module(participant/format   USES common/arrow common/expr common/proto
                                      FOREIGN dep_zlib dep_archive)
 tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
 tidegate_module(participant/job      USES participant/ingest)
+tidegate_module(participant/kafka    USES participant/job common/source FOREIGN dep_rdkafka)
 tidegate_module(participant/read     USES common/arrow participant/index participant/link)
 tidegate_module(participant/sql      USES common/dml participant/ingest participant/read)
 tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
 tidegate_module(participant/maintain USES participant/tablet participant/link)
 tidegate_module(participant/api      USES participant/connector participant/maintain participant/job)
-tidegate_module(participant          USES participant/api participant/compact common/source
+tidegate_module(participant          USES participant/api participant/compact participant/kafka
                                      FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 

@@ -51,6 +51,7 @@ tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
 tidegate_pkg(expat expat)
+tidegate_pkg(rdkafka rdkafka>=2.0.2)
 tidegate_pkg(edit libedit)
 tidegate_pkg(pcre2 libpcre2-8)
 

@@ -27,6 +27,7 @@
 #include "participant/connector/thrift_server.h"
 #include "participant/index/indexer.h"
 #include "participant/ingest/load_memory.h"
+#include "participant/kafka/kafka_source.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/membership.h"
@@ -60,6 +61,7 @@ struct participant {
     struct rebucketer rebucketer;
     struct tablet_reader_pool *readers;
     struct task_service *tasks;
+    struct task_source kafka;
     struct sql_service *sql;
     struct dml_memory sql_memory;
     struct thrift_server *thrift; /* NULL if the port is off */
@@ -355,7 +357,10 @@ static int open_tasks(struct participant *p, struct tg_errmsg *msg)
 {
     struct task_source sources[2] = {{0}};
 
-    int err = task_service_open(api_load_context(p->api.load), sources, &p->tasks);
+    int err = kafka_source_open(&p->options->job_hosts, &p->kafka);
+    sources[ROUTINE_LOAD] = p->kafka;
+    if (err == 0)
+        err = task_service_open(api_load_context(p->api.load), sources, &p->tasks);
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }
 
@@ -656,6 +661,7 @@ static void close_workers(struct loop_work *work)
     struct participant *p = work->data;
 
     task_service_close(p->tasks);
+    kafka_source_close(&p->kafka);
     sql_service_close(p->sql);
     thread_pool_close(p->api.connectors.pool);
     api_load_close(p->api.load);

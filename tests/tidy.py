@@ -21,6 +21,7 @@ LIBRARY_HEADERS = {
     "archive": "dep_archive",
     "curl/": "dep_curl",
     "expat.h": "dep_expat",
+    "librdkafka/": "dep_rdkafka",
     "histedit.h": "dep_edit",
     "ini.h": "dep_inih",
     "llhttp.h": "dep_llhttp",

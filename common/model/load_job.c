@@ -16,6 +16,7 @@ static bool has_target(void *record)
     return ((struct load_job *)record)->target_count > 0;
 }
 
+RECORD_DEFINE(job_fingerprint, JOB_FINGERPRINT_FIELDS, );
 RECORD_DEFINE(job_cursor, JOB_CURSOR_FIELDS, );
 RECORD_DEFINE(job_range, JOB_RANGE_FIELDS, );
 RECORD_DEFINE(job_counts, JOB_COUNTS_FIELDS, );

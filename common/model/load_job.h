@@ -30,18 +30,26 @@ enum load_job_state {
 /* Offsets that a probe has yet to resolve. */
 enum { JOB_OFFSET_END = -1, JOB_OFFSET_BEGINNING = -2, JOB_OFFSET_TIME = -3 };
 
+/* Identifies a Kafka message, in order to notice that its topic was recreated. */
+#define JOB_FINGERPRINT_FIELDS(F) \
+    F(INT(int64_t), offset)       \
+    F(UINT(uint64_t), hash) /* of its value and timestamp; 0 if there is no message */
+RECORD_DECLARE(job_fingerprint, JOB_FINGERPRINT_FIELDS);
+
 /* A position in a Kafka partition. */
-#define JOB_CURSOR_FIELDS(F)                                                    \
-    F(INT(int32_t), partition)                                                  \
-    F(INT(int64_t), offset)  /* of the next message to load, or JOB_OFFSET_* */ \
-    F(INT(int64_t), time_ms) /* since the epoch, for JOB_OFFSET_TIME */
+#define JOB_CURSOR_FIELDS(F)                                                                   \
+    F(INT(int32_t), partition)                                                                 \
+    F(INT(int64_t), offset)                 /* of the next message to load, or JOB_OFFSET_* */ \
+    F(INT(int64_t), time_ms)                /* since the epoch, for JOB_OFFSET_TIME */         \
+    F(ADDED(RECORD(job_fingerprint)), last) /* the last message that the job read */
 RECORD_DECLARE(job_cursor, JOB_CURSOR_FIELDS);
 
 /* The offsets [from, to) of a Kafka partition. */
 #define JOB_RANGE_FIELDS(F)    \
     F(INT(int32_t), partition) \
     F(INT(int64_t), from)      \
-    F(INT(int64_t), to)
+    F(INT(int64_t), to)        \
+    F(ADDED(RECORD(job_fingerprint)), last) /* for the cursor at `to` */
 RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
 
 #define JOB_COUNTS_FIELDS(F)      \

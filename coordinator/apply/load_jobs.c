@@ -225,8 +225,11 @@ void load_job_add_batch(struct state *state, const struct job_batch *batch)
 {
     struct load_job *job = find_running(state, batch);
 
-    for (uint32_t i = 0; i < batch->range_count; i++)
-        load_job_cursor(job, batch->ranges[i].partition)->offset = batch->ranges[i].to;
+    for (uint32_t i = 0; i < batch->range_count; i++) {
+        struct job_cursor *cursor = load_job_cursor(job, batch->ranges[i].partition);
+        cursor->offset = batch->ranges[i].to;
+        cursor->last = batch->ranges[i].last;
+    }
     job->batches++;
     job_counts_add(&job->counts, &batch->counts);
     keep_error_url(job, batch);

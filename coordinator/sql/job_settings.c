@@ -10,6 +10,7 @@
 
 #include "common/expr/civil_time.h"
 #include "common/model/time_zone.h"
+#include "common/source/kafka_settings.h"
 
 enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
 
@@ -244,9 +245,8 @@ static int set_positions(const struct properties *given, struct load_job *job,
 
 static int check_source(const struct load_job *job, struct tg_errmsg *msg)
 {
-    if (job->kind == ROUTINE_LOAD && (properties_get(&job->source, "kafka_broker_list") == NULL ||
-                                      properties_get(&job->source, "kafka_topic") == NULL))
-        return tg_fail(msg, TG_INVALID, "kafka_broker_list and kafka_topic are required");
+    if (job->kind == ROUTINE_LOAD)
+        return kafka_settings_check(&job->source, msg);
     return 0;
 }
 

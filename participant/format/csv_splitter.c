@@ -32,7 +32,7 @@ struct csv_splitter {
     uint8_t *data;
     size_t capacity; /* of the text area */
     size_t len;
-    size_t from; /* start of the first unconsumed row */
+    size_t from;         /* start of the first unconsumed row */
     size_t message_left; /* see frame_next */
     bool may_rewrite;
     bool at_start;    /* the signature has not been checked yet */
@@ -365,9 +365,8 @@ static void split_row_by_row(struct csv_splitter *s, size_t end, bool final, uin
 
     for (; limit > 0 && s->bad_count < s->bad_max; limit--) {
         uint32_t at = s->rows * columns;
-        if (at + columns > s->positions ||
-            !csv_row_split(&s->format, s->data, s->from, end, final, s->begins + at,
-                           s->ends + at, &row))
+        if (at + columns > s->positions || !csv_row_split(&s->format, s->data, s->from, end, final,
+                                                          s->begins + at, s->ends + at, &row))
             return;
         if (row.open)
             add_bad(s, FIELD_BAD_OPEN, 0, s->from, row.end);

@@ -58,8 +58,8 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
         p->mode = BY_LINE;
     else
         p->mode = load_options_is_document(options) ? DOCUMENT : ARRAY;
-    p->may_be_flat = !options->strip_outer_array && !options->has_json_root &&
-                     options->jsonpaths.count == 0;
+    p->may_be_flat =
+        !options->strip_outer_array && !options->has_json_root && options->jsonpaths.count == 0;
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = malloc(p->capacity + PADDING);
     p->pool = json_pool_open();
@@ -279,7 +279,8 @@ static int extend_line(struct json_parser *p, struct slice *line, bool final)
 }
 
 /* Adds the document just parsed from `line`, or a bad row if that failed with `err`. */
-static int add_parsed(struct json_parser *p, struct slice line, int err, const struct tg_errmsg *reason)
+static int add_parsed(struct json_parser *p, struct slice line, int err,
+                      const struct tg_errmsg *reason)
 {
     if (err == 0)
         return add_document(p, json_doc_root(p->doc), line, line);

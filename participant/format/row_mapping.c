@@ -292,7 +292,7 @@ struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                .trim_double_quotes = options->trim_double_quotes,
                                .columns = mapping->field_count,
                                .last_optional = mapping->sign_optional && !options->framed,
-.framed = options->framed,
+                               .framed = options->framed,
                                .skip_lines = options->skip_lines,
                                .named_header = options->named_header};
 }

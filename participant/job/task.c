@@ -135,7 +135,7 @@ static int prepare(struct task *task, struct tg_errmsg *msg)
         for (uint32_t i = 0; i < order->cursor_count; i++) {
             const struct job_cursor *cursor = &order->cursors[i];
             batch->ranges[i] =
-                (struct job_range){cursor->partition, cursor->offset, cursor->offset};
+                (struct job_range){cursor->partition, cursor->offset, cursor->offset, cursor->last};
         }
     }
     return err == TG_LIMIT ? TG_INVALID : err;
