@@ -10,6 +10,7 @@
 #   make test          one build and the fast tests; needs no privileges
 #   make ci            the rest of CI (root); STAGES="lint asan" selects stages
 #   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
+#   make test-sources  load jobs against a real Kafka broker and S3 server, with kills
 #   make format        format the C and Python sources
 #   make bench         benchmarks
 #   make clean         remove the builds, keeping dependencies; distclean removes those too
@@ -46,7 +47,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
-.PHONY: install deb test-package
+.PHONY: install deb test-package test-sources
 .NOTPARALLEL:
 .SILENT:
 
@@ -96,6 +97,10 @@ ci: setup-ci
 test-engines: setup-test all
 	scripts/setup java engines
 	$(PYTHON) -m pytest tests/engines $(ARGS)
+
+test-sources: setup-test all
+	scripts/setup java sources
+	$(PYTHON) -m pytest tests/sources $(ARGS)
 
 format: setup-test
 	find common coordinator participant client tests bench cmake -name '*.[ch]' \

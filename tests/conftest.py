@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-pytest.register_assert_rewrite("tide", "background", "scalars", "shop")
+pytest.register_assert_rewrite("tide", "background", "routine_load", "scalars", "shop")
 
 import tide
 

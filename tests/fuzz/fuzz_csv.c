@@ -8,6 +8,7 @@
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
 #include "participant/format/csv_splitter.h"
+#include "tests/lib/test_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -85,10 +86,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     format.skip_lines = data[7] >> 7;
     format.dialect = data[3] & 1 ? CSV_MYSQL : CSV_DORIS;
     format.last_optional = format.columns > 1 && (data[3] & 2);
+    format.framed = (data[3] & 4) && !format.last_optional && format.skip_lines == 0;
     data += OPTION_BYTES;
     size -= OPTION_BYTES;
+    struct buf frames = test_frames(slice_of(data, size));
+    if (format.framed) {
+        data = frames.data;
+        size = frames.len;
+    }
     struct digest whole = split(&format, data, size, size + 64, &rows[0]);
     struct digest pieces = split(&format, data, size, 16 + size % 50, &rows[1]);
     TG_CHECK(rows[0] == rows[1] && digest_equal(&whole, &pieces));
+    buf_close(&frames);
     return 0;
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "participant/format/json_parser.h"
+#include "tests/lib/test_frames.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -83,9 +84,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t form = data[0];
     TG_CHECK(load_options_parse(lookup, &form, "L", &options, NULL) == 0);
     TG_CHECK(row_mapping_build(&schema, &options, 0, &mapping, NULL) == 0);
-    uint64_t whole = parse(&mapping, &options, data + 1, size - 1, size + 64, &broken[0]);
-    uint64_t pieces = parse(&mapping, &options, data + 1, size - 1, 16 + size % 50, &broken[1]);
+    struct slice body = slice_of(data + 1, size - 1);
+    struct buf frames = test_frames(body);
+    options.framed = (form & 128) != 0;
+    if (options.framed)
+        body = buf_slice(&frames);
+    uint64_t whole = parse(&mapping, &options, body.data, body.len, body.len + 64, &broken[0]);
+    uint64_t pieces = parse(&mapping, &options, body.data, body.len, 16 + size % 50, &broken[1]);
     TG_CHECK(broken[0] == broken[1] && (broken[0] || whole == pieces));
+    buf_close(&frames);
     row_mapping_close(&mapping);
     load_options_close(&options);
     schema_close(&schema);

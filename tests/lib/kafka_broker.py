@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A real single-node Kafka cluster in KRaft mode, on loopback.
 
-It needs `scripts/setup java engines`. Tests get it from the `kafka` fixture and share it,
+It needs `scripts/setup java sources`. Tests get it from the `kafka` fixture and share it,
 so each uses its own topics."""
 
 import contextlib
@@ -30,7 +30,7 @@ class Broker:
         self.ports = tide.Ports()
         self.address, controller = (f"127.0.0.1:{port}" for port in self.ports.spare[:2])
         self.client_config = {"bootstrap.servers": self.address}
-        properties = {
+        self.properties = {  # changes apply at the next start
             "node.id": 1,
             "process.roles": "broker,controller",
             "listeners": f"PLAINTEXT://{self.address},CONTROLLER://{controller}",
@@ -43,11 +43,12 @@ class Broker:
             "offsets.topic.replication.factor": 1,
             "group.initial.rebalance.delay.ms": 0,
         }
-        self.config = write_properties(folder / "server.properties", properties)
+        self.config = write_properties(folder / "server.properties", self.properties)
         tool = ["java", "-cp", self.jars, "kafka.tools.StorageTool"]
         jvm.run(*tool, "format", "--cluster-id", CLUSTER_ID, "--config", self.config)
 
     def start(self):
+        write_properties(self.config, self.properties)
         self.server = jvm.Server(self.folder / "log", self.jars, "kafka.Kafka", self.config)
         self.server.wait_until("Kafka listens", lambda: tide.connect(self.address)).close()
 

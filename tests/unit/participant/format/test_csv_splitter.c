@@ -13,6 +13,7 @@
 
 #include "common/base/random.h"
 #include "common/base/utf8.h"
+#include "tests/lib/test_frames.h"
 
 static struct csv_format format_of(const char *column, const char *line, uint32_t columns)
 {
@@ -92,7 +93,11 @@ static char *split(const struct csv_format *format, const char *body, size_t len
 
 static void check(const struct csv_format *format, const char *body, const char *expected)
 {
-    size_t len = strlen(body);
+    struct buf frames = test_frames(slice_str(body));
+    size_t len = format->framed ? frames.len : strlen(body);
+
+    if (format->framed)
+        body = (const char *)frames.data;
     for (size_t chunk = 16; chunk <= len + 20; chunk++) {
         char *got = split(format, body, len, chunk, 1 + chunk % 7);
         assert_string_equal(got, expected);
@@ -101,6 +106,24 @@ static void check(const struct csv_format *format, const char *body, const char 
     char *got = split(format, body, len, CSV_CHUNK_BYTES, len);
     assert_string_equal(got, expected);
     free(got);
+    buf_close(&frames);
+}
+
+static void test_rows_end_with_their_message(void **state)
+{
+    (void)state;
+    struct csv_format format = format_of(",", "\\n", 2);
+    format.framed = true;
+    format.enclose = '"';
+    format.escape = '\\';
+    check(&format, "1,\"a~2,b\"~3,\"c\nd\"", "<2><b\">\n<3><c\nd>\n--\n4 0 1,\"a\n");
+    check(&format, "1,a\\~2,~~\n~3,c\r\n4,d\n~5,e",
+          "<1><a\\>\n<2><>\n<3><c>\n<4><d>\n<5><e>\n--\n");
+    check(&format, "\xFF\xFE,~\xEF\xBB\xBFx,y~a\nb\nc,d",
+          "<x><y>\n<c><d>\n--\n2 0 \xFF\xFE,\n1 1 a\n1 1 b\n");
+    /* The length of the second message is the code of a quote. */
+    check(&format, "1,~2,34567890123456789012345678901234",
+          "<1><>\n<2><34567890123456789012345678901234>\n--\n");
 }
 
 static void test_last_row_without_delimiter(void **state)
@@ -394,6 +417,7 @@ static void test_random_escapes_ignore_chunking(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rows_end_with_their_message),
         cmocka_unit_test(test_last_row_without_delimiter),
         cmocka_unit_test(test_overlapping_separators),
         cmocka_unit_test(test_line_delimiter_takes_precedence),

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/random.h"
+#include "tests/lib/test_frames.h"
 
 struct fixture {
     struct schema schema;
@@ -49,6 +50,7 @@ static void setup(struct fixture *f, const char *const *headers)
     add_column(&f->schema, "c", false, "0");
     if (load_options_parse(lookup, (void *)(uintptr_t)headers, "L", &f->options, &msg) != 0)
         fail_msg("%s", msg.text);
+    f->options.framed = lookup((void *)(uintptr_t)headers, "framed") != NULL;
     assert_int_equal(row_mapping_build(&f->schema, &f->options, 0, &f->mapping, &msg), 0);
 }
 
@@ -84,11 +86,14 @@ static char *parse(struct fixture *f, const char *body, size_t chunk)
     struct json_parser *parser;
     struct buf out = BUF_INIT;
     struct buf bad = BUF_INIT;
-    size_t len = strlen(body);
+    struct buf frames = test_frames(slice_str(body));
+    size_t len = f->options.framed ? frames.len : strlen(body);
     size_t at = 0;
     bool final = false;
     bool broken = false;
 
+    if (f->options.framed)
+        body = (const char *)frames.data;
     assert_int_equal(json_parser_open(&f->mapping, &f->options, chunk, &parser), 0);
     while (!final && !broken) {
         uint8_t *to;
@@ -109,6 +114,7 @@ static char *parse(struct fixture *f, const char *body, size_t chunk)
     json_parser_close(parser);
     buf_append(&out, bad.data, bad.len);
     buf_close(&bad);
+    buf_close(&frames);
     assert_non_null(buf_cstr(&out));
     return out.data == NULL ? strdup("") : (char *)buf_take(&out, &len);
 }
@@ -414,10 +420,29 @@ static void test_multi_line_documents_ignore_chunking(void **state)
     teardown(&f);
 }
 
+#define TRUNCATED(bytes)                                                                \
+    "bad Parse json data for JsonDoc failed. code: 3, error info: JSON at byte " #bytes \
+    ": the text ends inside the document "
+
+static void test_documents_end_with_their_message(void **state)
+{
+    (void)state;
+    const char *const objects[] = {"format", "json", "framed", "", NULL};
+    const char *const arrays[] = {"format", "json", "framed", "", "strip_outer_array",
+                                  "true",   NULL};
+
+    check(objects, "{\"a\":1}~{\"a\":~{\"a\":2}~~ \n~{\n\"a\":3\n}\n{\"a\":4}\n",
+          "<1><dflt><0>\n<2><dflt><0>\n<3><dflt><0>\n<4><dflt><0>\n" TRUNCATED(5) "[{\"a\":]\n");
+    check(objects, "\"x\" {\"a\":1}", "bad Not an json object or json array [\"x\" {\"a\":1}]\n");
+    check(arrays, "[{\"a\":1},~[{\"a\":2},{\"a\":3}]~[]",
+          "<2><dflt><0>\n<3><dflt><0>\n" TRUNCATED(9) "[[{\"a\":1},]\n");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_json_lines),
+        cmocka_unit_test(test_documents_end_with_their_message),
         cmocka_unit_test(test_duplicate_keys_and_booleans),
         cmocka_unit_test(test_nulls),
         cmocka_unit_test(test_outer_array),

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Routine Load from a mock broker. tests/sources/test_kafka.py has the cases that need a real one."""
+
+import contextlib
+import urllib.parse
+from pathlib import Path
+
+import pytest
+
+import kafka_mock
+import tide
+from routine_load import messages, start
+
+CORRUPT_MESSAGE = 2  # Kafka's error code
+
+
+@pytest.fixture
+def broker():
+    if b"__tsan_init" in Path(tide.BIN, "tidegate").read_bytes():
+        pytest.skip("TSan does not support the C11 threads of librdkafka")
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("t", 2)
+        yield mock
+
+
+def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
+    c = cluster()
+    broker.produce("t", ["1,a", '2,"open', '3,"b"', None, "4,c\n5,d\n", "6," + "x" * 600_000])
+    job = start(c, broker.address, "t", 'COLUMNS TERMINATED BY ","', enclose='"')
+    url = urllib.parse.urlsplit(job.wait_paused("too many filtered rows")["ErrorLogUrls"])
+    assert '2,"open' in tide.request(url.netloc, "GET", f"{url.path}?{url.query}").text()
+    job.resume_with(max_error_number=1)
+    counts = job.wait_keys([1, 3, 4, 5, 6])["Statistic"]
+    assert (counts["errorRows"], counts["unselectedRows"]) == (1, 1)
+
+
+def test_json_and_progress_without_versions(cluster, broker):
+    c = cluster()
+    broker.produce("t", ['{"id": 1,\n "a": {"b": "x"}}', '{"id": 9, "a":', '{"id": 2}'])
+    job = start(
+        c,
+        broker.address,
+        "t",
+        "COLUMNS (id, v, k = id * 10), WHERE k < 100",
+        format="json",
+        jsonpaths='["$.id", "$.a.b"]',
+        max_error_number=1,
+    )
+    job.wait_keys([10, 20])
+    assert c.scan("t")[0] == ["10", "x"]
+    version = job.version()
+    for offset, value in enumerate([None, '{"id": 10}']):
+        broker.produce("t", [value], partition=1)
+        job.wait("the offset advances", lambda r: r["Progress"]["1"] == str(offset))
+    assert job.version() == version
+
+
+@pytest.mark.parametrize("limit", [{"max_batch_rows": 5}, {"max_batch_size": 30}])
+def test_batch_limits(cluster, broker, limit):
+    c = cluster()
+    broker.produce("t", messages(range(10, 18)))
+    broker.produce("t", messages(range(18, 25)), partition=1)
+    job = start(c, broker.address, "t", max_batch_interval=3600, **limit)
+    assert job.wait_keys(range(10, 25))["Statistic"]["committedTaskNum"] == 3
+    c.participants[0].stop()  # does not wait for the interval
+
+
+def test_errors_of_a_partition_pause_the_job(cluster, broker):
+    broker.produce("t", messages(range(5)))
+    broker.fail_next_fetch(CORRUPT_MESSAGE)
+    job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0})
+    job.wait_paused("Invalid message")
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 99})
+    job.wait_paused("offset 99 of partition 0 is out of range")
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 3})
+    job.wait_keys([3, 4])
+
+
+def test_another_log_under_the_same_name_pauses_the_job(cluster, broker):
+    c = cluster()
+    broker.produce("t", messages([1, 2]))
+    job = start(c, broker.address, "t")
+    job.wait_keys([1, 2])
+    job.control("PAUSE")
+    with contextlib.closing(kafka_mock.Broker()) as other:
+        other.create_topic("t", 2)
+        other.produce("t", messages([3, 4, 5]))
+        job.resume_with({"kafka_broker_list": other.address})
+        job.wait("the batch ends", lambda r: r["State"] == "PAUSED" or r["Progress"]["0"] != "1")
+        assert "offset 1 of partition 0 has changed" in job.show()["ReasonOfStateChanged"]
+        job.resume_with({"kafka_partitions": 0, "kafka_offsets": "OFFSET_BEGINNING"})
+        job.wait_keys([1, 2, 3, 4, 5])
+
+
+def test_hosts_are_restricted_also_when_advertised(cluster, broker):
+    c = cluster(participant=["job_allowed_hosts=localhost"])
+    broker.produce("t", messages([1]))
+    job = start(c, broker.address.replace("127.0.0.1", "localhost"), "t")
+    job.wait("the probe ends", lambda r: r["State"] == "PAUSED" or r["Statistic"]["loadedRows"])
+    assert "may not connect to 127.0.0.1" in job.show()["ReasonOfStateChanged"]

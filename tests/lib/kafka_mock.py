@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""librdkafka's mock broker, in this process. It keeps only about 5 MB per partition and does not hide
+aborted transactions; tests/sources has a real broker."""
+
+import ctypes
+from ctypes import c_char_p, c_size_t, c_void_p
+
+import tide
+
+LIBRARY = ctypes.CDLL("librdkafka.so.1")
+PRODUCER = 0
+COPY_PAYLOAD = 2
+FETCH_REQUEST = 1
+
+
+class Handle(c_void_p):
+    """Unlike c_void_p, it is not converted to an int when returned."""
+
+
+def call(name, *args, returns=ctypes.c_int):
+    function = LIBRARY[f"rd_kafka_{name}"]
+    function.restype = returns
+    return function(*(arg.encode() if isinstance(arg, str) else arg for arg in args))
+
+
+class Broker:
+    def __init__(self):
+        error = (ctypes.create_string_buffer(512), c_size_t(512))
+        conf = call("conf_new", returns=Handle)
+        for name, value in {
+            "test.mock.num.brokers": "1",
+            "max.in.flight": "1",
+            "log_level": "0",
+        }.items():
+            assert call("conf_set", conf, name, value, *error) == 0
+        self.producer = call("new", PRODUCER, conf, *error, returns=Handle)
+        self.mock = call("handle_mock_cluster", self.producer, returns=Handle)
+        self.address = call("mock_cluster_bootstraps", self.mock, returns=c_char_p).decode()
+
+    def close(self):
+        call("destroy", self.producer)
+
+    def create_topic(self, topic, partitions=1):
+        assert call("mock_topic_create", self.mock, topic, partitions, 1) == 0
+
+    def produce(self, topic, values, partition=0):
+        """The values are ASCII text or None."""
+        handle = call("topic_new", self.producer, topic, None, returns=Handle)
+        for value in values:
+            payload, key = (value, c_size_t(len(value or ""))), (None, c_size_t(0))
+            assert call("produce", handle, partition, COPY_PAYLOAD, *payload, *key, None) == 0
+        assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
+        call("topic_destroy", handle)
+
+    def fail_next_fetch(self, code):
+        call("mock_push_request_errors", self.mock, FETCH_REQUEST, c_size_t(1), code)

@@ -1,0 +1,360 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Routine Load from a real Kafka broker. TIDEGATE_TEST_SHORT shortens the test with kills."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import re
+import threading
+import time
+
+import pytest
+from confluent_kafka import Producer, TopicPartition, admin
+
+import kafka_broker
+import tide
+from routine_load import Job, messages, start
+
+PASSWORD = "correct-horse-battery"
+LOGIN_MODULES = "org.apache.kafka.common.security"
+
+
+def results(futures):
+    return [future.result(tide.DEADLINE_S) for future in futures.values()]
+
+
+def secure_listeners(broker):
+    """Adds a listener for SASL over TLS, and one that needs a client certificate."""
+    certs = broker.folder / "certs"
+    tide.run("tidegate", "cert", "create-ca", "--dir", certs)
+    tide.run("tidegate", "cert", "create-node", "--dir", certs, "--name", "node", "127.0.0.1")
+    broker.pem = {path.name: path.read_text() for path in certs.iterdir()}
+    (certs / "keystore").write_text(broker.pem["node.key"] + broker.pem["node.crt"])
+    broker.sasl, broker.mutual = (f"127.0.0.1:{port}" for port in broker.ports.spare[2:4])
+    broker.properties["listeners"] += f",SASL_SSL://{broker.sasl},SSL://{broker.mutual}"
+    broker.properties |= {
+        "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,"
+        "SASL_SSL:SASL_SSL",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.location": certs / "keystore",
+        "ssl.truststore.type": "PEM",
+        "ssl.truststore.location": certs / "ca.crt",
+        "listener.name.ssl.ssl.client.auth": "required",
+        "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-512",
+        "listener.name.sasl_ssl.plain.sasl.jaas.config": f"{LOGIN_MODULES}.plain.PlainLoginModule "
+        f'required user_ann="{PASSWORD}";',
+        "listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config": f"{LOGIN_MODULES}.scram."
+        "ScramLoginModule required;",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users": "User:ANONYMOUS",
+    }
+
+
+@pytest.fixture(scope="module")
+def kafka(tmp_path_factory):
+    """Authenticated users may only read the topics whose names begin with "granted"."""
+    with contextlib.closing(kafka_broker.Broker(tmp_path_factory.mktemp("kafka"))) as broker:
+        secure_listeners(broker)
+        broker.properties |= {
+            "transaction.state.log.num.partitions": 1,
+            "transaction.state.log.replication.factor": 1,
+            "transaction.state.log.min.isr": 1,
+            "log.cleaner.enable": "true",
+            "log.cleaner.backoff.ms": 200,
+            "log.cleaner.dedupe.buffer.size": 4 << 20,
+            "log.retention.ms": -1,
+        }
+        broker.start()
+        broker.admin = admin.AdminClient({**broker.client_config, "log_level": 0})
+        scram = admin.ScramCredentialInfo(admin.ScramMechanism.SCRAM_SHA_512, 4096)
+        user = admin.UserScramCredentialUpsertion("ann", scram, PASSWORD.encode())
+        results(broker.admin.alter_user_scram_credentials([user]))
+        grant = admin.AclBinding("topic", "granted", "prefixed", "User:*", "*", "read", "allow")
+        results(broker.admin.create_acls([grant]))
+        yield broker
+
+
+def filled(kafka, topic, keys):
+    kafka.create_topic(topic)
+    kafka.produce(topic, messages(keys))
+    return topic
+
+
+def test_documentation(cluster, kafka):
+    c = cluster()
+    text = (tide.SOURCE / "docs/routine-load.md").read_text()
+    kafka.create_topic("orders")
+    kafka.produce("orders", re.findall(r"echo '(.*)'", text))
+    script = re.search(r"```sql\n(.*?);\n```", text, re.S)[1]
+    for statement in script.replace("localhost:9092", kafka.address).split(";"):
+        c.sql(statement)
+    assert tide.wait_until("the row is visible", lambda: c.scan("orders", db="shop")) == [
+        ["1", "Oslo", "12.50"]
+    ]
+
+
+def test_start_offsets_and_new_partitions(cluster, kafka):
+    c = cluster(1, 2)
+    kafka.create_topic("offsets")
+    producer = Producer({**kafka.client_config, "enable.idempotence": True})
+    for second, value in enumerate(messages(range(3))):
+        producer.produce("offsets", value, timestamp=(1_600_000_000 + second) * 1000)
+    assert producer.flush(tide.DEADLINE_S) == 0
+    firsts = {
+        "OFFSET_BEGINNING": 0,
+        "2020-09-13 12:26:41": 1,
+        "OFFSET_END": 3,
+        "2100-01-01 00:00:00": 3,
+    }
+    jobs = {}
+    for offset, first in firsts.items():
+        source = {"kafka_topic": "offsets", "property.kafka_default_offsets": offset}
+        job = start(c, kafka.address, f"t{len(jobs)}", source=source, timezone="UTC")
+        job.wait("it has its offsets", lambda r: r["State"] == "RUNNING")
+        jobs[job] = first
+    kafka.produce("offsets", messages([3]))
+    results(kafka.admin.create_partitions([admin.NewPartitions("offsets", 2)]))
+    tide.wait_until(
+        "Kafka lists it", lambda: 1 in kafka.admin.list_topics().topics["offsets"].partitions
+    )
+    kafka.produce("offsets", messages([4]), partition=1)
+    for job, first in jobs.items():
+        job.wait_keys(range(first, 5))
+
+
+def test_only_committed_transactions_are_loaded(cluster, kafka):
+    kafka.create_topic("txns")
+    producer = Producer({**kafka.client_config, "transactional.id": "txns"})
+    producer.init_transactions(tide.DEADLINE_S)
+
+    def begin(keys):
+        producer.begin_transaction()
+        for value in messages(keys):
+            producer.produce("txns", value)
+        assert producer.flush(tide.DEADLINE_S) == 0
+
+    begin([1, 2])
+    producer.abort_transaction()
+    begin([3])
+    producer.commit_transaction()
+    begin([4])
+    job = start(cluster(), kafka.address, "txns")
+    job.wait_keys([3])
+    version = job.version()
+    producer.abort_transaction()
+    job.wait("it passes the marker", lambda r: (r["Progress"], r["Lag"]) == ({"0": "6"}, {"0": 0}))
+    assert job.version() == version
+    begin([5])
+    producer.commit_transaction()
+    job.wait_keys([3, 5])
+
+
+def test_compaction_leaves_gaps_and_removes_the_last_loaded_message(cluster, kafka):
+    config = {"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+    results(kafka.admin.create_topics([admin.NewTopic("compacted", 1, config=config)]))
+    producer = Producer({**kafka.client_config, "enable.idempotence": True})
+
+    def put(key, number):
+        producer.produce("compacted", f"{number}\tvalue-{number}", key, timestamp=number * 1000)
+        assert producer.flush(tide.DEADLINE_S) == 0
+
+    put("a", 1)
+    job = start(cluster(), kafka.address, "compacted")
+    job.wait_keys([1])
+    job.control("PAUSE")
+    for number, key in enumerate("aab", 2):
+        put(key, number)
+    first = {TopicPartition("compacted", 0): admin.OffsetSpec.for_timestamp(1)}
+    tide.wait_until(
+        "Kafka compacts", lambda: results(kafka.admin.list_offsets(first))[0].offset == 2
+    )
+    job.control("RESUME")
+    job.wait_keys([1, 3, 4])
+
+
+def test_compressed_and_large_messages(cluster, kafka):
+    kafka.create_topic("codecs")
+    for key, codec in enumerate(["gzip", "snappy", "lz4", "zstd"]):
+        producer = Producer(
+            {**kafka.client_config, "compression.type": codec, "message.max.bytes": 10**7}
+        )
+        producer.produce("codecs", " " * 3_000_000 + f'[{{"k": {key}}}, {{"k": {key + 4}}}]')
+        assert producer.flush(tide.DEADLINE_S) == 0
+    start(cluster(), kafka.address, "codecs", format="json", strip_outer_array="true").wait_keys(
+        range(8)
+    )
+
+
+def test_expired_messages_pause_the_job_unless_they_were_loaded(cluster, kafka):
+    job = start(cluster(), kafka.address, filled(kafka, "expiring", [0, 1]))
+    job.wait_keys([0, 1])
+    results(kafka.admin.delete_records([TopicPartition("expiring", 0, 2)]))
+    kafka.produce("expiring", messages([2]))
+    job.wait_keys([0, 1, 2])
+    job.control("PAUSE")
+    kafka.produce("expiring", messages([3, 4]))
+    results(kafka.admin.delete_records([TopicPartition("expiring", 0, 4)]))
+    job.control("RESUME")
+    job.wait_paused("offset 3 of partition 0 is out of range")
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": "OFFSET_BEGINNING"})
+    job.wait_keys([0, 1, 2, 4])
+
+
+def test_deleted_and_recreated_topic(cluster, kafka):
+    job = start(cluster(), kafka.address, filled(kafka, "recreated", [0, 1]))
+    job.wait_keys([0, 1])
+    results(kafka.admin.delete_topics(["recreated"]))
+    job.wait_paused("the topic does not exist")
+    filled(kafka, "recreated", [0])
+    job.control("RESUME")
+    job.wait_paused("out of range")
+    kafka.produce("recreated", messages([1, 2]))  # only the timestamps differ
+    job.control("RESUME")
+    job.wait_paused("has changed")
+    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0})
+    job.wait_keys([0, 1, 0, 1, 2])
+
+
+def tls(kafka):
+    return {"property.security.protocol": "SSL", "property.ssl.ca.pem": kafka.pem["ca.crt"]}
+
+
+def sasl(kafka, mechanism="PLAIN", password=PASSWORD):
+    return tls(kafka) | {
+        "property.security.protocol": "SASL_SSL",
+        "property.sasl.mechanism": mechanism,
+        "property.sasl.username": "ann",
+        "property.sasl.password": password,
+    }
+
+
+@pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
+def test_sasl(cluster, kafka, mechanism):
+    c = cluster(coordinator=["log_level=debug"], participant=["log_level=debug"])
+    topic = filled(kafka, f"granted_{mechanism[:5].lower()}", [1])
+    job = start(c, kafka.sasl, topic, source=sasl(kafka, mechanism, f"not-{PASSWORD}"))
+    paused = job.wait_paused("Authentication failed")
+    job.resume_with({"property.sasl.password": PASSWORD})
+    assert PASSWORD not in str([paused, job.wait_keys([1]), *(node.log() for node in c.nodes())])
+
+
+def test_tls_and_authorization(cluster, kafka):
+    c = cluster()
+    untrusted = sasl(kafka) | {"property.ssl.ca.pem": ""}
+    start(c, kafka.sasl, "untrusted", source=untrusted).wait_paused("certificate verify failed")
+    misnamed = kafka.sasl.replace("127.0.0.1", "localhost")
+    start(c, misnamed, "misnamed", source=sasl(kafka)).wait_paused("certificate verify failed")
+    start(c, kafka.sasl, "private", source=sasl(kafka)).wait_paused("authorization failed")
+    start(
+        c, kafka.mutual, "garbled", source=tls(kafka) | {"property.ssl.key.pem": "x"}
+    ).wait_paused("ssl.key.pem")
+    identity = {
+        "property.ssl.certificate.pem": kafka.pem["node.crt"],
+        "property.ssl.key.pem": kafka.pem["node.key"],
+    }
+    job = start(c, kafka.mutual, filled(kafka, "granted_tls", [1]), source=tls(kafka) | identity)
+    assert "PRIVATE KEY" not in str(job.wait_keys([1]))
+
+
+def test_broker_outage_and_full_restart(cluster, kafka):
+    c = cluster()
+    job = start(c, kafka.sasl, filled(kafka, "granted_outage", [1]), source=sasl(kafka))
+    job.wait_keys([1])
+    kafka.kill()
+    job.wait("the outage is shown", lambda r: kafka.sasl in r["OtherMsg"])
+    for node in c.nodes():
+        node.kill()
+    c.start_stopped()
+    kafka.start()
+    c.wait_ready()
+    kafka.produce(job.name, messages([2]))
+    job.wait_keys([1, 2])
+    job.wait("the error is cleared", lambda r: not r["OtherMsg"])
+
+
+class Feed:
+    """Produces the numbers from 0: at full speed up to `target`, then slowly, so that data always flows."""
+
+    def __init__(self, kafka, topic, partitions):
+        self.topic = topic
+        self.partitions = partitions
+        self.count = self.target = 0
+        self.stopping = threading.Event()
+        self.errors = []
+        config = {
+            "enable.idempotence": True,
+            "message.timeout.ms": 0,
+            "reconnect.backoff.max.ms": 1000,
+            "delivery.report.only.error": True,
+            "on_delivery": lambda error, _: self.errors.append(error),
+            "log_level": 0,
+        }
+        self.producer = Producer(kafka.client_config | config)
+
+    def run(self):
+        while not self.stopping.is_set():
+            key = self.count
+            with contextlib.suppress(BufferError):
+                self.producer.produce(self.topic, f"{key}\tv{key}", partition=key % self.partitions)
+                self.count += 1
+            if self.count == key or self.count >= self.target or key % 1000 == 0:
+                self.producer.poll(0)
+                time.sleep(0.002)
+        assert self.producer.flush(tide.DEADLINE_S) == 0
+        assert not self.errors
+
+
+@pytest.mark.timeout(3600)
+def test_exactly_once_through_kills(cluster, kafka):
+    total, kills = (120_000, 6) if tide.SHORT else (5_000_000, 30)
+    random = tide.seeded_random()
+    c = cluster(3, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("kills", "k INT NOT NULL, v STRING", buckets=4)
+    kafka.create_topic("kills", 8)
+    # Small batches, so that more kills hit a commit.
+    job = Job(c, kafka.address, "kills", max_batch_rows=total // kills // 20)
+    feed = Feed(kafka, "kills", 8)
+    tasks = "SHOW ROUTINE LOAD TASK WHERE JobName = 'kills'"
+    tide.wait_until(
+        "each node has a task", lambda: len({row[2] for row in c.sql(tasks, "d")["data"]}) == 3
+    )
+    victims = itertools.cycle([c.leader, lambda: random.choice(c.participants), lambda: kafka])
+
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.ExitStack() as stack:
+        feeding = pool.submit(feed.run)
+        stack.callback(feed.stopping.set)
+        for number in range(1, kills + 1):
+            victim, first = next(victims)(), feed.count
+            feed.target = first + -(-total // kills)
+            row = job.wait_loaded(random.randrange(first, (first + feed.target) // 2))
+            victim.kill()
+            loaded = row["Statistic"]["loadedRows"]
+            print(
+                f"kill {number}: {getattr(victim, 'name', 'kafka')}, {loaded} of {feed.count} loaded"
+            )
+            if victim is not kafka and number % 2 == 0:  # its partitions must move
+                last = feed.count // 8
+                job.wait(
+                    "every partition advances",
+                    lambda r: all(at.isdigit() and int(at) > last for at in r["Progress"].values()),
+                )
+            victim.start()
+            c.wait_healthy()
+            job.wait_loaded(feed.target)
+    feeding.result()
+
+    assert job.wait_loaded(feed.count)["Statistic"]["loadedRows"] == feed.count >= total
+    tide.wait_until(
+        "all is visible", lambda: c.leader().metric("tidegate_transactions_publishing") == 0
+    )
+    c.wait_repaired()
+    c.wait_equal_tablets()
+    seen = bytearray(feed.count)
+    for line in tide.request(c.address(), "GET", "/api/d/kills/_scan?format=csv").body.splitlines():
+        key, value = line.split(b",v")
+        assert key == value
+        seen[int(key)] += 1
+    missing, once = seen.count(0), seen.count(1)
+    assert (missing, once) == (0, feed.count)
+    print(f"{once} messages loaded exactly once through {kills} kills")
