@@ -88,13 +88,14 @@ tidegate_module(participant/format   USES common/arrow common/expr common/proto
 tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
 tidegate_module(participant/job      USES participant/ingest)
 tidegate_module(participant/kafka    USES participant/job common/source FOREIGN dep_rdkafka)
+tidegate_module(participant/object   USES participant/job common/object)
 tidegate_module(participant/read     USES common/arrow participant/index participant/link)
 tidegate_module(participant/sql      USES common/dml participant/ingest participant/read)
 tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
 tidegate_module(participant/maintain USES participant/tablet participant/link)
 tidegate_module(participant/api      USES participant/connector participant/maintain participant/job)
 tidegate_module(participant          USES participant/api participant/compact participant/kafka
-                                     FOREIGN dep_uv)
+                                     participant/object FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------

@@ -33,6 +33,7 @@
 #include "participant/link/membership.h"
 #include "participant/maintain/gc.h"
 #include "participant/maintain/scrubber.h"
+#include "participant/object/object_source.h"
 #include "participant/store/lmdb_guard.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_store.h"
@@ -355,7 +356,7 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
 
 static int open_tasks(struct participant *p, struct tg_errmsg *msg)
 {
-    struct task_source sources[2] = {{0}};
+    struct task_source sources[2] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
 
     int err = kafka_source_open(&p->options->job_hosts, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;

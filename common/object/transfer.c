@@ -67,12 +67,12 @@ static curl_socket_t on_socket(void *data, curlsocktype purpose, struct curl_soc
                    : CURL_SOCKET_BAD;
 }
 
-/* A host responded, so any further connection is to the target of a redirect. */
 static size_t on_header(char *line, size_t size, size_t count, void *data)
 {
     struct transfer *t = data;
 
-    (void)line;
+    t->in_header = size * count > 0 && line[0] != '\r' && line[0] != '\n';
+    /* A host responded, so any further connection is to the target of a redirect. */
     t->any_allowed = false;
     t->refusal.text[0] = '\0';
     return size * count;
@@ -291,6 +291,8 @@ int transfer_start(struct transfer *t, const struct transfer_request *request,
         return tg_fail(msg, TG_NOMEM, "out of memory");
     if ((err = transfer_wait(t, 1, msg)) != 0)
         return err;
+    if (t->in_header && t->body.len == 0) /* libcurl takes that for an empty response */
+        return tg_fail(msg, TG_UNREACHABLE, "the connection closed within the response header");
     curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &t->status);
     if (t->status / 100 == 2)
         return 0;

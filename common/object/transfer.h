@@ -27,7 +27,7 @@ struct transfer {
     CURLM *multi;
     CURL *easy;
     struct curl_slist *headers;
-    bool is_s3, ended, any_allowed;
+    bool is_s3, in_header, ended, any_allowed;
     CURLcode result;
     char error[CURL_ERROR_SIZE];
     struct tg_errmsg refusal;

@@ -10,6 +10,7 @@
 
 #include "common/expr/civil_time.h"
 #include "common/model/time_zone.h"
+#include "common/source/broker_settings.h"
 #include "common/source/kafka_settings.h"
 
 enum { ITEM_BYTES = 32, DAY_SECONDS = 24 * 3600 };
@@ -243,11 +244,11 @@ static int set_positions(const struct properties *given, struct load_job *job,
 
 /* ---- The whole job ---- */
 
-static int check_source(const struct load_job *job, struct tg_errmsg *msg)
+static int check_source(struct load_job *job, struct tg_errmsg *msg)
 {
     if (job->kind == ROUTINE_LOAD)
         return kafka_settings_check(&job->source, msg);
-    return 0;
+    return broker_job_prepare(job, msg);
 }
 
 static int check_size(const struct load_job *job, struct tg_errmsg *msg)

@@ -7,6 +7,7 @@ It does not check signatures; tests/sources does that with a real server.
 import contextlib
 import hashlib
 import http.server
+import json
 import re
 import threading
 from urllib.parse import parse_qsl, quote, quote_plus, unquote
@@ -22,7 +23,7 @@ def etag(body):
 
 
 class Request(http.server.BaseHTTPRequestHandler):
-    """The server's `hook` may respond itself, or change `headers` and the attributes below."""
+    """The server's `hook` may respond itself, or set `cut`."""
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
@@ -40,7 +41,6 @@ class Request(http.server.BaseHTTPRequestHandler):
         self.query = dict(parse_qsl(query, keep_blank_values=True))
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.cut = None  # close the connection after this many bytes of the body
-        self.override = {}  # response headers; None removes one
         self.responded = False
         self.server.hook(self)
         if not self.responded:
@@ -50,14 +50,10 @@ class Request(http.server.BaseHTTPRequestHandler):
 
     def respond(self, status, body=b"", headers=None):
         self.responded = True
-        headers = {"Content-Length": len(body), **(headers or {}), **self.override}
-        if "Transfer-Encoding" in headers:
-            body = b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)
-            del headers["Content-Length"]
+        headers = {"Content-Length": len(body), **(headers or {})}
         self.send_response(status)
         for name, value in headers.items():
-            if value is not None:
-                self.send_header(name, value)
+            self.send_header(name, value)
         self.end_headers()
         self.wfile.write(body[: self.cut])
         self.close_connection = self.cut is not None
@@ -163,3 +159,25 @@ def environment(url):
 def backup(cluster, url, *args, status=0):
     command = "backup", *args, "--url", cluster.address()
     return tide.run("tidegate", *command, env=environment(url), status=status)
+
+
+def show_load(cluster, label):
+    """The latest job of this label as a dict, which is empty while there is no leader."""
+    body = json.dumps({"stmt": f'SHOW LOAD WHERE LABEL = "{label}"'})
+    result = tide.request(cluster.address(), "POST", "/api/query/default_cluster/d", body).json()
+    if result["code"] != 0:
+        return {}
+    return dict(
+        zip((column["name"] for column in result["data"]["meta"]), result["data"]["data"][-1])
+    )
+
+
+def wait_load(cluster, label, state="FINISHED", seconds=tide.DEADLINE_S):
+    def ended():
+        job = show_load(cluster, label)
+        return job.get("State") in ("FINISHED", "CANCELLED") and job
+
+    job = tide.wait_until(f"load {label} ends", ended, seconds, every=0.02)
+    assert job["State"] == state, job["ErrorMsg"]
+    assert SECRET not in str(job)
+    return job
