@@ -12,7 +12,11 @@
 #include "common/http/http_response.h"
 #include "common/net/stream.h"
 
-enum { CONNECT_TIMEOUT_MS = 2000 };
+enum {
+    CONNECT_TIMEOUT_MS = 2000,
+    CHECK_INTERVAL_MS = 1000,
+    DEAD_CHECKS_MAX = 5 /* a server can appear dead briefly, as after an election */
+};
 
 /* Lives until the exchange has ended and the handle is closed. */
 struct relay {
@@ -20,6 +24,8 @@ struct relay {
     struct http_exchange *exchange; /* NULL once closed */
     struct http_relay_options options;
     struct loop_turn_hook hook;
+    struct loop_timer *check;
+    unsigned dead_checks; /* consecutive, without any transfer */
     unsigned server;
     bool retry; /* try the next server once the handle is closed */
 
@@ -54,6 +60,7 @@ static void free_if_unused(struct relay *relay)
     if (relay->exchange != NULL || relay->state != RELAY_CLOSED)
         return;
     loop_turn_hook_remove(relay->loop, &relay->hook);
+    loop_timer_close(relay->check);
     free(relay);
 }
 
@@ -97,6 +104,17 @@ static void fail(struct relay *relay, const char *reason)
         relay->retry = true;
     else
         relay->options.unavailable(relay->options.data, msg.text);
+}
+
+static void check_server(void *data)
+{
+    struct relay *relay = data;
+
+    if (relay->state != RELAY_CONNECTED || http_exchange_stream_full(relay->exchange) ||
+        !relay->options.is_dead(relay->options.data, relay->options.servers[relay->server]))
+        relay->dead_checks = 0;
+    else if (++relay->dead_checks == DEAD_CHECKS_MAX)
+        fail(relay, "it has stopped responding");
 }
 
 static void on_exchange_closed(void *data)
@@ -199,6 +217,7 @@ static void on_read(void *data, const uint8_t *bytes, size_t len)
 {
     struct relay *relay = data;
 
+    relay->dead_checks = 0;
     stream_set_reading(&relay->stream, false);
     llhttp_errno_t rc = llhttp_execute(&relay->parser, (const char *)bytes, len);
     if (rc == HPE_OK)
@@ -251,6 +270,7 @@ static void on_written(void *data, int status)
 {
     struct relay *relay = data;
 
+    relay->dead_checks = 0;
     if (status == 0)
         buf_clear(&relay->writing);
     wake(relay);
@@ -353,6 +373,9 @@ void http_relay_start(struct loop *loop, struct http_exchange *exchange,
     relay->options = *options;
     relay->hook = (struct loop_turn_hook){.run = on_turn, .data = relay};
     loop_turn_hook_add(loop, &relay->hook);
+    relay->check = loop_timer_open(loop, check_server, relay);
+    TG_CHECK_MEMORY(relay->check != NULL);
+    loop_timer_start(relay->check, CHECK_INTERVAL_MS, CHECK_INTERVAL_MS);
     http_exchange_on_close(exchange, on_exchange_closed, relay);
     connect_server(relay);
 }

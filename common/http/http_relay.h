@@ -23,6 +23,9 @@ struct http_relay_options {
     unsigned server_count; /* at least 1 */
     /* Called if none does, so the request has had no effect. It must respond. */
     void (*unavailable)(void *data, const char *reason);
+    /* Asked every second while a server is silent. A timeout cannot replace this, because a live
+     * server may rightly be silent for hours, and the kernel of a frozen one answers keepalives. */
+    bool (*is_dead)(void *data, const char *server);
     /* Replaces the exchange's on_close. */
     void (*closed)(void *data);
     void *data;

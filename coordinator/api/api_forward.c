@@ -79,9 +79,17 @@ static void respond_unavailable(void *data, const char *reason)
     }
 }
 
+static bool is_dead(void *data, const char *server)
+{
+    struct api_request *request = data;
+
+    return backend_list_is_dead(&request->api->backends, server);
+}
+
 static void relay(struct api_request *request, struct http_relay_options *options)
 {
     options->unavailable = respond_unavailable;
+    options->is_dead = is_dead;
     options->closed = api_request_closed;
     options->data = request;
     http_relay_start(request->api->link->loop, request->exchange, options);

@@ -20,11 +20,15 @@ struct backend_list {
     uint64_t updated_ms;
     uint32_t next; /* round-robin position */
     uint32_t waiting_count;
-    struct backend_wait *waiting; /* non-empty while a refresh is in flight */
+    struct backend_wait *waiting; /* for the refresh */
+    bool refreshing;
 };
 
 void backend_list_init(struct backend_list *list, struct leader_link *link);
 /* Calls wait->chosen once, possibly before returning. wait must stay valid until then. */
 void backend_list_choose(struct backend_list *list, struct backend_wait *wait);
+/* Whether the cached list has the participant with this HTTP address as dead. Refreshes the list for
+ * later calls. */
+bool backend_list_is_dead(struct backend_list *list, const char *http);
 
 #endif

@@ -126,6 +126,18 @@ def test_dead_participants_are_skipped(cluster):
     assert c.load("t", b"1\ta\n")["msg"].startswith("No backend load available.")
 
 
+def test_a_frozen_participant_ends_its_relays(cluster):
+    c = start(cluster)
+    with begin_load(c, "frozen") as load:
+        c.participants[0].signal(signal.SIGSTOP)
+        try:
+            assert request(c.address(), "GET", "/api/d/t/_scan").status == 503
+            with pytest.raises(ConnectionError):
+                tide.read_response(load)
+        finally:
+            c.participants[0].signal(signal.SIGCONT)
+
+
 def test_public_url(cluster):
     c = start(cluster)
     node = c.participants[0]
