@@ -51,6 +51,16 @@ int sql_lexer_fail(struct sql_lexer *lexer, const char *what)
     return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found '%.*s'", what, shown, token->at);
 }
 
+/* A driver makes a--1 out of a-? and a negative parameter. MySQL subtracts there, while Doris starts a
+ * comment, which would silently drop the rest of a condition. */
+static bool is_ambiguous_comment(const struct sql_lexer *lexer, size_t i)
+{
+    const unsigned char *t = (const unsigned char *)lexer->text;
+
+    return t[i] == '-' && i > 0 && i + 2 < lexer->len && t[i + 1] == '-' && isdigit(t[i + 2]) &&
+           !isspace(t[i - 1]) && strchr(",;(", t[i - 1]) == NULL;
+}
+
 /* Skips whitespace, line comments (-- and #) and block comments. */
 static void skip_whitespace(struct sql_lexer *lexer)
 {
@@ -60,6 +70,10 @@ static void skip_whitespace(struct sql_lexer *lexer)
     while (i < lexer->len) {
         if (isspace((unsigned char)t[i])) {
             i++;
+        } else if (is_ambiguous_comment(lexer, i)) {
+            lexer->token.at = t + i;
+            sql_lexer_fail_at(lexer, TG_SYNTAX, "'--' before a digit is ambiguous; write '- -' to subtract, or '-- ' for a comment");
+            i = lexer->len;
         } else if (t[i] == '#' || (t[i] == '-' && i + 1 < lexer->len && t[i + 1] == '-')) {
             while (i < lexer->len && t[i] != '\n')
                 i++;

@@ -117,6 +117,7 @@ static void test_names(void **state)
     fails("select k from t order by 2", "positions are from 1 to 1");
     fails("select @@nothing", "unknown variable 'nothing'");
     fails("select *", "needs a table");
+    fails("select k from t where k--1 = 2", "ambiguous");
 }
 
 static void test_refused_syntax(void **state)
