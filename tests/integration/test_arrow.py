@@ -221,6 +221,8 @@ def test_refusals_name_the_cause(c):
         (stream(row | {"v": bad_index}), {}, "out of range"),
         (stream(row | {"K": [2]}), {}, "two columns named 'K'"),
         (stream(row | {"__op": [1]}), {}, "delete sign"),
+        (stream(row | {"_deleted": [True]}), {}, "deleted rows would be loaded"),
+        (stream(row | {"_op": ["delete"]}), {}, "deleted rows would be loaded"),
         (stream({"k": [1], "w": ["a"]}), {}, "the table has no column 'w'"),
         (stream({"v": ["a"]}), {}, "no column 'k'"),
         (stream({"k": [1]}), {"columns": "k,v"}, "no column 'v'"),
