@@ -134,30 +134,28 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
 {
     const char *p = skip_blanks(*at);
     const char *begin = p;
-    size_t len;
+    size_t len = 0;
 
     if (*p == '`' || *p == '"' || *p == '\'') {
         const char quote = *p;
 
-        begin = ++p;
-        while (*p != 0 && *p != quote)
-            p++;
+        for (begin = ++p; *p != 0 && (*p != quote || p[1] == quote); p += *p == quote ? 2 : 1)
+            if (++len < NAME_BYTES)
+                name[len - 1] = *p;
         if (*p == 0)
             return tg_fail(msg, TG_INVALID, ANALYSIS "columns: unterminated quoted name");
-        len = (size_t)(p - begin);
         p++;
     } else {
         /* Stray syntax must not become part of a name: an unknown name discards its field. */
-        while (*p != 0 && strchr(" \t\r\n,;|*+=()[]{}\\`\"'", *p) == NULL)
-            p++;
-        len = (size_t)(p - begin);
+        for (; *p != 0 && strchr(" \t\r\n,;|*+=()[]{}\\`\"'", *p) == NULL; p++)
+            if (++len < NAME_BYTES)
+                name[len - 1] = *p;
     }
     if (len == 0)
         return tg_fail(msg, TG_INVALID, ANALYSIS "columns: a name is expected at '%.20s'", begin);
     if (len >= NAME_BYTES)
         return tg_fail(msg, TG_INVALID, ANALYSIS "columns: name '%.20s…' is longer than %d bytes",
                        begin, NAME_BYTES - 1);
-    memcpy(name, begin, len);
     name[len] = 0;
     *at = skip_blanks(p);
     return 0;

@@ -35,12 +35,14 @@ struct write {
 static void add_column(struct write *w, uint32_t index)
 {
     const char *name = w->schema->columns[index].name;
-    const char *quote = strchr(name, '`') == NULL ? "`" : "\"";
 
     for (uint32_t i = 0; i < w->count; i++)
         if (w->indexes[i] == index)
             dml_fail(w->ctx, TG_INVALID, "column '%s' is named twice", name);
-    buf_printf(&w->names, "%s%s%s%s", w->count > 0 ? "," : "", quote, name, quote);
+    buf_append_str(&w->names, w->count > 0 ? ",`" : "`");
+    for (; *name != '\0'; name++)
+        buf_append(&w->names, *name == '`' ? "``" : name, *name == '`' ? 2 : 1);
+    buf_append_u8(&w->names, '`');
     buf_cstr(&w->names);
     if (dml_check(w->ctx, w->names.err))
         w->indexes[w->count++] = index;
