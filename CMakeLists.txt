@@ -101,7 +101,7 @@ tidegate_program(tidegate-participant participant)
 # ---- client ------------------------------------------------------------------------------------
 tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
-tidegate_module(client/import        USES client participant/format)
+tidegate_module(client/import        USES client common/arrow participant/format)
 tidegate_module(client/backup        USES client/import common/arrow common/object
                                      FOREIGN dep_zstd dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)

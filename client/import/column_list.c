@@ -40,11 +40,12 @@ void column_list_quote(const char *name, struct buf *out)
     buf_append_u8(out, '`');
 }
 
-/* Prefers a column whose own type can be a key. */
+/* Prefers a column whose values a key can hold unchanged. */
 static uint32_t sort_column(const struct column_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++)
-        if (!(list->types[i].classes & (VALUE_FLOAT | VALUE_DOCUMENT)))
+        if (!(list->types[i].classes & (VALUE_FLOAT | VALUE_DOCUMENT)) &&
+            list->types[i].longest <= VARCHAR_LENGTH_MAX)
             return i;
     return 0;
 }
@@ -57,7 +58,8 @@ int column_list_print_definition(const struct column_list *list, const char *key
     uint32_t keys = 0;
 
     if (list->count == 0)
-        return tg_fail(msg, TG_INVALID, "the input is empty, so it has no columns");
+        return tg_fail(msg, TG_INVALID,
+                       "the input has no columns: it is empty, or its JSON rows are not objects");
     for (const char *at = key; at != NULL;) {
         size_t len = strcspn(at, ",");
         int index = column_list_find(list, slice_of(at, len));

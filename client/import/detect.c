@@ -6,23 +6,54 @@
 
 #include "client/import/survey_csv.h"
 #include "client/import/survey_json.h"
+#include "common/arrow/arrow_reader.h"
 #include "common/base/check.h"
 #include "participant/format/body_signature.h"
 #include "participant/format/decompressor.h"
+
+/* The server matches the columns by name, but would silently skip those that the table lacks. */
+static int survey_arrow(struct survey *s)
+{
+    struct arrow_reader reader = {0};
+    bool has_unknown = false;
+    size_t used;
+    int err;
+
+    buf_append_str(s->headers, "format: arrow\r\n");
+    buf_append_str(s->description, "Arrow stream");
+    if (s->table->inferred)
+        return tg_fail(s->msg, TG_UNSUPPORTED,
+                       "--create needs CSV or JSON, not Arrow; create the table first");
+    if (s->options->own_columns)
+        return 0;
+    do
+        err = arrow_reader_next(&reader, buf_slice(&s->text), &used, s->msg);
+    while (err == TG_INCOMPLETE && !s->ended && (err = survey_read(s)) == 0);
+    TG_CHECK_MEMORY(err != TG_NOMEM);
+    if (err == TG_INCOMPLETE)
+        tg_fail(s->msg, err, "the Arrow stream is truncated");
+    for (uint32_t i = 0; err >= 0 && i < reader.field_count; i += reader.fields[i].size) {
+        struct slice name = reader.fields[i].name;
+        bool is_unknown = column_list_find(s->table, name) < 0;
+
+        if (is_unknown && slice_equal_str(name, "__index_level_0__")) /* pandas adds this */
+            continue;
+        has_unknown |= is_unknown;
+        err = survey_add_field(s, name);
+    }
+    if (!has_unknown) /* a list would hide further columns of a later stream in the file */
+        s->fields.count = 0;
+    arrow_reader_close(&reader);
+    return err < 0 ? err : 0;
+}
 
 static int survey_format(struct survey *s)
 {
     const char *format = s->options->format;
     const char *error = body_signature_error(buf_slice(&s->text), false);
 
-    if (s->text.len >= 4 && memcmp(s->text.data, "\xFF\xFF\xFF\xFF", 4) == 0) {
-        buf_append_str(s->headers, "format: arrow\r\n");
-        buf_append_str(s->description, "Arrow stream");
-        return s->table->inferred
-                   ? tg_fail(s->msg, TG_UNSUPPORTED,
-                             "--create needs CSV or JSON, not Arrow; create the table first")
-                   : 0;
-    }
+    if (s->text.len >= 4 && memcmp(s->text.data, "\xFF\xFF\xFF\xFF", 4) == 0)
+        return survey_arrow(s);
     if (error != NULL)
         return tg_fail(s->msg, TG_UNSUPPORTED, "%s", error);
     s->at = body_signature_bom(buf_slice(&s->text));

@@ -14,9 +14,10 @@ int survey_read(struct survey *s)
     buf_consume(&s->text, s->at);
     s->at = 0;
     if (s->text.len > CSV_ROW_BYTES_MAX)
-        return tg_fail(s->msg, TG_TOO_LARGE,
-                       "a row is longer than %d bytes; look for an unclosed quote",
-                       CSV_ROW_BYTES_MAX);
+        return tg_fail(
+            s->msg, TG_TOO_LARGE,
+            "a row is longer than %d bytes; look for an unclosed quote, or use --quote ''",
+            CSV_ROW_BYTES_MAX);
     size_t end = s->text.len + MAX(READ_BYTES, s->text.len);
     /* csv_field_decode writes behind the text. */
     TG_CHECK_MEMORY(buf_reserve(&s->text, 2 * end) == 0);

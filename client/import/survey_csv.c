@@ -2,6 +2,7 @@
 /* Tries each dialect with the server's row splitter, and keeps the one that gives the most regular rows. */
 #include "client/import/survey_csv.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -22,6 +23,8 @@ struct fit {
     size_t ragged;    /* rows with another number of fields */
     size_t quoted;    /* fields that are properly quoted */
     size_t misquoted; /* fields that only begin with a quote */
+    size_t merged;    /* those of them that close in a later line */
+    size_t end;       /* of the last row in the window */
 };
 
 /* Splits the next row of the window that is not blank. */
@@ -68,10 +71,10 @@ static bool is_well_quoted(const struct csv_format *format, const uint8_t *text,
 
 static struct fit measure(const struct survey *s, const struct csv_format *format)
 {
-    struct fit fit = {0};
+    struct fit fit = {.end = s->at};
     struct row row;
 
-    for (size_t at = s->at; next_row(s, format, &at, &row); fit.rows++) {
+    for (; next_row(s, format, &fit.end, &row); fit.rows++) {
         if (fit.rows == 0)
             fit.columns = row.split.found;
         fit.ragged += row.split.found != fit.columns;
@@ -79,11 +82,35 @@ static struct fit measure(const struct survey *s, const struct csv_format *forma
             const uint8_t *text = s->text.data + row.begins[i];
             size_t len = row.ends[i] - row.begins[i];
 
-            if (len > 0 && text[0] == format->enclose)
-                ++*(is_well_quoted(format, text, len) ? &fit.quoted : &fit.misquoted);
+            if (len == 0 || text[0] != format->enclose)
+                continue;
+            bool well = is_well_quoted(format, text, len);
+            ++*(well ? &fit.quoted : &fit.misquoted);
+            fit.merged +=
+                !well && !row.split.open && memchr(text, format->line.bytes[0], len) != NULL;
         }
     }
     return fit;
+}
+
+/* Changes the quoting if the window contradicts it. Earlier windows had `quoted` proper fields. */
+static struct fit revise_quoting(const struct survey *s, struct csv_format *format, size_t quoted)
+{
+    struct fit fit = measure(s, format);
+
+    if (fit.misquoted > 0 && format->escape < 0) {
+        format->escape = '\\';
+        struct fit escaped = measure(s, format);
+        if (escaped.misquoted == 0)
+            return escaped;
+        format->escape = -1;
+    }
+    if (s->options->quote != NULL || format->escape >= 0 || fit.misquoted <= quoted + fit.quoted)
+        return fit;
+    format->enclose = -1;
+    struct fit unquoted = measure(s, format);
+    unquoted.misquoted = fit.misquoted;
+    return unquoted;
 }
 
 static struct fit choose_quoting(const struct survey *s, struct csv_format *format)
@@ -92,23 +119,7 @@ static struct fit choose_quoting(const struct survey *s, struct csv_format *form
 
     format->enclose = quote == NULL ? '"' : quote[0] != '\0' ? quote[0] : -1;
     format->escape = -1;
-    struct fit fit = measure(s, format);
-    if (fit.misquoted > 0) {
-        format->escape = '\\';
-        struct fit escaped = measure(s, format);
-        if (escaped.misquoted == 0)
-            return escaped;
-        format->escape = -1;
-    }
-    /* Files that are separated by a control character usually treat quotes as data. */
-    bool is_data = fit.misquoted > fit.quoted ||
-                   (fit.quoted == 0 && fit.columns > 1 && format->column.bytes[0] < ' ');
-    if (quote != NULL || !is_data)
-        return fit;
-    format->enclose = -1;
-    struct fit unquoted = measure(s, format);
-    unquoted.misquoted = fit.misquoted;
-    return unquoted;
+    return revise_quoting(s, format, 0);
 }
 
 static uint32_t count_known_names(const struct survey *s, const struct csv_format *format)
@@ -123,6 +134,21 @@ static uint32_t count_known_names(const struct survey *s, const struct csv_forma
     return known;
 }
 
+/* Whether every comma of the window could be a decimal comma, as in 1,5;2,5. */
+static bool commas_are_decimal(const struct survey *s)
+{
+    const uint8_t *text = s->text.data;
+    bool in_fraction = false;
+
+    for (size_t i = s->at; i + 1 < s->text.len; i++) {
+        if (text[i] == ',' &&
+            (in_fraction || i == 0 || !isdigit(text[i - 1]) || !isdigit(text[i + 1])))
+            return false;
+        in_fraction = text[i] == ',' || (in_fraction && isdigit(text[i]));
+    }
+    return true;
+}
+
 /* Each term outweighs those after it. */
 static double score(const struct survey *s, const struct csv_format *format, struct fit fit)
 {
@@ -130,8 +156,10 @@ static double score(const struct survey *s, const struct csv_format *format, str
 
     if (fit.columns <= 1)
         return regular;
+    bool splits_numbers = format->column.bytes[0] == ',' && commas_are_decimal(s);
     return 1e9 * (count_known_names(s, format) > 1) + 1e8 * (fit.columns == s->table->count) +
-           1e7 * regular + 1e4 * (fit.misquoted == 0) + MIN(fit.columns, COLUMNS_MAX);
+           1e7 * regular + 1e4 * (fit.misquoted == 0) +
+           (splits_numbers ? 0 : MIN(fit.columns, COLUMNS_MAX));
 }
 
 static int choose_dialect(const struct survey *s, struct csv_format *best)
@@ -141,6 +169,7 @@ static int choose_dialect(const struct survey *s, struct csv_format *best)
     struct csv_format format = {.line = {.bytes = {cr_only ? '\r' : '\n'}, .len = 1},
                                 .columns = COLUMNS_MAX};
     double best_score = -1;
+    bool first_splits = false, others_split = false;
 
     *best = format;
     if (s->options->separator != NULL) {
@@ -153,12 +182,21 @@ static int choose_dialect(const struct survey *s, struct csv_format *best)
     /* In a tie, the character that is least likely to be data wins. */
     for (const char *separator = "\t\x01|;,"; *separator != '\0'; separator++) {
         format.column = (struct load_separator){.bytes = {(uint8_t)*separator}, .len = 1};
-        double points = score(s, &format, choose_quoting(s, &format));
+        struct fit fit = choose_quoting(s, &format);
+        double points = score(s, &format, fit);
+
+        first_splits |= fit.columns > 1;
+        others_split |= 2 * fit.ragged > fit.rows;
         if (points > best_score) {
             best_score = points;
             *best = format;
         }
     }
+    if ((!first_splits && others_split && s->table->count != 1) ||
+        (s->text.len - s->at > 4 && memcmp(s->text.data + s->at, "sep=", 4) == 0)) /* for Excel */
+        return tg_fail(s->msg, TG_INVALID,
+                       "the first line looks like a title or comment; remove it, as with tail -n "
+                       "+2, or give --separator");
     return 0;
 }
 
@@ -194,6 +232,34 @@ static int header_evidence(const struct survey *s, const struct csv_format *form
     return evidence;
 }
 
+/* Ignores case, spaces and punctuation, so "First Name" resembles first_name. */
+static bool resembles(struct slice text, const char *name)
+{
+    static const char ignored[] = " _-.#";
+
+    for (size_t i = 0; i < text.len; i++) {
+        name += strspn(name, ignored);
+        if (strchr(ignored, text.data[i]) == NULL &&
+            tolower(text.data[i]) != tolower((uint8_t)*name++))
+            return false;
+    }
+    return name[strspn(name, ignored)] == '\0';
+}
+
+static bool resembles_names(const struct survey *s, const struct csv_format *format,
+                            const struct row *row)
+{
+    uint32_t similar = 0;
+
+    for (uint32_t i = 0; i < row->count; i++) {
+        struct slice text = field_text(s, format, row, i);
+
+        for (uint32_t column = 0; column < s->table->count; column++)
+            similar += resembles(text, s->table->names[column]);
+    }
+    return 2 * similar > row->count;
+}
+
 /* Returns an enum first_line, or an error. A wrong guess would lose or invent a row. */
 static int classify_first_line(const struct survey *s, const struct csv_format *format,
                                const struct row *first)
@@ -208,7 +274,7 @@ static int classify_first_line(const struct survey *s, const struct csv_format *
         return FIRST_LINE_NAMES;
     if (s->table->count == 0)
         return evidence >= 0 ? FIRST_LINE_NAMES : FIRST_LINE_DATA;
-    if (evidence < 0 || (known == 0 && evidence == 0))
+    if ((evidence < 0 || (known == 0 && evidence == 0)) && !resembles_names(s, format, first))
         return FIRST_LINE_DATA;
     return tg_fail(s->msg, TG_INVALID,
                    "the first line looks like a header, but does not name the table's columns; "
@@ -241,16 +307,63 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
     return 0;
 }
 
-static int infer_types(struct survey *s, const struct csv_format *format)
+static void infer_types(struct survey *s, const struct csv_format *format, size_t at)
 {
     struct row row;
+
+    while (next_row(s, format, &at, &row))
+        for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++)
+            type_guess_add(&s->table->types[s->targets[i]], field_text(s, format, &row, i), false);
+}
+
+/* Whether the text has a backslash that escapes nothing, as in C:\new. \N and \0 have a meaning. */
+static bool has_plain_backslash(const uint8_t *at, const uint8_t *end)
+{
+    for (; (at = memchr(at, '\\', (size_t)(end - at))) != NULL && end - at > 1; at += 2)
+        if (isalnum(at[1]) && at[1] != '0' && (at[1] != 'N' || (end - at > 2 && isalnum(at[2]))))
+            return true;
+    return false;
+}
+
+/* Like revise_quoting, but does not split a window without quotes. */
+static struct fit examine_window(const struct survey *s, struct csv_format *format, size_t quoted)
+{
+    const uint8_t *text = s->text.data + s->at;
+    const size_t len = s->text.len - s->at;
+    const uint8_t *last = memrchr(text, format->line.bytes[0], len);
+
+    if (last == NULL || format->escape >= 0 ||
+        (format->enclose >= 0 && memchr(text, format->enclose, len) != NULL))
+        return revise_quoting(s, format, quoted);
+    return (struct fit){.end = (size_t)(last + 1 - s->text.data)};
+}
+
+/* Reads to the end, because the first field that shows how a file is quoted can be anywhere. */
+static int read_rows(struct survey *s, struct csv_format *format, size_t data_at)
+{
+    size_t quoted = 0;
+    bool plain_backslash = false;
     int err = 0;
 
     do {
-        while (next_row(s, format, &s->at, &row))
-            for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++)
-                type_guess_add(&s->table->types[s->targets[i]], field_text(s, format, &row, i),
-                               false);
+        struct fit fit = examine_window(s, format, quoted);
+
+        /* Files that are separated by a control character often treat quotes as data. */
+        if (s->options->quote == NULL && format->enclose >= 0 &&
+            (fit.merged > 0 || (fit.misquoted > 0 && format->column.bytes[0] < ' ')))
+            return tg_fail(s->msg, TG_INVALID,
+                           "some fields are quoted and others have a stray quote, so rows could be "
+                           "merged; fix the file, or choose with --quote '\"' or --quote ''");
+        plain_backslash |= has_plain_backslash(s->text.data + s->at, s->text.data + fit.end);
+        if (plain_backslash && format->escape >= 0)
+            return tg_fail(s->msg, TG_INVALID,
+                           "it escapes quotes with a backslash, but has other backslashes that "
+                           "would be lost; export it with doubled quotes, or use --table");
+        if (s->table->inferred)
+            infer_types(s, format, data_at);
+        data_at = 0;
+        quoted += fit.quoted;
+        s->at = fit.end;
     } while (!s->ended && (err = survey_read(s)) == 0);
     return err;
 }
@@ -300,10 +413,10 @@ int survey_csv(struct survey *s)
     int first_line = classify_first_line(s, &format, &first);
     if (first_line < 0)
         return first_line;
-    describe(s, &format, first_line != FIRST_LINE_DATA);
     if (!s->options->own_columns)
         err = name_fields(s, &format, &first, first_line == FIRST_LINE_NAMES);
-    if (first_line != FIRST_LINE_DATA)
-        s->at = after_first;
-    return err == 0 && s->table->inferred ? infer_types(s, &format) : err;
+    if (err == 0)
+        err = read_rows(s, &format, first_line == FIRST_LINE_DATA ? s->at : after_first);
+    describe(s, &format, first_line != FIRST_LINE_DATA);
+    return err;
 }

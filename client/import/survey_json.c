@@ -25,7 +25,7 @@ bool survey_is_json(const struct survey *s)
     at++;
     int second = skip(s, &at, SPACE);
     return (first == '{' && (second == '"' || second == '}')) ||
-           (first == '[' && (second == '{' || second == ']'));
+           (first == '[' && (second == '{' || second == '[' || second == '"' || second == ']'));
 }
 
 /* Rows usually repeat the order of their keys, so `expected` is tried first. */

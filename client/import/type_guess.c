@@ -66,6 +66,7 @@ static enum value_class add_time(struct type_guess *guess, struct slice value)
 
 void type_guess_add(struct type_guess *guess, struct slice value, bool is_string)
 {
+    guess->longest = MAX(guess->longest, value.len);
     if ((guess->classes & VALUE_TEXT) || value.len == 0 || is_word(value, "\\N") ||
         is_word(value, "null") || is_word(value, "n/a") || is_word(value, "na"))
         return;

@@ -18,6 +18,7 @@ enum value_class {
 
 /* Starts zeroed. */
 struct type_guess {
+    size_t longest;   /* in bytes */
     unsigned classes; /* enum value_class bits */
     size_t digits;    /* most digits before the point */
     size_t scale;     /* most digits after it, in a number or in the seconds of a time */

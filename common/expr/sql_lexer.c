@@ -72,7 +72,9 @@ static void skip_whitespace(struct sql_lexer *lexer)
             i++;
         } else if (is_ambiguous_comment(lexer, i)) {
             lexer->token.at = t + i;
-            sql_lexer_fail_at(lexer, TG_SYNTAX, "'--' before a digit is ambiguous; write '- -' to subtract, or '-- ' for a comment");
+            sql_lexer_fail_at(lexer, TG_SYNTAX,
+                              "'--' before a digit is ambiguous; write '- -' to subtract, or '-- ' "
+                              "for a comment");
             i = lexer->len;
         } else if (t[i] == '#' || (t[i] == '-' && i + 1 < lexer->len && t[i + 1] == '-')) {
             while (i < lexer->len && t[i] != '\n')

@@ -150,7 +150,8 @@ static int match_columns(struct arrow_rows *a)
         else if (m->unique && a->options->columns.count == 0 && !a->options->delete_rows &&
                  (slice_equal_str(name, "_deleted") || slice_equal_str(name, "_op")))
             return tg_fail(&a->reason, TG_INVALID,
-                           "'%.*s' would be ignored, so deleted rows would be loaded; list it in the header 'columns', and use it in 'where' or 'delete'",
+                           "'%.*s' would be ignored, so deleted rows would be loaded; list it in "
+                           "the header 'columns', and use it in 'where' or 'delete'",
                            (int)name.len, name.data);
         else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
             unused = column;

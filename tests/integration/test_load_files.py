@@ -11,6 +11,7 @@ import select
 import signal
 import subprocess
 
+import pyarrow as pa
 import pytest
 
 import tide
@@ -65,6 +66,47 @@ def test_formats(tool):
         assert list(map(set, tool.rows(f"t{i}"))) == list(map(set, rows)), form
         tool.load("t0", form, "--overwrite", "--strict")
         assert tool.rows("t0") == rows, form
+
+
+def test_awkward_files(tool):
+    start = "k,v\n" + f"1,{'x' * 1000}\n" * 1100  # longer than the first window
+    tabs = start.replace(",", "\t")
+    cases = [
+        (tabs + '2\t"a ""b"""\n', [2, 'a "b"']),
+        (tabs + '2\t"a\n3\t"b\n', [3, '"b']),
+        (start + '2,"a \\"b\\""\n', [2, 'a "b"']),
+        ("1,5;2,5\n1,5;2,5\n", ["1,5", "2,5"]),
+        (f"text,n\n{'x' * 70000},1\n", [1, "x" * 70000]),
+        ('a`"b,c\n1,2\n', [1, 2]),
+    ]
+    for i, (content, last_row) in enumerate(cases):
+        tool.load(f"t{i}", content, "--create", "--strict")
+        assert tool.rows(f"t{i}")[-1] == last_row
+    tool.c.sql(f"INSERT INTO d.t{i} VALUES (3, 4)")
+    tool.c.create_table("names", "first_name VARCHAR(20), last_name STRING")
+    for table, content, message in [
+        ("t0", start + '2,"x\n3,y\n4,"z\n5,"w"\n', "stray quote"),
+        ("t0", '1,C:\\new\n2,"q\\"r"\n', "backslashes"),
+        ("names", "First Name,Last Name\na,b\n", "--first-line"),
+        ("new", "# exported today\nk,v\n1,2\n", "title or comment"),
+        ("new", "sep=;\nk;v\n1;2\n", "title or comment"),
+        ("new", "[[1,2],[3,4]]", "not objects"),
+    ]:
+        assert message in tool.load(table, content, "--create", status=1)
+
+
+def test_unknown_arrow_columns(tool):
+    def stream(**columns):
+        table, sink = pa.table(columns), pa.BufferOutputStream()
+        with pa.ipc.new_stream(sink, table.schema) as writer:
+            writer.write(table)
+        return sink.getvalue().to_pybytes()
+
+    tool.load("t", "k,v\n1,1\n", "--create")
+    assert 'no column "z"' in tool.load("t", stream(k=[2], v=[2], z=[2]), status=1)
+    tool.load("t", stream(k=[3], z=[3]), "--ignore-unknown")
+    tool.load("t", stream(V=[5], k=[4], __index_level_0__=[0]))
+    assert tool.rows("t") == [[1, 1], [3, None], [4, 5]]
 
 
 def test_types_fit_every_row(tool):
