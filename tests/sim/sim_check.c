@@ -144,7 +144,7 @@ static void record_intent(struct sim_check *check, const struct check_load *load
 }
 
 /* A rebucketing must replace a partition that has not changed since it was read. */
-static void record_copy(struct sim_check *check, const struct check_load *load, version_t number)
+static void note_copy(struct sim_check *check, const struct check_load *load, version_t number)
 {
     struct check_version *versions = sim_check_table(check, load->table)->versions;
     uint64_t source =
@@ -178,7 +178,7 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
             version->rowsets[version->rowset_count++] = loads[i].rowset;
             record_intent(check, &loads[i], txn_table_version(txn, table));
             if (loads[i].intent.staged != 0)
-                record_copy(check, &loads[i], txn_table_version(txn, table));
+                note_copy(check, &loads[i], txn_table_version(txn, table));
             check->net->result->partial_updates += sim_check_table(check, table)->merge_on_write &&
                                                    sim_content_omitted(loads[i].rowset) != 0;
         }
