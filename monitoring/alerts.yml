@@ -152,3 +152,35 @@ groups:
         annotations:
           summary: Logins keep failing.
           runbook: docs/monitoring.md#tidegateloginsfailing
+
+      - alert: TidegateRoutineLoadPaused
+        expr: tidegate_routine_load_paused == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: An error has paused a Routine Load.
+          runbook: docs/monitoring.md#tidegateroutineloadpaused
+
+      - alert: TidegateRoutineLoadRetrying
+        expr: tidegate_routine_load_retrying == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The tasks of a Routine Load keep failing.
+          runbook: docs/monitoring.md#tidegateroutineloadretrying
+
+      - alert: TidegateRoutineLoadLagging
+        expr: tidegate_routine_load_lag > 1000000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A Routine Load is over a million messages behind.
+          runbook: docs/monitoring.md#tidegateroutineloadlagging
+
+      - alert: TidegateLoadJobFailed
+        expr: tidegate_load_jobs_failed > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: An error cancelled a load job in the last hour.
+          runbook: docs/monitoring.md#tidegateloadjobfailed

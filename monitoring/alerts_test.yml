@@ -222,3 +222,47 @@ tests:
       - expr: sum by (cluster) (ALERTS{alertname="TidegateLoginsFailing", alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_routine_load_paused{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_routine_load_paused{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadPaused", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_routine_load_retrying{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_routine_load_retrying{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadRetrying", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_routine_load_lag{cluster="bad"}
+        values: 2000000+0x60
+      - series: tidegate_routine_load_lag{cluster="good"}
+        values: 5000+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateRoutineLoadLagging", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_load_jobs_failed{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_load_jobs_failed{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLoadJobFailed", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]

@@ -73,6 +73,8 @@ def test_dashboard_and_alerts_have_data(cluster):
     start_prometheus(c, address)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
+    source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'x'"
+    c.sql(f"CREATE ROUTINE LOAD d.j ON t FROM KAFKA ({source})")
 
     def has_data(query):
         query = query.replace("$cluster", "main").replace("$__rate_interval", "5m")

@@ -15,6 +15,7 @@
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_disk_calls.h"
+#include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_labels.h"
 #include "tests/sim/sim_loss.h"
 #include "tests/sim/sim_nemesis.h"
@@ -160,6 +161,8 @@ static void cluster_work(struct cluster *cluster)
     sim_world_after(world, 1, on_read_timer, cluster, NULL);
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
+    if (options->load_jobs)
+        sim_jobs_start(&cluster->net, cluster->coordinators, cluster->clients);
     if (options->inject_faults) {
         sim_nemesis_start(&cluster->nemesis);
         sim_nodes_start(&cluster->nodes);
@@ -192,7 +195,8 @@ static void cluster_settle(struct cluster *cluster)
         sim_clients_copy(cluster->clients);
         sim_nodes_settle(&cluster->nodes);
         sim_loss_settle(&cluster->loss);
-        if (sim_clients_in_flight(cluster->clients) == 0 &&
+        if ((cluster->net.jobs == NULL || sim_jobs_settle(cluster->net.jobs)) &&
+            sim_clients_in_flight(cluster->clients) == 0 &&
             sim_readers_in_flight(cluster->readers) == 0 &&
             sim_labels_in_flight(cluster->labels) == 0 && cluster_has_joined(cluster) &&
             sim_nodes_are_settled(&cluster->nodes) && sim_check_is_settled(cluster->check))
@@ -252,6 +256,8 @@ static void cluster_finish(struct cluster *cluster)
     struct sim_world *world = &cluster->net.world;
     if (cluster->net.result->failure[0] == '\0')
         sim_check_end(cluster->check, cluster->clients);
+    if (cluster->net.jobs != NULL)
+        sim_jobs_check(cluster->net.jobs);
     if (cluster->net.result->failure[0] != '\0')
         return;
     /* Wait until corruption is repaired. One seed in four skips the reads, so that only the
@@ -303,6 +309,7 @@ static void cluster_close(struct cluster *cluster)
     sim_rpc_clear();
     sim_archive_close(cluster->net.archive);
     sim_clients_close(cluster->clients);
+    free(cluster->net.jobs);
     sim_readers_close(cluster->readers);
     sim_labels_close(cluster->labels);
     sim_check_close(cluster->check);

@@ -16,6 +16,7 @@ struct cluster_sim_options {
     uint64_t span_us;    /* maximum duration of the workload */
     unsigned operations; /* maximum number of client operations */
     bool inject_faults;
+    bool load_jobs;
     unsigned mutant; /* 0, or a deliberate bug that the checks must detect */
 };
 
@@ -78,7 +79,8 @@ struct cluster_sim_result {
     uint64_t clones;     /* completed */
     uint64_t snapshot_clones, range_repairs;
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
-    uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
+    uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
+    uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

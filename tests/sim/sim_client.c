@@ -98,8 +98,10 @@ static void load_retry(struct sim_load *load)
 static void load_end(struct sim_load *load)
 {
     struct sim_clients *clients = load->clients;
-    if (load->history->kind == SIM_PLAIN && load->history->reported == OUTCOME_UNKNOWN &&
-        !clients->net->settling && sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
+    load->history->ended = true;
+    if (load->batch == NULL && load->history->kind == SIM_PLAIN &&
+        load->history->reported == OUTCOME_UNKNOWN && !clients->net->settling &&
+        sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
         load_retry(load);
     load_leave_participant(load);
     load_drop_plan(load);
@@ -192,12 +194,15 @@ static void on_load_done(void *data, int err, struct slice header)
     }
     TG_CHECK(msg_txn_reply_decode(header, &reply) == 0);
     load_leave_participant(load);
+    load->history->accepted = true;
     if (load_is_plain(load)) {
         if (reply.state == TXN_COMMITTED || reply.state == TXN_VISIBLE)
             load_record_commit(load, reply.state);
         else
             sim_net_fail(load->clients->net, "load %s succeeded in state %s", load->history->label,
                          txn_state_name(reply.state));
+        load_end(load);
+    } else if (load->batch != NULL) {
         load_end(load);
     } else if (load->history->kind == SIM_MULTI && load->repeats + 1 < SIM_VERSION_LOADS_MAX &&
                sim_world_chance(&load->clients->net->world, SIM_REPEAT_PERMILLE)) {
@@ -238,6 +243,8 @@ static void load_report(struct sim_load *load)
                                                  .bytes = load->metas[i].bytes,
                                                  .digest = load->metas[i].digest};
     struct buf header = BUF_INIT;
+    if (load->batch != NULL && load_is_plain(load))
+        message.batch = *load->batch;
     msg_load_done_encode(&message, &header);
     if (load_is_plain(load))
         load_note_commit(load);
@@ -426,7 +433,7 @@ static void load_begin(struct sim_load *load)
         return;
     }
     message.request_id = load->request;
-    if (load->intent.staged == 0)
+    if (load->intent.staged == 0 && load->batch == NULL)
         load->intent = choose_intent(load);
     message.intent = load->intent;
     snprintf(message.db, sizeof message.db, "db");
@@ -579,6 +586,22 @@ void sim_clients_copy(struct sim_clients *clients)
         participant->offer.staged = 0;
         load_begin(load);
     }
+}
+
+const struct sim_history *sim_clients_task(struct sim_clients *clients, unsigned ingest,
+                                           unsigned table, txn_id join,
+                                           const struct job_batch *batch)
+{
+    TG_CHECK(clients->count < SIM_LOADS_MAX);
+    struct sim_load *load =
+        load_open(clients, join != 0 ? SIM_MULTI : SIM_PLAIN, ingest, clients->count);
+    struct sim_history *history = load->history;
+    load->table = table;
+    load->batch = batch;
+    history->txn = join;
+    history->deduplicated = join != 0; /* the job commits it */
+    load_begin(load);
+    return history;
 }
 
 void sim_clients_load(struct sim_clients *clients)

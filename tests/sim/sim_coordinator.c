@@ -67,6 +67,7 @@ struct sim_outgoing {
     struct sim_coordinator *coordinator;
     participants_publish_done *published;
     participants_clone_done *cloned;
+    participants_task_done *task;
     void *data;
 };
 
@@ -81,6 +82,12 @@ static void on_participant_response(void *data, int err, struct slice header, st
             err = msg_publish_reply_decode(header, &reply);
         call.published(call.data, err, err == 0 ? &reply : NULL);
         msg_publish_reply_close(&reply);
+    } else if (call.task != NULL) {
+        struct msg_task_reply reply = {0};
+        if (err == 0)
+            err = msg_task_reply_decode(header, &reply);
+        call.task(call.data, err, err == 0 ? &reply : NULL);
+        msg_task_reply_close(&reply);
     } else {
         struct msg_clone_reply reply;
         if (err == 0)
@@ -110,9 +117,9 @@ static void sim_publish_start(struct participants *participants, node_id node, c
     (void)timeout_ms;
     TG_CHECK(address[0] != '\0');
     msg_publish_encode(message, &header);
-    sim_outgoing_send(
-        (struct sim_outgoing){(struct sim_coordinator *)participants, done, NULL, data}, node,
-        MSG_PUBLISH, &header, PUBLISH_TIMEOUT_US);
+    sim_outgoing_send((struct sim_outgoing){(struct sim_coordinator *)participants,
+                                            .published = done, .data = data},
+                      node, MSG_PUBLISH, &header, PUBLISH_TIMEOUT_US);
 }
 
 static void sim_clone_start(struct participants *participants, node_id node, const char *address,
@@ -124,12 +131,25 @@ static void sim_clone_start(struct participants *participants, node_id node, con
     TG_CHECK(node == message->node && address[0] != '\0' && message->address[0] != '\0');
     msg_clone_encode(message, &header);
     sim_outgoing_send(
-        (struct sim_outgoing){(struct sim_coordinator *)participants, NULL, done, data}, node,
-        MSG_CLONE, &header, PUBLISH_TIMEOUT_US);
+        (struct sim_outgoing){(struct sim_coordinator *)participants, .cloned = done, .data = data},
+        node, MSG_CLONE, &header, PUBLISH_TIMEOUT_US);
 }
 
-static const struct participants_ops sim_participants_ops = {.publish = sim_publish_start,
-                                                             .clone = sim_clone_start};
+static void sim_task_start(struct participants *participants, node_id node, const char *address,
+                           const struct msg_task *message, uint64_t timeout_ms,
+                           participants_task_done *done, void *data)
+{
+    struct buf header = BUF_INIT;
+    (void)address;
+    (void)timeout_ms;
+    msg_task_encode(message, &header);
+    sim_outgoing_send(
+        (struct sim_outgoing){(struct sim_coordinator *)participants, .task = done, .data = data},
+        node, MSG_TASK, &header, PUBLISH_TIMEOUT_US);
+}
+
+static const struct participants_ops sim_participants_ops = {
+    .publish = sim_publish_start, .clone = sim_clone_start, .task = sim_task_start};
 
 /* ---- consensus callbacks ---- */
 
@@ -268,6 +288,7 @@ static void on_publish_timer(void *data)
     repair_daemon_run(coordinator->repairer);
     if (coordinator->net->options->mutant != MUTANT_NEVER_MOVES)
         move_daemon_run(coordinator->mover);
+    job_daemon_run(coordinator->dispatch.jobs);
     clean_daemon_run(coordinator->cleaner);
     txn_manager_run(coordinator->manager);
     run_waits(coordinator);
@@ -413,6 +434,8 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
                                               .publisher = coordinator->publisher,
                                               .repairs = coordinator->repairer,
                                               .self = coordinator->i + 1};
+    coordinator->dispatch.jobs = job_daemon_open(
+        consensus, &coordinator->transport, &coordinator->health, clock, &net->world.random.source);
     TG_CHECK(raft_core_attach(&coordinator->core, mem_raft_boot(net->mem, coordinator->i), NULL) ==
              0);
     if (coordinator->i < SIM_INITIAL_COORDINATORS &&
@@ -446,6 +469,8 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     publish_daemon_close(coordinator->publisher);
     sweep_daemon_close(coordinator->sweeper);
     repair_daemon_close(coordinator->repairer);
+    job_daemon_close(coordinator->dispatch.jobs);
+    coordinator->dispatch.jobs = NULL;
     clean_daemon_close(coordinator->cleaner);
     move_daemon_close(coordinator->mover);
     txn_archiver_close(coordinator->txn_archiver);

@@ -17,7 +17,8 @@ struct sim_load {
     unsigned repeats; /* earlier loads of the transaction into that table */
     struct msg_txn_begin_reply plan;
     struct load_intent intent;
-    version_t copied; /* with intent.staged: the latest version when the copy began */
+    const struct job_batch *batch; /* NULL unless it is a task */
+    version_t copied;              /* with intent.staged: the latest version when the copy began */
     bool planned;
     struct rowset_meta metas[SIM_BUCKETS]; /* valid while planned */
     struct buf contents[SIM_BUCKETS];

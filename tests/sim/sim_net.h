@@ -37,7 +37,8 @@ struct sim_net {
     struct sim_world world;
     struct mem_raft *mem;
     struct sim_archive *archive;
-    bool settling; /* faults and the workload have stopped */
+    struct sim_jobs *jobs; /* NULL unless the run has load jobs */
+    bool settling;         /* faults and the workload have stopped */
     uint64_t rebucket_at_us;
     uint64_t delay_us_max;
     unsigned loss_permille;

@@ -12,6 +12,7 @@
 #include "participant/store/rowset_store.h"
 #include "participant/tablet/changelog.h"
 #include "participant/tablet/publish.h"
+#include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_participant.h"
 
 static void respond(struct sim_request *request, int err)
@@ -246,5 +247,8 @@ static void serve(struct sim_participant *participant, void *data)
 
 void sim_serve(struct sim_request *request)
 {
-    sim_participant_spawn(request->to, serve, request);
+    if (request->type == MSG_TASK)
+        sim_jobs_serve(request->to->net->jobs, request);
+    else
+        sim_participant_spawn(request->to, serve, request);
 }

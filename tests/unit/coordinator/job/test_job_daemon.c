@@ -1,0 +1,574 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Load jobs from statement to commit, on a fake consensus. The tests play the participants. */
+#include "coordinator/job/job_daemon.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/base/check.h"
+#include "coordinator/query/query.h"
+#include "tests/lib/coordinator_scene.h"
+
+#define KAFKA(more) " FROM KAFKA ('kafka_broker_list' = 'k:1', 'kafka_topic' = 'x'" more ")"
+#define CREATE      "CREATE ROUTINE LOAD j ON t "
+#define ALTER       "ALTER ROUTINE LOAD FOR j "
+#define LOAD        "LOAD LABEL l (DATA INFILE ('http://h/a') INTO TABLE t)"
+
+struct call {
+    struct msg_task order;
+    node_id node;
+    participants_task_done *done; /* NULL once answered */
+    void *data;
+    bool taken;
+};
+
+static struct {
+    struct coordinator_scene scene;
+    struct health health;
+    struct job_daemon *daemon;
+    struct call calls[256];
+    unsigned call_count;
+    uint64_t requests;
+    const char *user;
+    int err;
+    char response[8192];
+} f;
+
+static void on_task(struct participants *participants, node_id node, const char *address,
+                    const struct msg_task *message, uint64_t timeout_ms,
+                    participants_task_done *done, void *data)
+{
+    (void)participants, (void)address, (void)timeout_ms;
+    TG_CHECK(f.call_count < sizeof f.calls / sizeof f.calls[0]);
+    f.calls[f.call_count] = (struct call){.node = node, .done = done, .data = data};
+    record_copy(msg_task_record, message, &f.calls[f.call_count++].order);
+}
+
+static int setup(void **state)
+{
+    static const struct participants_ops ops = {.task = on_task};
+    static struct participants participants = {&ops};
+
+    (void)state;
+    memset(&f, 0, sizeof f);
+    f.user = "root";
+    coordinator_scene_open(&f.scene);
+    health_init(&f.health, UINT32_MAX, clock_monotonic_ms(&f.scene.clock.clock));
+    f.daemon = job_daemon_open(f.scene.consensus, &participants, &f.health, &f.scene.clock.clock,
+                               random_system());
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct buf snapshot = BUF_INIT;
+    struct state restored;
+
+    (void)state;
+    state_encode(coordinator_scene_state(&f.scene), &snapshot);
+    state_init(&restored);
+    assert_int_equal(state_decode(&restored, buf_slice(&snapshot), NULL), 0);
+    assert_int_equal(restored.load_jobs.count, coordinator_scene_state(&f.scene)->load_jobs.count);
+    state_builder_check(&restored);
+    state_close(&restored);
+    buf_close(&snapshot);
+    job_daemon_close(f.daemon);
+    for (struct call *call = f.calls; call < f.calls + f.call_count; call++) {
+        if (call->done != NULL)
+            call->done(call->data, TG_CANCELED, NULL);
+        msg_task_close(&call->order);
+    }
+    health_close(&f.health);
+    coordinator_scene_close(&f.scene);
+    return 0;
+}
+
+/* Keeps the response without quotes and escapes. */
+static void on_response(void *data, int err, const char *error, struct slice header)
+{
+    struct msg_query_reply reply = {0};
+    size_t len = 0;
+
+    (void)data;
+    f.err = err;
+    TG_CHECK(err != 0 || msg_query_reply_decode(header, &reply) == 0);
+    for (const char *c = err != 0 ? error : buf_cstr(&reply.data); *c != 0; c++)
+        if (*c != '"' && *c != '\\' && len + 1 < sizeof f.response)
+            f.response[len++] = *c;
+    f.response[len] = 0;
+    msg_query_reply_close(&reply);
+}
+
+static void expect(const char *statement, const char *part)
+{
+    struct query_context context = {.consensus = f.scene.consensus,
+                                    .health = &f.health,
+                                    .clock = &f.scene.clock.clock,
+                                    .jobs = &f.daemon};
+    struct msg_query message = {.kind = QUERY_STATEMENT, .db = "d", .request_lo = ++f.requests};
+
+    strcpy(message.user, f.user);
+    buf_append_str(&message.text, statement);
+    query_run(&context, &message, on_response, NULL);
+    msg_query_close(&message);
+    fake_consensus_run(f.scene.fake);
+    if (strstr(f.response, part) == NULL || strstr(f.response, "hunter2") != NULL)
+        fail_msg("%s: expected %s in %s", statement, part,
+                 f.response + (f.err == 0 ? strcspn(f.response, "]") : 0));
+}
+
+static void sql(const char *statement)
+{
+    expect(statement, "exec_status");
+}
+
+static void run(void)
+{
+    do
+        job_daemon_run(f.daemon);
+    while (fake_consensus_run(f.scene.fake) > 0);
+}
+
+/* Waits for the newest such request that no test has seen. */
+static struct call *take(enum task_action action)
+{
+    for (int round = 0; round < 10; round++) {
+        run();
+        for (unsigned i = f.call_count; i-- > 0;)
+            if (f.calls[i].order.action == action && !f.calls[i].taken) {
+                f.calls[i].taken = true;
+                return &f.calls[i];
+            }
+        fake_clock_advance_ms(&f.scene.clock, 2000);
+    }
+    TG_UNREACHABLE();
+}
+
+static void answer(struct call *call, struct msg_task_reply reply)
+{
+    call->done(call->data, 0, &reply);
+    call->done = NULL;
+    run();
+}
+
+static const struct msg_task *probe(uint32_t partitions)
+{
+    struct job_range ranges[] = {{.partition = 0, .to = 100}, {.partition = 1, .to = 7}};
+    struct call *call = take(TASK_PROBE);
+
+    answer(call, (struct msg_task_reply){.outcome = TASK_DONE,
+                                         .batch = {.range_count = partitions, .ranges = ranges}});
+    return &call->order;
+}
+
+static struct call *start_routine(const char *statement)
+{
+    sql(statement);
+    probe(1);
+    return take(TASK_LOAD);
+}
+
+static void list(uint32_t count)
+{
+    static char url[] = "u";
+    struct job_object objects[7];
+
+    for (uint32_t i = 0; i < count; i++)
+        objects[i] = (struct job_object){.url = url, .bytes = 100};
+    answer(take(TASK_PROBE), (struct msg_task_reply){
+                                 .outcome = TASK_DONE, .object_count = count, .objects = objects});
+}
+
+/* Does the load of a task, which for a Routine Load reads up to `to`. Returns the result of its report. */
+static int load(const struct call *call, int64_t to, uint64_t filtered, uint8_t sealed)
+{
+    const struct msg_task *order = &call->order;
+    const struct request_key key = {1, coordinator_scene_state(&f.scene)->members.list[0].epoch,
+                                    ++f.requests};
+    struct command command = {.type = COMMAND_TXN_BEGIN,
+                              .begin = {.key = key, .db = "d", .table = "t"}};
+
+    snprintf(command.begin.label, LABEL_BYTES, "task%lu", f.requests);
+    strcpy(command.begin.user, order->owner);
+    if (order->kind == BROKER_LOAD)
+        command = (struct command){
+            .type = COMMAND_LOAD_START,
+            .load_start = {.key = key, .txn = order->txn, .db = "d", .table = "t"}};
+    struct apply_result result = fake_consensus_do(f.scene.fake, &command);
+    if (result.err != 0)
+        return result.err;
+    struct job_range range = {.from = order->cursor_count > 0 ? order->cursors[0].offset : 0,
+                              .to = to};
+    command = (struct command){.type = COMMAND_LOAD_DONE, .load_done.auto_used = 0};
+    coordinator_scene_done(&f.scene, 1, key.request, result.txn, result.rowset,
+                           order->kind == BROKER_LOAD ? LOAD_FINISH_NONE : LOAD_FINISH_COMMIT,
+                           sealed, &command.load_done.message);
+    if (order->kind == ROUTINE_LOAD)
+        command.load_done.batch = (struct job_batch){
+            .job = order->job,
+            .generation = order->generation,
+            .range_count = 1,
+            .ranges = &range,
+            .counts = {.loaded = (uint64_t)(to - range.from) - filtered, .filtered = filtered}};
+    result = fake_consensus_do(f.scene.fake, &command);
+    msg_load_done_close(&command.load_done.message);
+    return result.err;
+}
+
+static void complete(struct call *call, int64_t to, uint64_t filtered)
+{
+    assert_int_equal(load(call, to, filtered, 7), 0);
+    answer(call,
+           (struct msg_task_reply){.outcome = TASK_DONE,
+                                   .loads = 1,
+                                   .batch.counts = {.loaded = 9,
+                                                    .filtered = filtered,
+                                                    .bytes = 100 * call->order.object_count}});
+}
+
+static version_t versions(void)
+{
+    return coordinator_scene_table(&f.scene, "t")->committed;
+}
+
+static void change_leader(void)
+{
+    fake_consensus_set_leader(f.scene.fake, false);
+    fake_consensus_set_leader(f.scene.fake, true);
+}
+
+static int finish_txn(enum command_type type, txn_id txn)
+{
+    return fake_consensus_do(
+               f.scene.fake,
+               &(struct command){.type = type, .finish = {.txn = txn, .key.request = ++f.requests}})
+        .err;
+}
+
+/* ---- Routine Load ---- */
+
+static void test_offsets_move_only_with_a_commit(void **state)
+{
+    (void)state;
+    struct call *task = start_routine(CREATE KAFKA(""));
+    assert_int_equal(load(task, 50, 0, 1), TG_QUORUM);
+    struct job_range read = {.to = 50};
+    answer(task, (struct msg_task_reply){.outcome = TASK_RETRY,
+                                         .error = "no quorum",
+                                         .batch = {.range_count = 1, .ranges = &read}});
+    expect("SHOW ROUTINE LOAD", "no quorum");
+    struct call *retry = take(TASK_LOAD);
+    assert_int_equal(retry->order.cursors[0].offset, 0);
+    assert_int_not_equal(retry->node, task->node);
+    assert_int_equal(load(retry, 60, 0, 7), 0);
+    answer(retry, (struct msg_task_reply){.outcome = TASK_RETRY, .error = "outcome unknown"});
+    expect("SHOW ROUTINE LOAD", "{0:59},{0:40}");
+    complete(take(TASK_LOAD), 100, 0);
+    expect("SHOW ROUTINE LOAD", "loadedRows:100,");
+    expect("SHOW ROUTINE LOAD", "{0:99},{0:0},,,,root");
+}
+
+static void test_task_of_an_old_leader(void **state)
+{
+    (void)state;
+    const struct call *old = start_routine(CREATE KAFKA(""));
+    change_leader();
+    assert_int_equal(take(TASK_STOP)->order.id, old->order.id);
+    complete(take(TASK_LOAD), 30, 0);
+    assert_int_equal(load(old, 50, 0, 7), TG_STALE);
+    assert_int_equal(versions(), 1);
+}
+
+static void test_statements_fence_tasks(void **state)
+{
+    (void)state;
+    struct call *old = start_routine(CREATE KAFKA(""));
+    expect(ALTER "WHERE k > 1", "PAUSED");
+    sql("PAUSE ROUTINE LOAD FOR d.j");
+    assert_int_equal(load(old, 50, 0, 7), TG_STALE);
+    sql(ALTER "WHERE k > 1");
+    sql("RESUME ALL ROUTINE LOAD");
+    assert_int_equal(load(old, 50, 0, 7), TG_STALE);
+    answer(old, (struct msg_task_reply){.outcome = TASK_FAILED});
+    const struct call *task = take(TASK_LOAD);
+    assert_string_equal(properties_get(&task->order.target.headers, "where"), "k > 1");
+    sql("STOP ROUTINE LOAD FOR j");
+    f.requests--; /* a retry */
+    sql("STOP ROUTINE LOAD FOR j");
+    expect("RESUME ROUTINE LOAD FOR j", "no operable");
+    expect("SHOW ROUTINE LOAD", "data:[]");
+    expect("SHOW ALL ROUTINE LOAD", "stopped by user 'root'");
+    start_routine(CREATE KAFKA(""));
+    expect(CREATE KAFKA(""), "already used");
+    assert_int_equal(load(task, 50, 0, 7), TG_STALE);
+    assert_int_equal(versions(), 0);
+}
+
+static void test_error_limits_span_tasks(void **state)
+{
+    (void)state;
+    static char url[] = "http://errors";
+    complete(start_routine(CREATE "PROPERTIES ('max_error_number' = '3')" KAFKA("")), 10, 2);
+    struct call *task = take(TASK_LOAD);
+    assert_int_equal(load(task, 20, 2, 7), TG_DATA_QUALITY);
+    struct job_range range = {.from = 10, .to = 12};
+    const struct msg_task_reply only_bad_rows = {
+        .outcome = TASK_NO_ROWS,
+        .batch = {.range_count = 1, .ranges = &range, .counts.filtered = 2, .error_url = url}};
+    answer(task, only_bad_rows);
+    expect("SHOW ROUTINE LOAD", "{0:9},{},[DATA_QUALITY_ERROR]too many filtered rows: 4 of 12");
+    expect("SHOW ROUTINE LOAD", url);
+    struct buf metrics = BUF_INIT;
+    job_daemon_print_metrics(f.daemon, &metrics);
+    assert_non_null(strstr(buf_cstr(&metrics), "name=\"j\"} 1\n# HELP tidegate_broker_loads"));
+    buf_close(&metrics);
+    sql("RESUME ROUTINE LOAD FOR j");
+    answer(take(TASK_LOAD), only_bad_rows);
+    expect("SHOW ROUTINE LOAD", "{0:11}");
+    assert_int_equal(versions(), 1);
+}
+
+static void test_partitions_and_offsets(void **state)
+{
+    (void)state;
+    sql(CREATE "PROPERTIES ('timezone' = '+01:00')" KAFKA(
+        ", 'property.kafka_default_offsets' = '1970-01-01 01:00:05'"));
+    expect("SHOW ROUTINE LOAD", "NEED_SCHEDULE");
+    assert_int_equal(probe(1)->start.time_ms, 5000);
+    complete(take(TASK_LOAD), 10, 0);
+    assert_int_equal(probe(2)->start.offset, JOB_OFFSET_BEGINNING);
+    expect("SHOW ROUTINE LOAD", "{0:9,1:OFFSET_ZERO}");
+
+    const uint64_t seq = coordinator_scene_state(&f.scene)->seq;
+    probe(2);
+    answer(take(TASK_LOAD), (struct msg_task_reply){.outcome = TASK_NO_ROWS});
+    assert_int_equal(coordinator_scene_state(&f.scene)->seq, seq); /* idle jobs log nothing */
+
+    probe(1);
+    expect("SHOW ROUTINE LOAD", "the topic has no partition 1");
+    expect(ALTER KAFKA(", 'kafka_partitions' = '1'"), "give both");
+    sql(ALTER KAFKA(", 'kafka_partitions' = '1', 'kafka_offsets' = '5'"));
+    expect("SHOW ROUTINE LOAD", "{0:9,1:4}");
+    sql(ALTER "FROM KAFKA ('kafka_topic' = 'y', 'kafka_partitions' = '1', 'kafka_offsets' = "
+              "'OFFSET_END')");
+    sql("RESUME ROUTINE LOAD FOR j");
+    probe(2);
+    expect("SHOW ROUTINE LOAD", "{1:OFFSET_ZERO}");
+}
+
+static void test_jobs_follow_their_table(void **state)
+{
+    (void)state;
+    sql(CREATE KAFKA(""));
+    sql("ALTER TABLE t RENAME u");
+    assert_string_equal(probe(1)->target.name, "u");
+    sql("PAUSE ALL ROUTINE LOAD");
+    sql("DROP TABLE u");
+    sql("CREATE TABLE t (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1");
+    run();
+    expect("SHOW ALL ROUTINE LOAD", "CANCELLED");
+    sql(LOAD);
+    sql("DROP DATABASE d");
+    run();
+    assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.count, 0);
+}
+
+static void test_grants_and_secrets(void **state)
+{
+    (void)state;
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("CREATE USER bob IDENTIFIED BY 'b'");
+    sql("GRANT LOAD_PRIV ON d.t TO ann");
+    sql("GRANT LOAD_PRIV ON d.other TO bob");
+    f.user = "ann";
+    const struct call *task = start_routine(CREATE KAFKA(", 'property.sasl.password' = 'hunter2'"));
+    expect("SHOW ROUTINE LOAD", "sasl.password:******");
+    f.user = "bob";
+    expect("SHOW ROUTINE LOAD", "data:[]");
+    expect("STOP ROUTINE LOAD FOR j", "no operable");
+    expect(LOAD, "Access denied");
+    f.user = "root";
+    sql("GRANT LOAD_PRIV ON d.t TO bob");
+    sql("REVOKE LOAD_PRIV ON d.t FROM ann");
+    assert_int_equal(load(task, 10, 0, 7), TG_REFUSED);
+    run();
+    expect("SHOW ROUTINE LOAD", "owner 'ann' needs LOAD_PRIV");
+    f.user = "bob";
+    expect("SHOW ROUTINE LOAD", "(needs SELECT_PRIV)");
+    expect(ALTER "FROM KAFKA ('kafka_broker_list' = 'bob:1')", "Access denied");
+    sql("STOP ROUTINE LOAD FOR j");
+    assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.ended[0].source.count, 2);
+}
+
+/* ---- Broker Load ---- */
+
+static void test_broker_load_commits_once_all_tasks_are_done(void **state)
+{
+    (void)state;
+    sql(LOAD " PROPERTIES ('max_filter_ratio' = '0.1')");
+    expect("SHOW LOAD", "l,PENDING,0%");
+    list(7);
+    struct call *tasks[3];
+    for (int i = 0; i < 3; i++)
+        tasks[i] = take(TASK_LOAD);
+    assert_int_equal(1 << tasks[0]->node | 1 << tasks[1]->node | 1 << tasks[2]->node, 14);
+    complete(tasks[0], 0, 3);
+    complete(tasks[1], 0, 0);
+    expect("SHOW LOAD", "l,LOADING,71%");
+    assert_int_equal(finish_txn(COMMAND_TXN_COMMIT, tasks[0]->order.txn), TG_TXN_STATE);
+    assert_int_equal(finish_txn(COMMAND_TXN_PRECOMMIT, tasks[0]->order.txn), TG_TXN_STATE);
+    complete(tasks[2], 0, 0);
+    assert_int_equal(versions(), 1);
+    expect("SHOW LOAD", "l,LOADING,100%"); /* not visible yet */
+    expect("SHOW LOAD", "ScannedRows:30,LoadBytes:700,FileNumber:7");
+    expect("CANCEL LOAD WHERE LABEL = 'l'", "no uncompleted job");
+    expect(LOAD, "has already been used");
+}
+
+static void test_late_task_spoils_the_attempt(void **state)
+{
+    (void)state;
+    sql(LOAD);
+    list(1);
+    const struct call *old = take(TASK_LOAD);
+    change_leader();
+    list(1);
+    assert_int_equal(load(old, 0, 0, 7), 0);
+    complete(take(TASK_LOAD), 0, 0);
+    assert_int_equal(versions(), 0);
+    list(1);
+    assert_int_equal(load(old, 0, 0, 7), TG_TXN_ABORTED);
+    complete(take(TASK_LOAD), 0, 0);
+    assert_int_equal(versions(), 1);
+}
+
+static void test_broker_load_fails_clearly(void **state)
+{
+    (void)state;
+    const char *last = "SHOW LOAD FROM d WHERE LABEL LIKE 'l%' AND STATE = 'cancelled' ORDER BY "
+                       "CreateTime DESC LIMIT 1";
+    sql(LOAD);
+    for (int i = 0; i < JOB_ATTEMPTS_MAX; i++)
+        answer(take(TASK_PROBE),
+               (struct msg_task_reply){.outcome = TASK_RETRY, .error = "refused"});
+    expect(last, "attempt 20 of 20 failed");
+    sql(LOAD " PROPERTIES ('max_filter_ratio' = '0.1')");
+    list(1);
+    complete(take(TASK_LOAD), 0, 2);
+    expect(last, "too many filtered rows: 2 of 11");
+    sql(LOAD " PROPERTIES ('timeout' = '5')");
+    fake_clock_advance_ms(&f.scene.clock, 5000);
+    run();
+    expect(last, "timed out after 5 s");
+    sql(LOAD);
+    assert_int_equal(finish_txn(COMMAND_TXN_ABORT, take(TASK_PROBE)->order.txn), 0);
+    expect(LOAD, "has already been used");
+    run();
+    expect(last, "a client aborted");
+    sql(LOAD);
+    list(1);
+    struct call *task = take(TASK_LOAD);
+    assert_int_equal(load(task, 0, 0, 7), 0);
+    sql("CANCEL LOAD FROM d WHERE LABEL = 'l'");
+    answer(task, (struct msg_task_reply){.outcome = TASK_DONE, .loads = 1});
+    expect(last, "USER_CANCEL");
+    assert_int_equal(versions(), 0);
+    assert_int_equal(coordinator_scene_state(&f.scene)->txns.open.count, 0);
+}
+
+/* ---- Statements ---- */
+
+static void test_clauses_become_headers(void **state)
+{
+    (void)state;
+    static const char *const headers[][2] = {{"merge_type", "MERGE"},
+                                             {"partitions", "p1,p2"},
+                                             {"column_separator", "\\x01"},
+                                             {"line_delimiter", "\r\n"},
+                                             {"format", "CSV"},
+                                             {"compress_type", "gz"},
+                                             {"columns", "`a`,`b c`,`k`=if(a >= 1, ')', 2)"},
+                                             {"columns_from_path", "`v`"},
+                                             {"where", "k IN (1, 2)"},
+                                             {"delete", "a = 1"},
+                                             {"function_column.sequence_col", "a"},
+                                             {"skip_lines", "1"},
+                                             {"strict_mode", "true"}};
+    sql("LOAD LABEL d.l (MERGE DATA INFILE ('http://h/a', 'http://h/b') INTO TABLE t PARTITION "
+        "(p1, p2) COLUMNS TERMINATED BY '\\x01' LINES TERMINATED BY '\\r\\n' FORMAT AS CSV "
+        "COMPRESS_TYPE AS 'gz' (a, `b c`) COLUMNS FROM PATH AS (v) SET (k = if(a >= 1, ')', 2)) "
+        "WHERE k IN (1, 2) -- why\n DELETE ON a = 1 ORDER BY a PROPERTIES ('skip_lines' = '1'), "
+        "DATA INFILE ('http://h/c') NEGATIVE INTO TABLE t) WITH HTTP PROPERTIES ('Strict_Mode' = "
+        "'true') COMMENT 'c';");
+    const struct job_target *target = &take(TASK_PROBE)->order.target;
+    assert_int_equal(target->headers.count, sizeof headers / sizeof headers[0]);
+    for (uint32_t i = 0; i < target->headers.count; i++)
+        assert_string_equal(properties_get(&target->headers, headers[i][0]), headers[i][1]);
+}
+
+static void test_invalid_statements(void **state)
+{
+    (void)state;
+    expect(CREATE "WHERE k >" KAFKA(""), "in the preceding expression");
+    expect(CREATE "WHERE k > 1, WHERE k < 5" KAFKA(""), "given twice");
+    expect(CREATE "PRECEDING FILTER k > 1" KAFKA(""), "PRECEDING FILTER is not supported");
+    expect(CREATE "PROPERTIES ('overwrite' = 'true')" KAFKA(""), "unknown property 'overwrite'");
+    expect(CREATE "PROPERTIES ('max_batch_rows' = '0')" KAFKA(""), "must be a number from 1");
+    expect(CREATE "PROPERTIES ('max_filter_ratio' = 'nan')" KAFKA(""), "from 0 to 1");
+    expect(CREATE "PROPERTIES ('strip_outer_array' = 'yes')" KAFKA(""), "true or false");
+    expect(CREATE KAFKA(", 'kafka_partitions' = '0,1', 'kafka_offsets' = '1'"),
+           "one offset for each");
+    expect(CREATE KAFKA(", 'kafka_offsets' = '1'"), "one offset for each");
+    expect(CREATE KAFKA(", 'kafka_default_offsets' = '-1'"), "an offset must be");
+    expect(CREATE KAFKA(", 'property.sasl.password' 'hunter2'"), "expected '='");
+    expect("CREATE ROUTINE LOAD j ON u" KAFKA(""), "Unknown table 'u'");
+    expect("LOAD LABEL l (DATA INFILE ('http://h/a') INTO TABLE t FORMAT AS 'orc')",
+           "format 'orc' is not supported");
+    expect(LOAD " WITH HDFS ()", "HDFS is not supported");
+    expect("CANCEL LOAD WHERE LABEL = ''", "expected a job name");
+}
+
+static void test_lists_are_bounded(void **state)
+{
+    (void)state;
+    for (int i = 0; i <= LOAD_JOBS_KEPT; i++) {
+        sql(CREATE KAFKA(""));
+        sql("STOP ROUTINE LOAD FOR j");
+    }
+    assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.ended_count, LOAD_JOBS_KEPT);
+    for (int i = 0; i <= LOAD_JOBS_MAX; i++) {
+        char text[128];
+        snprintf(text, sizeof text, "LOAD LABEL l%d (DATA INFILE ('http://h/a') INTO TABLE t)", i);
+        expect(text, i < LOAD_JOBS_MAX ? "exec_status" : "already has 256 load jobs");
+    }
+    run();
+    assert_int_equal(f.call_count, 8);
+    sql("CANCEL LOAD WHERE STATE = 'PENDING'");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_offsets_move_only_with_a_commit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_task_of_an_old_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_statements_fence_tasks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_error_limits_span_tasks, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_grants_and_secrets, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_late_task_spoils_the_attempt, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_broker_load_fails_clearly, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_clauses_become_headers, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invalid_statements, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
