@@ -347,7 +347,9 @@ static bool end_attempt(const struct job_view *view, struct job_run *run)
     const char *error = run->error;
 
     if (error[0] == '\0' && (txn == NULL || txn->state != TXN_PREPARE))
-        error = txn != NULL && txn->reason != NULL ? txn->reason : "its transaction was aborted";
+        error = txn != NULL && txn->reason != NULL && txn->reason[0] != '\0'
+                    ? txn->reason
+                    : "its transaction was aborted";
     else if (error[0] == '\0' && run->slot_count == 0 && txn->load_count > 0)
         error = "the leader changed";
 

@@ -260,6 +260,7 @@ def test_empty_pages_and_an_outage(c, console):
     page = console(c, "/")
     for fragment, text in {
         "transactions": "No open transactions",
+        "jobs": "No Routine Loads",
         "failed-loads": "No recent failures",
         "failed-loads?load=1-1": "no longer listed",
         "tables/d/t": "Nothing has been loaded yet",
@@ -287,7 +288,9 @@ def test_a_limited_user_over_tls(cluster, console):
     c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
     c.sql("GRANT LOAD_PRIV ON d.t TO ann")
     page = console(c, user="ann", password="pw", host="https://127.0.0.1")
-    expect(page.locator("#pages a")).to_have_text(["Tables", "Transactions", "Failed loads"])
+    expect(page.locator("#pages a")).to_have_text(
+        ["Tables", "Transactions", "Jobs", "Failed loads"]
+    )
     expect(page.locator("td a")).to_have_text(["d.t"])
     click(page, "d.t")
     click(page, "first")
@@ -337,3 +340,16 @@ def test_another_site_cannot_use_the_login(c, console, other_site, host, attacke
     click(page, "form", "button")
     sees(page, "Requests from other web sites are refused")
     assert c.scan("t") == [["1", "a"]]
+
+
+def test_jobs(c, console):
+    source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'clicks'"
+    c.sql(f"CREATE ROUTINE LOAD d.feed ON t FROM KAFKA ({source})")
+    c.sql("PAUSE ROUTINE LOAD FOR d.feed")
+    c.sql("LOAD LABEL d.backfill (DATA INFILE ('http://127.0.0.1:1/a.csv') INTO TABLE t)")
+    page = console(c)
+    click(page, "Jobs")
+    expect(page.get_by_label("Routine Loads")).to_contain_text("feedclicksd.tPAUSED")
+    expect(page.get_by_label("Broker Loads")).to_contain_text("backfill")
+    c.sql("STOP ROUTINE LOAD FOR d.feed")
+    refresh_until(page, "stopped by user 'root'")

@@ -2,6 +2,7 @@
 // Routes addresses to pages. A page is a function from a View to elements.
 import { empty, h, notice, tab } from "./dom.js";
 import { failedLoadsPage } from "./failed_loads.js";
+import { jobsPage } from "./jobs.js";
 import { overviewPage } from "./overview.js";
 import { tablePage } from "./table.js";
 import { tablesPage } from "./tables.js";
@@ -17,6 +18,7 @@ const PAGES = [
     render: (view) => (view.path.length > 2 ? tablePage(view) : tablesPage(view)),
   },
   { name: "transactions", title: "Transactions", render: transactionsPage },
+  { name: "jobs", title: "Jobs", render: jobsPage },
   { name: "failed-loads", title: "Failed loads", render: failedLoadsPage },
 ];
 

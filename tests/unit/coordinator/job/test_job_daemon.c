@@ -374,7 +374,7 @@ static void test_jobs_follow_their_table(void **state)
     run();
     expect("SHOW ALL ROUTINE LOAD", "CANCELLED");
     sql(LOAD);
-    sql("DROP DATABASE d");
+    sql("DROP DATABASE d FORCE");
     run();
     assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.count, 0);
 }
@@ -387,7 +387,9 @@ static void test_grants_and_secrets(void **state)
     sql("GRANT LOAD_PRIV ON d.t TO ann");
     sql("GRANT LOAD_PRIV ON d.other TO bob");
     f.user = "ann";
-    const struct call *task = start_routine(CREATE KAFKA(", 'property.sasl.password' = 'hunter2'"));
+    const struct call *task = start_routine(CREATE KAFKA(
+        ", 'property.security.protocol' = 'sasl_plaintext', 'property.sasl.mechanism' = 'PLAIN', "
+        "'property.sasl.username' = 'a', 'property.sasl.password' = 'hunter2'"));
     expect("SHOW ROUTINE LOAD", "sasl.password:******");
     f.user = "bob";
     expect("SHOW ROUTINE LOAD", "data:[]");
@@ -403,7 +405,7 @@ static void test_grants_and_secrets(void **state)
     expect("SHOW ROUTINE LOAD", "(needs SELECT_PRIV)");
     expect(ALTER "FROM KAFKA ('kafka_broker_list' = 'bob:1')", "Access denied");
     sql("STOP ROUTINE LOAD FOR j");
-    assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.ended[0].source.count, 2);
+    assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.ended[0].source.count, 4);
 }
 
 /* ---- Broker Load ---- */

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+// Routine Loads and Broker Loads.
+import { badge, card, empty, heading, link } from "./dom.js";
+import { bytes, count, message } from "./format.js";
+import { filterField, pagedGrid } from "./list.js";
+import { pageHref } from "./url.js";
+
+const TONES = { RUNNING: "good", FINISHED: "good", PAUSED: "warn", CANCELLED: "bad" };
+
+const state = (job) =>
+  job.OtherMsg ? badge("warn", "RETRYING") : badge(TONES[job.State] ?? "plain", job.State);
+
+function lag(job) {
+  const partitions = Object.values(JSON.parse(job.Lag));
+  return partitions.length > 0 && count(partitions.reduce((sum, n) => sum + n));
+}
+
+/** `label` is part of the labels of the job's loads, if they had bad rows. */
+const explanation = (text, label) => [
+  message(text ?? ""),
+  label && [" ", link(pageHref(["failed-loads"], { q: label }), "Show bad rows")],
+];
+
+const ROUTINE_COLUMNS = [
+  ["Name", (job) => job.Name, "wrap"],
+  ["Topic", (job) => JSON.parse(job.DataSourceProperties).topic, "wrap"],
+  ["Table", (job) => `${job.DbName}.${job.TableName}`, "wrap"],
+  ["State", state],
+  ["Lag", lag, "number"],
+  ["Rows", (job) => count(JSON.parse(job.Statistic).loadedRows), "number"],
+  ["Skipped", (job) => count(JSON.parse(job.Statistic).errorRows), "number"],
+  [
+    "Message",
+    (job) =>
+      explanation(job.OtherMsg || job.ReasonOfStateChanged, job.ErrorLogUrls && `.${job.Id}.`),
+    "wrap",
+  ],
+];
+
+const BROKER_COLUMNS = [
+  ["Created", (job) => job.CreateTime],
+  ["Label", (job) => job.Label, "wrap"],
+  ["Database", (job) => job.DbName, "wrap"],
+  ["State", state],
+  ["Progress", (job) => job.Progress, "number"],
+  ["Files", (job) => count(JSON.parse(job.JobDetails).FileNumber), "number"],
+  ["Read", (job) => bytes(JSON.parse(job.JobDetails).LoadBytes), "number"],
+  [
+    "Message",
+    (job) => explanation(job.ErrorMsg?.replace(/^type:\w+; msg:/, ""), job.URL && job.Label),
+    "wrap",
+  ],
+];
+
+function section(view, title, statement, columns, hint) {
+  const text = (job) => [job.Name, job.Label, job.DbName, job.TableName, job.State].join(" ");
+  const ended = (job) => Boolean(job.EndTime ?? job.LoadFinishTime);
+  async function list() {
+    const jobs = (await view.api.sql(statement)).reverse().sort((a, b) => ended(a) - ended(b));
+    return jobs.length > 0 ? pagedGrid(view, jobs, { columns, text }) : empty(`No ${title}`, hint);
+  }
+  return card(title, view.panel(list, { live: true }));
+}
+
+export function jobsPage(view) {
+  const routineHint = "CREATE ROUTINE LOAD follows a Kafka topic.";
+  return [
+    heading("Jobs", filterField(view, "Filter by name, database or state")),
+    section(view, "Routine Loads", "SHOW ALL ROUTINE LOAD", ROUTINE_COLUMNS, routineHint),
+    section(view, "Broker Loads", "SHOW LOAD", BROKER_COLUMNS, "LOAD LABEL loads files from S3."),
+  ];
+}
