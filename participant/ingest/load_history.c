@@ -38,6 +38,9 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
 
     if (request->system || request->copy != NULL || result->status == LOAD_LABEL_EXISTS)
         return;
+    /* A Routine Load gives up a batch that has no rows, or whose job was paused. */
+    if (request->attach != NULL && result->input_err == TG_CANCELED && result->filtered_rows == 0)
+        return;
     if (interval->number != number)
         *interval = (struct load_interval){.number = number};
     if (failed) {
