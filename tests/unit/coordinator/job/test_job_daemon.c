@@ -12,8 +12,10 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "coordinator/archive/txn_rows.h"
 #include "coordinator/query/query.h"
 #include "tests/lib/coordinator_scene.h"
+#include "tests/lib/memory_archive.h"
 
 #define KAFKA(more) " FROM KAFKA ('kafka_broker_list' = 'k:1', 'kafka_topic' = 'x'" more ")"
 #define CREATE      "CREATE ROUTINE LOAD j ON t "
@@ -31,6 +33,7 @@ struct call {
 static struct {
     struct coordinator_scene scene;
     struct health health;
+    struct memory_archive archive;
     struct job_daemon *daemon;
     struct call calls[256];
     unsigned call_count;
@@ -59,6 +62,7 @@ static int setup(void **state)
     memset(&f, 0, sizeof f);
     f.user = "root";
     coordinator_scene_open(&f.scene);
+    memory_archive_init(&f.archive);
     health_init(&f.health, UINT32_MAX, clock_monotonic_ms(&f.scene.clock.clock));
     f.daemon = job_daemon_open(f.scene.consensus, &participants, &f.health, &f.scene.clock.clock,
                                random_system());
@@ -84,6 +88,7 @@ static int teardown(void **state)
             call->done(call->data, TG_CANCELED, NULL);
         msg_task_close(&call->order);
     }
+    memory_archive_close(&f.archive);
     health_close(&f.health);
     coordinator_scene_close(&f.scene);
     return 0;
@@ -110,6 +115,7 @@ static void expect(const char *statement, const char *part)
     struct query_context context = {.consensus = f.scene.consensus,
                                     .health = &f.health,
                                     .clock = &f.scene.clock.clock,
+                                    .archive = &f.archive.store,
                                     .jobs = &f.daemon};
     struct msg_query message = {.kind = QUERY_STATEMENT, .db = "d", .request_lo = ++f.requests};
 
@@ -117,7 +123,9 @@ static void expect(const char *statement, const char *part)
     buf_append_str(&message.text, statement);
     query_run(&context, &message, on_response, NULL);
     msg_query_close(&message);
-    fake_consensus_run(f.scene.fake);
+    do
+        fake_consensus_run(f.scene.fake);
+    while (memory_archive_run(&f.archive, 0));
     if (strstr(f.response, part) == NULL || strstr(f.response, "hunter2") != NULL)
         fail_msg("%s: expected %s in %s", statement, part,
                  f.response + (f.err == 0 ? strcspn(f.response, "]") : 0));
@@ -484,6 +492,46 @@ static void test_broker_load_fails_clearly(void **state)
     assert_int_equal(coordinator_scene_state(&f.scene)->txns.open.count, 0);
 }
 
+static void on_archived(void *data, int err, const char *error, struct slice rows)
+{
+    const struct txn_table *txns = &coordinator_scene_state(&f.scene)->txns;
+    const struct command evict = {.type = COMMAND_TXN_EVICT, .evict.until = txns->evicted + 1};
+
+    (void)data, (void)err, (void)error, (void)rows;
+    assert_int_equal(fake_consensus_do(f.scene.fake, &evict).err, 0);
+}
+
+static void archive_txn(void)
+{
+    const struct txn *txn = coordinator_scene_state(&f.scene)->txns.finished.first;
+    struct buf rows = BUF_INIT;
+
+    txn_rows_encode(&txn, 1, &rows);
+    f.archive.store.ops->put(&f.archive.store, buf_slice(&rows), on_archived, NULL);
+    memory_archive_run(&f.archive, 0);
+    buf_close(&rows);
+}
+
+static void test_archived_labels(void **state)
+{
+    (void)state;
+    sql(LOAD);
+    sql("CANCEL LOAD WHERE LABEL = 'l'");
+    archive_txn();
+    sql(LOAD);
+    list(1);
+    struct call *task = take(TASK_LOAD);
+    complete(task, 0, 0);
+    uint8_t confirmed[] = {7, 7};
+    struct visible_txn visible = {
+        .txn = task->order.txn, .tablet_count = 2, .confirmed = confirmed};
+    fake_consensus_do(f.scene.fake,
+                      &(struct command){.type = COMMAND_TXN_VISIBLE, .visible = {1, &visible}});
+    archive_txn();
+    expect("SHOW LOAD", "l,FINISHED,100%");
+    expect(LOAD, "has already been used");
+}
+
 /* ---- Statements ---- */
 
 static void test_clauses_become_headers(void **state)
@@ -568,6 +616,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_late_task_spoils_the_attempt, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broker_load_fails_clearly, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_archived_labels, setup, teardown),
         cmocka_unit_test_setup_teardown(test_clauses_become_headers, setup, teardown),
         cmocka_unit_test_setup_teardown(test_invalid_statements, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
