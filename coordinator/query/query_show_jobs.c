@@ -366,7 +366,7 @@ int query_print_jobs(const struct query_call *call, struct json_writer *out, str
     const struct load_jobs *jobs = &query_state(call)->load_jobs;
     const struct ddl *ddl = &call->ddl;
     void (*print)(const struct row *row, struct json_writer *out) = print_routine;
-    struct row rows[LOAD_JOBS_MAX + LOAD_JOBS_KEPT];
+    struct row rows[LOAD_JOBS_MAX + LOAD_JOBS_KEPT] = {{0}};
     const struct database *db;
     uint32_t count = 0;
 
