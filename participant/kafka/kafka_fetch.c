@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "common/base/check.h"
+
 enum { WAIT_MS = 100 };
 
 void kafka_fetch_open(struct kafka_fetch *fetch, struct kafka_client *client)
@@ -31,13 +33,29 @@ static bool is_active(const struct kafka_fetch *fetch, int32_t partition)
     return partition >= 0 && partition < JOB_CURSORS_MAX && fetch->active[partition];
 }
 
+static rd_kafka_queue_t *partition_queue(const struct kafka_fetch *fetch, int32_t partition)
+{
+    return rd_kafka_queue_get_partition(fetch->client->handle,
+                                        rd_kafka_topic_name(fetch->client->topic), partition);
+}
+
+/* Consumes the reference to `from`. */
+static void forward(struct kafka_fetch *fetch, rd_kafka_queue_t *from)
+{
+    TG_CHECK(from != NULL); /* librdkafka creates unknown partitions */
+    rd_kafka_queue_forward(from, fetch->queue);
+    rd_kafka_queue_destroy(from);
+}
+
 int kafka_fetch_add(struct kafka_fetch *fetch, int32_t partition, int64_t offset,
                     struct tg_errmsg *msg)
 {
-    if (partition < 0 || partition >= JOB_CURSORS_MAX || fetch->active[partition] || offset < 0 ||
-        rd_kafka_consume_start_queue(fetch->client->topic, partition, offset, fetch->queue) != 0)
+    if (partition < 0 || partition >= JOB_CURSORS_MAX || fetch->active[partition] || offset < 0)
         return tg_fail(msg, TG_INVALID, "invalid partition %d or offset %" PRId64, partition,
                        offset);
+    forward(fetch, partition_queue(fetch, partition));
+    if (rd_kafka_consume_start(fetch->client->topic, partition, offset) != 0)
+        return tg_fail(msg, TG_INVALID, "%s", rd_kafka_err2str(rd_kafka_last_error()));
     fetch->active[partition] = true;
     fetch->active_count++;
     return 0;
@@ -47,7 +65,11 @@ void kafka_fetch_remove(struct kafka_fetch *fetch, int32_t partition)
 {
     if (!is_active(fetch, partition))
         return;
+    rd_kafka_queue_t *own = partition_queue(fetch, partition);
     rd_kafka_consume_stop(fetch->client->topic, partition);
+    /* Stopping ends the forwarding. A late response would stay in the partition's own queue, and if the
+     * topic were then deleted, rd_kafka_destroy() would never return (librdkafka pull request 4724). */
+    forward(fetch, own);
     fetch->active[partition] = false;
     fetch->active_count--;
 }

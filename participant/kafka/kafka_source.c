@@ -21,7 +21,7 @@ struct cached_client {
 
 struct kafka_source {
     const struct host_policy *hosts;
-    struct thread_pool *closer; /* closing a client would block the loop */
+    struct thread_pool *closer; /* closing a client can block, such as on a name lookup */
     pthread_mutex_t lock;       /* guards `idle` */
     struct cached_client *idle[IDLE_MAX];
 };
@@ -74,7 +74,8 @@ static int release(struct kafka_source *source, struct cached_client *cached, in
         }
     }
     pthread_mutex_unlock(&source->lock);
-    close_client(cached);
+    if (cached != NULL && thread_pool_submit(source->closer, &cached->closing) != 0)
+        close_client(cached);
     return err;
 }
 
@@ -113,7 +114,7 @@ static void expire_clients(void *ctx)
 
 int kafka_source_open(const struct host_policy *hosts, struct task_source *source)
 {
-    const struct thread_pool_options closer = {.threads_max = 1, .queue_max = IDLE_MAX};
+    const struct thread_pool_options closer = {.threads_max = IDLE_MAX};
     struct kafka_source *kafka = malloc(sizeof *kafka);
 
     if (kafka == NULL)

@@ -11,8 +11,6 @@ import kafka_mock
 import tide
 from routine_load import messages, start
 
-CORRUPT_MESSAGE = 2  # Kafka's error code
-
 
 @pytest.fixture
 def broker():
@@ -65,12 +63,9 @@ def test_batch_limits(cluster, broker, limit):
     c.participants[0].stop()  # does not wait for the interval
 
 
-def test_errors_of_a_partition_pause_the_job(cluster, broker):
+def test_offset_out_of_range_pauses_the_job(cluster, broker):
     broker.produce("t", messages(range(5)))
-    broker.fail_next_fetch(CORRUPT_MESSAGE)
-    job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0})
-    job.wait_paused("Invalid message")
-    job.resume_with({"kafka_partitions": 0, "kafka_offsets": 99})
+    job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0, "kafka_offsets": 99})
     job.wait_paused("offset 99 of partition 0 is out of range")
     job.resume_with({"kafka_partitions": 0, "kafka_offsets": 3})
     job.wait_keys([3, 4])

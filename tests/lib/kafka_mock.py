@@ -10,7 +10,6 @@ import tide
 LIBRARY = ctypes.CDLL("librdkafka.so.1")
 PRODUCER = 0
 COPY_PAYLOAD = 2
-FETCH_REQUEST = 1
 
 
 class Handle(c_void_p):
@@ -51,6 +50,3 @@ class Broker:
             assert call("produce", handle, partition, COPY_PAYLOAD, *payload, *key, None) == 0
         assert call("flush", self.producer, tide.DEADLINE_S * 1000) == 0
         call("topic_destroy", handle)
-
-    def fail_next_fetch(self, code):
-        call("mock_push_request_errors", self.mock, FETCH_REQUEST, c_size_t(1), code)

@@ -213,6 +213,7 @@ def test_deleted_and_recreated_topic(cluster, kafka):
     job.wait_paused("has changed")
     job.resume_with({"kafka_partitions": 0, "kafka_offsets": 0})
     job.wait_keys([0, 1, 0, 1, 2])
+    job.c.participants[0].stop()  # waits for every client to close
 
 
 def tls(kafka):
