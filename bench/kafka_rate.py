@@ -3,7 +3,7 @@
 
 Usage: kafka_rate.py DIRECTORY MESSAGES
 
-kcat's queue holds the whole topic: with its default size, librdkafka mostly sleeps between fetches.
+For speed_ratio, kcat's queue holds the whole topic: by default it sleeps whenever that is full.
 Both times include connecting. peak_mb is the largest sample of a participant's anonymous memory."""
 
 import contextlib
@@ -75,15 +75,17 @@ def load(broker, topic, count, replicas):
 
 
 def compare(broker, topic, count, replicas):
-    read = ["-C", "-o", "beginning", "-q", "-c", str(count), *LARGE_QUEUE]
+    read = ["-C", "-o", "beginning", "-q", "-c", str(count)]
     rounds = [
-        (kcat(broker, topic, *read), *load(broker, topic, count, replicas)) for _ in range(ROUNDS)
+        (kcat(broker, topic, *read, *LARGE_QUEUE), *load(broker, topic, count, replicas))
+        for _ in range(ROUNDS)
     ]
     theirs, ours, memory = zip(*rounds)
     return {
         "bench": "routine_load",
         "format": topic,
         "replicas": replicas,
+        "default_kcat_per_s": round(count / kcat(broker, topic, *read)),
         "kcat_per_s": round(count / statistics.median(theirs)),
         "messages_per_s": round(count / statistics.median(ours)),
         "speed_ratio": round(statistics.median(theirs) / statistics.median(ours), 2),

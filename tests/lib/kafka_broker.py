@@ -44,7 +44,8 @@ class Broker:
             "group.initial.rebalance.delay.ms": 0,
         }
         self.config = write_properties(folder / "server.properties", self.properties)
-        tool = ["java", "-cp", self.jars, "kafka.tools.StorageTool"]
+        quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"
+        tool = ["java", quiet, "-cp", self.jars, "kafka.tools.StorageTool"]
         jvm.run(*tool, "format", "--cluster-id", CLUSTER_ID, "--config", self.config)
 
     def start(self):
