@@ -115,7 +115,8 @@ static int verify(struct guard *guard, struct attempt *attempt, const struct use
         attempt->id = user->id;
         return 0;
     }
-    throttle_fail(&guard->throttle, key, keyed_hash(guard, &given, sizeof given), now_ms);
+    throttle_fail(&guard->throttle, key, user != NULL, keyed_hash(guard, &given, sizeof given),
+                  now_ms);
     return tg_fail(msg, TG_DENIED, "Access denied for user '%s@%s' (using password: %s)",
                    attempt->user, attempt->peer, attempt->secret.len > 0 ? "YES" : "NO");
 }

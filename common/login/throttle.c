@@ -18,6 +18,11 @@ static struct throttle_entry *find(struct throttle *throttle, uint64_t key, uint
     return NULL;
 }
 
+static bool is_evicted_before(const struct throttle_entry *a, const struct throttle_entry *b)
+{
+    return a->user_exists != b->user_exists ? b->user_exists : a->expires_ms < b->expires_ms;
+}
+
 static struct throttle_entry *allocate(struct throttle *throttle)
 {
     struct throttle_entry *victim = throttle->entries;
@@ -25,7 +30,7 @@ static struct throttle_entry *allocate(struct throttle *throttle)
     if (throttle->count < THROTTLE_KEYS_MAX)
         return &throttle->entries[throttle->count++];
     for (uint32_t i = 1; i < THROTTLE_KEYS_MAX; i++)
-        if (throttle->entries[i].expires_ms < victim->expires_ms)
+        if (is_evicted_before(&throttle->entries[i], victim))
             victim = &throttle->entries[i];
     return victim;
 }
@@ -38,12 +43,14 @@ uint64_t throttle_wait_ms(struct throttle *throttle, uint64_t key, uint64_t now_
     return entry != NULL && entry->expires_ms > limit_ms ? entry->expires_ms - limit_ms : 0;
 }
 
-void throttle_fail(struct throttle *throttle, uint64_t key, uint64_t guess, uint64_t now_ms)
+void throttle_fail(struct throttle *throttle, uint64_t key, bool user_exists, uint64_t guess,
+                   uint64_t now_ms)
 {
     struct throttle_entry *entry = find(throttle, key, now_ms);
 
     if (entry == NULL) {
-        *allocate(throttle) = (struct throttle_entry){key, guess, now_ms + THROTTLE_INTERVAL_MS};
+        *allocate(throttle) =
+            (struct throttle_entry){key, guess, now_ms + THROTTLE_INTERVAL_MS, user_exists};
     } else if (entry->last_guess != guess) {
         entry->last_guess = guess;
         entry->expires_ms += THROTTLE_INTERVAL_MS;

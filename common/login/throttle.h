@@ -4,6 +4,7 @@
 #ifndef TG_COMMON_LOGIN_THROTTLE_H
 #define TG_COMMON_LOGIN_THROTTLE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum {
@@ -16,6 +17,7 @@ struct throttle_entry {
     uint64_t key;
     uint64_t last_guess;
     uint64_t expires_ms;
+    bool user_exists;
 };
 
 /* The zero value is empty. */
@@ -29,7 +31,8 @@ uint64_t throttle_wait_ms(struct throttle *throttle, uint64_t key, uint64_t now_
 
 /* Records a failure; `guess` is a hash of the password. Repeating the last guess is free, so that a
  * job with an outdated password does not block others on its host. A full table forgets the key
- * with the fewest recent failures. */
-void throttle_fail(struct throttle *throttle, uint64_t key, uint64_t guess, uint64_t now_ms);
+ * with the fewest recent failures, among unknown users if there are any: their names are unlimited. */
+void throttle_fail(struct throttle *throttle, uint64_t key, bool user_exists, uint64_t guess,
+                   uint64_t now_ms);
 
 #endif

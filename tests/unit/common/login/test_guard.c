@@ -109,6 +109,24 @@ static void test_throttle(void **state)
     assert_int_equal(log_in(state, "root", "mypass"), TG_LIMIT);
 }
 
+static void test_invented_names_do_not_displace_a_user(void **state)
+{
+    char text[16];
+
+    deliver(*state, "pw", 1);
+    for (int i = 0; i < THROTTLE_KEYS_MAX; i++) {
+        snprintf(text, sizeof text, "u%d", i);
+        log_in(state, text, "a");
+        log_in(state, text, "b");
+    }
+    for (int i = 0; i < THROTTLE_BURST; i++) {
+        snprintf(text, sizeof text, "%d", i);
+        assert_int_equal(log_in(state, "root", text), TG_DENIED);
+        assert_int_equal(log_in(state, text, ""), TG_DENIED);
+    }
+    assert_int_equal(log_in(state, "root", "mypass"), TG_LIMIT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -116,6 +134,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_session_ends_with_its_user, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undeclared_need_denies, setup, teardown),
         cmocka_unit_test_setup_teardown(test_throttle, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invented_names_do_not_displace_a_user, setup,
+                                        teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
