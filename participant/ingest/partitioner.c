@@ -5,6 +5,7 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/model/partition_key.h"
 #include "common/model/period.h"
@@ -132,6 +133,25 @@ static const struct partition *define(const struct partitioner *p, const struct 
     return added;
 }
 
+/* A backup is restored with SQL, so a load may create only partitions that SQL can define. */
+static bool is_definable(const struct partition_map *map, const struct row_batch *batch,
+                         uint32_t row)
+{
+    for (uint32_t c = 0; c < map->column_count; c++) {
+        const struct vector *column = &batch->columns[map->columns[c]];
+
+        if (vector_is_null(column, row)) {
+            if (map->kind == PARTITION_RANGE)
+                return false;
+        } else if (column->width == 0) {
+            const struct slice text = vector_bytes(column, row);
+            if (text.len > 0 && memchr(text.data, '\0', text.len) != NULL)
+                return false;
+        }
+    }
+    return true;
+}
+
 static int define_missing(struct partitioner *p, const struct row_batch *batch,
                           struct partition_map *create)
 {
@@ -142,8 +162,7 @@ static int define_missing(struct partitioner *p, const struct row_batch *batch,
 
     for (uint32_t i = 0; err == 0 && i < batch->count && bytes < CREATE_BYTES_MAX; i++) {
         uint32_t row = row_at(batch, i);
-        if (p->partitions[row] != NO_PARTITION ||
-            (map->kind == PARTITION_RANGE && vector_is_null(&batch->columns[map->columns[0]], row)))
+        if (p->partitions[row] != NO_PARTITION || !is_definable(map, batch, row))
             continue;
         struct slice key = key_of(p, batch, row);
         if (key.len > PARTITION_KEY_BYTES_MAX || partition_index_find(&defined, key) != NULL)

@@ -160,6 +160,35 @@ def test_tables_survive_a_move_to_a_smaller_cluster(cluster):
     assert pa.ipc.open_stream(first).read_all().num_rows == 7
 
 
+def test_partitions_that_no_statement_created(cluster):
+    c, folder = start(cluster)
+    c.sql(
+        "CREATE TABLE d.t (k VARCHAR(9)) AUTO PARTITION BY LIST(k) () DISTRIBUTED BY RANDOM BUCKETS 1"
+    )
+    values = "a\0b\na\nA\nNULL\nMAXVALUE\n\\\n\\%\n\x1a\r \n日本\n".encode()
+    assert (
+        c.load_ok("t", values, {"max_filter_ratio": 1, "label": "odd"})["NumberFilteredRows"] == 1
+    )
+    c.sql("""CREATE TABLE d.days (k DATE NOT NULL) PARTITION BY RANGE(k) () PROPERTIES (
+        "dynamic_partition.time_unit" = "DAY", "dynamic_partition.end" = "1")""")
+    skip = ["--without-labels"]
+    for db, creating, restoring in ("e", skip, []), ("f", [], skip):
+        backup(c.address(), "create", f"{folder}{db}", "-D", "d", *creating)
+        backup(
+            c.address(),
+            "restore",
+            f"{folder}{db}",
+            "-D",
+            db,
+            "--without-dynamic-partitions",
+            *restoring,
+        )
+        restored = contents(c, db)
+        assert restored["t"] == contents(c, "d")["t"]
+        assert "VALUES" in restored["days"][0] and "dynamic" not in restored["days"][0]
+        assert c.load_state("odd", db) == "UNKNOWN"
+
+
 def test_labels_match_the_rows(cluster):
     c, folder = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY)
     c.create_table("t", "k INT")
