@@ -1975,6 +1975,7 @@ components:
         version: {type: integer, format: int64}
         ttl: {type: integer, format: int64, description: Seconds}
         expires_in: {type: integer, format: int64, description: Seconds}
+        user: {type: string, description: Who created it; empty if connector reads share it}
     Holds:
       type: object
       properties: {holds: {type: array, items: {$ref: '#/components/schemas/Hold'}}}

@@ -66,6 +66,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
             command_authorize(state, command, txn_table_find(&state->txns, txn), &result->msg);
     if (result->err == 0)
         result->err = dispatch(state, command, result);
+    if (result->err != 0 && txn != 0)
+        command_redact_error(state, command, txn_table_find(&state->txns, txn), &result->msg);
     /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));

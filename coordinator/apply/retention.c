@@ -6,6 +6,7 @@
 
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
+#include "coordinator/apply/users.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/partitions.h"
@@ -118,10 +119,18 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
         return tg_fail(&result->msg, TG_REFUSED,
                        "table %s has too many holds (limit %d); drop one first", table->name,
                        HOLDS_MAX);
-    if (command->has_version &&
-        (command->version < hold.version || !hold_is_for_scans(command->name)))
+    /* The scans of all users share a hold, so any reader may extend that. */
+    const bool is_shared = hold_is_for_scans(command->name);
+    const bool may_reduce =
+        existing == NULL ||
+        hold_authorize(state, table, existing, is_shared ? NULL : &result->msg) == 0;
+    if (!may_reduce && !is_shared)
+        return TG_REFUSED;
+    if (existing == NULL && !is_shared)
+        memcpy(hold.user, state->acting_user, sizeof hold.user);
+    if (command->has_version && (command->version < hold.version || !is_shared))
         hold.version = command->version;
-    if (command->ttl_s > 0)
+    if (command->ttl_s > (may_reduce ? 0 : hold.ttl_s))
         hold.ttl_s = command->ttl_s;
     int err = horizon_check(table, hold.version, true, &result->msg);
     if (err != 0)
@@ -146,6 +155,8 @@ int apply_hold_drop(struct state *state, const struct command_keep *command,
     if (hold == NULL)
         return tg_fail(&result->msg, TG_NOT_FOUND, "table %s has no hold \"%s\"", table->name,
                        command->name);
+    if (hold_authorize(state, table, hold, &result->msg) != 0)
+        return TG_REFUSED;
     REMOVE(table->retention.holds, table->retention.hold_count, hold);
     return 0;
 }

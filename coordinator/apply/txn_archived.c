@@ -92,6 +92,7 @@ bool state_archived_result(const struct state *state, const struct command *comm
     result->err = command_authorize(state, command, txn, &result->msg);
     if (result->err == 0)
         result->err = dispatch(state, command, txn, result);
+    command_redact_error(state, command, txn, &result->msg);
     bool decided = result->err != 0 || result->repeated;
     TG_CHECK(decided || command->type == COMMAND_TXN_BEGIN);
     return decided;

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes users, and checks their access to transactions. */
+/* Changes users, and checks their access to transactions and holds. */
 #include "coordinator/apply/users.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "common/proto/msg_archive.h"
@@ -76,4 +77,35 @@ int txn_authorize_load(const struct state *state, const struct txn *txn, struct 
 {
     return is_client(txn->user) && !txn->explicit_begin ? check_tables(state, txn, txn->user, msg)
                                                         : 0;
+}
+
+void command_redact_error(const struct state *state, const struct command *command,
+                          const struct txn *txn, struct tg_errmsg *msg)
+{
+    char start[64]; /* the message may have truncated the rest */
+
+    if (txn == NULL || txn->reason == NULL || txn->reason[0] == '\0' ||
+        command_client_txn(command) == 0 || txn_shows_reason(state, txn, command->user))
+        return;
+    snprintf(start, sizeof start, "%.*s", (int)sizeof start - 1, txn->reason);
+    const char *reason = strstr(msg->text, start);
+    if (reason != NULL) {
+        const struct tg_errmsg full = *msg;
+
+        tg_fail(msg, 0, "%.*s(needs SELECT_PRIV)", (int)(reason - msg->text), full.text);
+    }
+}
+
+int hold_authorize(const struct state *state, const struct table *table, const struct hold *hold,
+                   struct tg_errmsg *msg)
+{
+    const char *user = state->acting_user;
+
+    if (!is_client(user) || strcmp(user, hold->user) == 0 ||
+        state_allows(state, user, PRIV_ALTER, table->db, table->id))
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "Access denied; hold \"%s\" does not belong to user '%s', so changing it needs "
+                   "ALTER_PRIV on table %s",
+                   hold->name, user, table->name);
 }

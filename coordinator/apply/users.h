@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Access checks on transactions. They belong to apply, because a transaction's tables and the grants
+/* Access checks on transactions and holds. They belong to apply, because those and the grants
  * may both change while a command is in flight. */
 #ifndef TG_COORDINATOR_APPLY_USERS_H
 #define TG_COORDINATOR_APPLY_USERS_H
@@ -16,5 +16,13 @@ int command_authorize(const struct state *state, const struct command *command,
 
 /* Returns TG_REFUSED if the owner has lost LOAD_PRIV since a single-load transaction began. */
 int txn_authorize_load(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+
+/* Removes the abort reason from the error of a command whose user may not see it. */
+void command_redact_error(const struct state *state, const struct command *command,
+                          const struct txn *txn, struct tg_errmsg *msg);
+
+/* Returns TG_REFUSED unless the acting user created the hold or has ALTER_PRIV. */
+int hold_authorize(const struct state *state, const struct table *table, const struct hold *hold,
+                   struct tg_errmsg *msg);
 
 #endif

@@ -49,6 +49,7 @@ static void print_hold(const struct hold *hold, uint64_t now_ms, struct json_wri
     json_member_uint(out, "ttl", hold->ttl_s);
     json_member_uint(out, "expires_in",
                      hold->expires_ms > now_ms ? (hold->expires_ms - now_ms + 999) / 1000 : 0);
+    json_member_str(out, "user", hold->user);
 }
 
 static int print_savepoints(const struct query_call *call, const struct table *table,

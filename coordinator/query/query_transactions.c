@@ -60,8 +60,7 @@ static void print_txn(const struct query_call *call, const struct txn *txn, stru
 {
     const struct state *state = query_state(call);
     /* A reason may quote rows. */
-    bool shows_reason = txn->reason != NULL && (strcmp(txn->user, call->user) == 0 ||
-                                                txn_allows(state, txn, call->user, PRIV_SELECT));
+    bool shows_reason = txn->reason != NULL && txn_shows_reason(state, txn, call->user);
     bool final = txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED;
 
     json_writer_array(out);

@@ -29,11 +29,12 @@ enum {
 RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
 
 /* Keeps a version, all later ones and their changes for a consumer of the change feed. */
-#define HOLD_FIELDS(F)          \
-    F(CHARS(NAME_BYTES), name)  \
-    F(UINT(version_t), version) \
-    F(UINT(uint32_t), ttl_s)    \
-    F(UINT(uint64_t), expires_ms) /* in elapsed time */
+#define HOLD_FIELDS(F)                                      \
+    F(CHARS(NAME_BYTES), name)                              \
+    F(UINT(version_t), version)                             \
+    F(UINT(uint32_t), ttl_s)                                \
+    F(UINT(uint64_t), expires_ms)     /* in elapsed time */ \
+    F(ADDED(CHARS(NAME_BYTES)), user) /* who created it; empty if scans share it */
 RECORD_DECLARE(hold, HOLD_FIELDS);
 
 /* `version` has the content of `parent`, which is stored for as long as the version is in changelogs. */

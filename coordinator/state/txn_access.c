@@ -41,6 +41,11 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
     return all_named || txn_is_controlled_by(state, txn, user, any_of);
 }
 
+bool txn_shows_reason(const struct state *state, const struct txn *txn, const char *user)
+{
+    return strcmp(txn->user, user) == 0 || txn_allows(state, txn, user, PRIV_SELECT);
+}
+
 bool load_job_allows(const struct state *state, const struct load_job *job, const char *user,
                      uint32_t any_of)
 {

@@ -23,4 +23,7 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
 bool load_job_allows(const struct state *state, const struct load_job *job, const char *user,
                      uint32_t any_of);
 
+/* Whether the user may see why it failed, which may quote rows. */
+bool txn_shows_reason(const struct state *state, const struct txn *txn, const char *user);
+
 #endif

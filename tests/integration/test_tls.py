@@ -106,6 +106,19 @@ def test_clients(cluster):
     assert "check --ca-file" in tool(f"https://{c.address()}", *count, status=1)
 
 
+def test_a_limited_user(cluster):
+    c = create_table(cluster(tls=True))
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO ann")
+    ann = {"Authorization": tide.basic_auth("ann", "pw"), "Origin": f"https://{c.address()}"}
+    c.load_eventually("t", "1\ta\n", {"Authorization": ann["Authorization"], "label": "hers"})
+    for path, status in ("/ui", 200), ("/api/d/t/_scan", 403), ("/api/_load_errors", 200):
+        wait_until(
+            path, lambda p=path, s=status: request(c.address(), "GET", p, None, ann).status == s
+        )
+        assert request(c.address(), "GET", path, auth=None).status == 401
+
+
 def test_a_truncated_load_is_aborted(cluster):
     c = create_table(cluster(tls=True))
     bodies = {

@@ -293,6 +293,45 @@ def test_transactions(cluster):
         assert not bob.column(f"SHOW {statement}", 10)[0]
 
 
+@pytest.mark.parametrize("archived", [False, True])
+def test_errors_hide_the_abort_reason(cluster, archived):
+    c = create_tables(cluster(1, 1, coordinator=["archive_after_s=0"] if archived else []))
+    ann, bob = (User(c, name, "LOAD_PRIV ON d.*") for name in ("ann", "bob"))
+    txn = ann.txn("begin", label="open").json()["txn_id"]
+    ann.load("t", b"private\n", txn_id=txn, two_phase_commit="true", strict_mode="true")
+    tide.wait_until("it has failed", lambda: "filtered" in ann.txn("commit", txn_id=txn).text())
+    assert "needs SELECT_PRIV" in bob.txn("commit", txn_id=txn).text()
+
+    txn = ann.load("t", b"private\n", label="failed", strict_mode="true").json()["TxnId"]
+    c.wait_load_state("failed", "ABORTED")
+    if archived:
+        tide.wait_until(
+            "archived", lambda: c.leader().metric("tidegate_transactions_archived_total")
+        )
+    for operation in "precommit", "commit", "abort":
+        assert "filtered" not in bob.txn(operation, txn_id=txn).text()
+    assert "filtered" not in bob.load("t", txn_id=txn, two_phase_commit="true").json()["Message"]
+    assert "already aborted" in bob.txn("abort", txn_id=txn).text()
+    assert "filtered" in ann.txn("abort", txn_id=txn).text()
+
+
+def test_holds_have_owners(c):
+    ann, bob = (User(c, name, "SELECT_PRIV ON d.t") for name in ("ann", "bob"))
+    admin = User(c, "admin", "SELECT_PRIV, ALTER_PRIV ON d.t")
+    ann.sql("CREATE HOLD h ON t")
+    for statement in "CREATE HOLD h ON t TTL 1", "DROP HOLD h ON t":
+        assert denied(bob.sql(statement))
+    assert bob.request("DELETE", "/api/d/t/_hold?name=h").status == 403
+    assert admin.request("POST", "/api/d/t/_hold?name=h").json()["data"]["user"] == "ann"
+    assert ann.column("DROP HOLD h ON t") == ["h"]
+
+    shared = "/api/d/t/_hold?name=scan:1"  # by the plans of all users
+    for user, ttl in (ann, 900), (ann, 1), (bob, 1):
+        assert user.request("POST", f"{shared}&ttl={ttl}").json()["data"]["ttl"] == 900
+    assert denied(ann.request("DELETE", shared))
+    assert admin.request("DELETE", shared).status == 200
+
+
 def test_revoke_stops_waiting_requests(c):
     ann = User(c, "ann", "ALL ON d.t")
     node = c.participants[0]
