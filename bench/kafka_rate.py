@@ -3,7 +3,7 @@
 
 Usage: kafka_rate.py DIRECTORY MESSAGES
 
-For speed_ratio, kcat's queue holds the whole topic: by default it sleeps whenever that is full.
+kcat sleeps whenever its queue is full, so it also runs with a large one; the faster run counts.
 Both times include connecting. peak_mb is the largest sample of a participant's anonymous memory."""
 
 import contextlib
@@ -47,6 +47,11 @@ def fill(broker, topic, count):
         kcat(broker, topic, "-P", f"-p{partition}", "-Xenable.idempotence=true", text=text)
 
 
+def read(broker, topic, count):
+    args = ["-C", "-o", "beginning", "-q", "-c", str(count)]
+    return min(kcat(broker, topic, *args, *queue) for queue in ([], LARGE_QUEUE))
+
+
 def load(broker, topic, count, replicas):
     """Returns the seconds until all rows are visible, and the peak memory in KiB."""
     with tide.Cluster(3, 3) as c:
@@ -75,17 +80,14 @@ def load(broker, topic, count, replicas):
 
 
 def compare(broker, topic, count, replicas):
-    read = ["-C", "-o", "beginning", "-q", "-c", str(count)]
     rounds = [
-        (kcat(broker, topic, *read, *LARGE_QUEUE), *load(broker, topic, count, replicas))
-        for _ in range(ROUNDS)
+        (read(broker, topic, count), *load(broker, topic, count, replicas)) for _ in range(ROUNDS)
     ]
     theirs, ours, memory = zip(*rounds)
     return {
         "bench": "routine_load",
         "format": topic,
         "replicas": replicas,
-        "default_kcat_per_s": round(count / kcat(broker, topic, *read)),
         "kcat_per_s": round(count / statistics.median(theirs)),
         "messages_per_s": round(count / statistics.median(ours)),
         "speed_ratio": round(statistics.median(theirs) / statistics.median(ours), 2),
