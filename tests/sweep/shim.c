@@ -507,6 +507,12 @@ EXPORT int open(const char *path, int flags, ...)
     return open_at(AT_FDCWD, path, flags, mode);
 }
 
+int __open_2(const char *path, int flags);
+EXPORT int __open_2(const char *path, int flags)
+{
+    return open_at(AT_FDCWD, path, flags, 0);
+}
+
 EXPORT int open64(const char *path, int flags, ...)
 {
     va_list list;
