@@ -39,6 +39,7 @@ set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
                             common/arrow/arrow_writer.c common/model/block_decode.c
                             common/model/vector.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
+tidegate_module(common/format USES common/arrow common/expr common/proto FOREIGN dep_zlib dep_archive)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
@@ -83,9 +84,7 @@ tidegate_module(participant/tablet   USES participant/rowset)
 tidegate_module(participant/compact  USES participant/tablet)
 tidegate_module(participant/index    USES common/expr participant/tablet)
 tidegate_module(participant/link     USES ${COMMON})
-tidegate_module(participant/format   USES common/arrow common/expr common/proto
-                                     FOREIGN dep_zlib dep_archive)
-tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
+tidegate_module(participant/ingest   USES common/format participant/tablet participant/link)
 tidegate_module(participant/job      USES participant/ingest)
 tidegate_module(participant/kafka    USES participant/job common/source FOREIGN dep_rdkafka)
 tidegate_module(participant/object   USES participant/job common/object)
@@ -101,7 +100,7 @@ tidegate_program(tidegate-participant participant)
 # ---- client ------------------------------------------------------------------------------------
 tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
-tidegate_module(client/import        USES client common/arrow participant/format)
+tidegate_module(client/import        USES client common/arrow common/format)
 tidegate_module(client/backup        USES client/import common/arrow common/object
                                      FOREIGN dep_zstd dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)

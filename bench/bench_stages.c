@@ -12,8 +12,8 @@
 
 #include "bench/support.h"
 #include "common/base/log.h"
-#include "participant/format/csv_splitter.h"
-#include "participant/format/error_log.h"
+#include "common/format/csv_splitter.h"
+#include "common/format/error_log.h"
 #include "participant/ingest/tablet_router.h"
 #include "participant/read/result_writer.h"
 

@@ -8,8 +8,8 @@
 #include "client/import/survey_json.h"
 #include "common/arrow/arrow_reader.h"
 #include "common/base/check.h"
-#include "participant/format/body_signature.h"
-#include "participant/format/decompressor.h"
+#include "common/format/body_signature.h"
+#include "common/format/decompressor.h"
 
 /* The server matches the columns by name, but would silently skip those that the table lacks. */
 static int survey_arrow(struct survey *s)

@@ -5,7 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "participant/format/csv_splitter.h"
+#include "common/format/csv_splitter.h"
 
 enum { READ_BYTES = 1024 * 1024 };
 

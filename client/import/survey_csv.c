@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "participant/format/csv_row.h"
+#include "common/format/csv_row.h"
 
 struct row {
     struct csv_row split;

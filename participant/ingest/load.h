@@ -20,14 +20,14 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
+#include "common/format/conversion_report.h"
+#include "common/format/error_log.h"
+#include "common/format/load_options.h"
+#include "common/format/load_source.h"
 #include "common/model/load_job.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
 #include "common/model/vector.h"
-#include "participant/format/conversion_report.h"
-#include "participant/format/error_log.h"
-#include "participant/format/load_options.h"
-#include "participant/format/load_source.h"
 #include "participant/ingest/load_calls.h"
 #include "participant/ingest/load_memory.h"
 #include "participant/link/live_requests.h"

@@ -6,10 +6,10 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
-#include "participant/format/arrow_rows.h"
-#include "participant/format/csv_splitter.h"
-#include "participant/format/decompressor.h"
-#include "participant/format/json_parser.h"
+#include "common/format/arrow_rows.h"
+#include "common/format/csv_splitter.h"
+#include "common/format/decompressor.h"
+#include "common/format/json_parser.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 

@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/format/row_converter.h"
 #include "common/proto/msg_txn.h"
-#include "participant/format/row_converter.h"
 #include "participant/rowset/memtable.h"
 #include "participant/rowset/rowset_writer.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/checksum.h"
-#include "participant/format/frame.h"
+#include "common/format/frame.h"
 #include "participant/kafka/kafka_fetch.h"
 
 #define REPOSITION "set kafka_partitions and kafka_offsets with ALTER ROUTINE LOAD, then resume"

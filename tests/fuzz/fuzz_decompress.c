@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
-#include "participant/format/decompressor.h"
+#include "common/format/decompressor.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -12,8 +12,8 @@
 #include <sys/mman.h>
 
 #include "common/base/json.h"
-#include "participant/format/csv_splitter.h"
-#include "participant/format/json_parser.h"
+#include "common/format/csv_splitter.h"
+#include "common/format/json_parser.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/tablet/publish.h"
 #include "tests/sweep/memory_sweep.h"

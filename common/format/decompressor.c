@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decompresses gzip and raw deflate with zlib, bzip2, LZ4 and zstd with libarchive, and lzop. */
+#include "common/format/decompressor.h"
+
+#include <archive.h>
+#include <archive_entry.h>
+#include <stdlib.h>
+#include <zlib.h>
+
+#include "common/base/check.h"
+#include "common/format/lzop.h"
+
+enum { GZIP_WINDOW = 15 + 16, RAW_WINDOW = -15 };
+
+struct decompressor {
+    struct load_source source;
+    struct load_source *inner;
+    enum load_compression kind;
+    bool inner_ended;
+    uint64_t deadline_ms; /* of the current read */
+    uint64_t output;
+    uint64_t output_max;
+    /* zlib */
+    z_stream z;
+    bool z_open;
+    bool in_member; /* inside a gzip member or deflate stream */
+    bool complete;  /* the raw deflate stream has ended */
+    /* lzop */
+    struct lzop lzop;
+    struct buf packed, block;
+    size_t block_at;
+    /* libarchive */
+    struct archive *archive;
+    bool header_read;
+    bool ended;
+    int inner_err; /* error from `inner` during a libarchive callback */
+    struct tg_errmsg inner_msg;
+    uint8_t input[]; /* DECOMPRESSOR_INPUT_BYTES */
+};
+
+static int fail_corrupt(struct tg_errmsg *msg, const char *reason)
+{
+    return tg_fail(msg, TG_CORRUPT, "[INTERNAL_ERROR]decompression failed: %s", reason);
+}
+
+static int refill(struct decompressor *d, size_t *n, struct tg_errmsg *msg)
+{
+    int err = d->inner->read(d->inner, d->input, DECOMPRESSOR_INPUT_BYTES, d->deadline_ms, n, msg);
+
+    if (err == 0 && *n == 0)
+        d->inner_ended = true;
+    return err;
+}
+
+static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
+                        struct tg_errmsg *msg)
+{
+    d->z.next_out = out;
+    d->z.avail_out = (uInt)(cap < UINT32_MAX ? cap : UINT32_MAX);
+    const uInt capacity = d->z.avail_out;
+    while (d->z.avail_out == capacity) {
+        if (d->z.avail_in == 0 && !d->inner_ended) {
+            size_t len = 0;
+            int err = refill(d, &len, msg);
+            if (err != 0)
+                return err;
+            d->z.next_in = d->input;
+            d->z.avail_in = (uInt)len;
+        }
+        if (d->z.avail_in == 0) {
+            if (d->in_member)
+                return fail_corrupt(msg, "the body is truncated");
+            break;
+        }
+        if (d->complete)
+            return fail_corrupt(msg, "unexpected data after the end of the stream");
+        d->in_member = true;
+        int rc = inflate(&d->z, Z_NO_FLUSH);
+        if (rc == Z_STREAM_END) { /* another member may follow */
+            d->in_member = false;
+            d->complete = d->kind == LOAD_DEFLATE;
+            inflateReset(&d->z);
+        } else if (rc != Z_OK && rc != Z_BUF_ERROR) {
+            return fail_corrupt(msg, d->z.msg != NULL ? d->z.msg : "bad data");
+        }
+    }
+    *n = capacity - d->z.avail_out;
+    return 0;
+}
+
+static int lzop_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
+                     struct tg_errmsg *msg)
+{
+    while (d->block_at == d->block.len) {
+        size_t len = 0;
+
+        buf_clear(&d->block);
+        d->block_at = 0;
+        int err = lzop_step(&d->lzop, slice_of(d->packed.data, d->packed.len), &len, &d->block);
+        if (err == TG_NOMEM || d->packed.err != 0)
+            return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        if (err == TG_CORRUPT)
+            return fail_corrupt(msg, "the body is not a valid lzop file");
+        if (err == 0)
+            buf_consume(&d->packed, len);
+        else if (d->inner_ended)
+            return d->lzop.in_file || d->packed.len > 0 ? fail_corrupt(msg, "the body is truncated")
+                                                        : 0;
+        else if ((err = refill(d, &len, msg)) != 0)
+            return err;
+        else
+            buf_append(&d->packed, d->input, len);
+    }
+    *n = d->block.len - d->block_at < cap ? d->block.len - d->block_at : cap;
+    memcpy(out, d->block.data + d->block_at, *n);
+    d->block_at += *n;
+    return 0;
+}
+
+static la_ssize_t on_archive_read(struct archive *archive, void *data, const void **bytes)
+{
+    struct decompressor *d = data;
+    size_t n = 0;
+
+    *bytes = d->input;
+    if (d->inner_ended)
+        return 0;
+    d->inner_err = refill(d, &n, &d->inner_msg);
+    if (d->inner_err == 0)
+        return (la_ssize_t)n;
+    archive_set_error(archive, ARCHIVE_FAILED, "could not read the body");
+    return ARCHIVE_FATAL;
+}
+
+static int archive_failed(struct decompressor *d, struct tg_errmsg *msg)
+{
+    if (d->inner_err != 0)
+        return tg_fail(msg, d->inner_err, "%s", d->inner_msg.text);
+    const char *reason = archive_error_string(d->archive);
+    return fail_corrupt(msg, reason != NULL ? reason : "bad data");
+}
+
+static int read_header(struct decompressor *d, struct tg_errmsg *msg)
+{
+    struct archive_entry *entry;
+    int wanted = d->kind == LOAD_BZ2    ? ARCHIVE_FILTER_BZIP2
+                 : d->kind == LOAD_ZSTD ? ARCHIVE_FILTER_ZSTD
+                                        : ARCHIVE_FILTER_LZ4;
+
+    d->header_read = true;
+    int rc = archive_read_open(d->archive, d, NULL, on_archive_read, NULL);
+    if (rc == ARCHIVE_OK)
+        rc = archive_read_next_header(d->archive, &entry);
+    if (rc == ARCHIVE_EOF && d->inner->received == 0) { /* an empty body */
+        d->ended = true;
+        return 0;
+    }
+    if (rc != ARCHIVE_OK && rc != ARCHIVE_WARN)
+        return archive_failed(d, msg);
+    /* libarchive passes unrecognized input through unchanged. */
+    if (archive_filter_code(d->archive, 0) != wanted)
+        return fail_corrupt(msg, "the body does not match compress_type");
+    if (archive_filter_count(d->archive) > 2) /* the raw input counts as one */
+        return fail_corrupt(msg, "the body is compressed more than once");
+    return 0;
+}
+
+static int archive_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
+                        struct tg_errmsg *msg)
+{
+    if (!d->header_read) {
+        int err = read_header(d, msg);
+        if (err != 0)
+            return err;
+    }
+    if (d->ended)
+        return 0;
+    la_ssize_t got = archive_read_data(d->archive, out, cap);
+    if (got < 0 || d->inner_err != 0)
+        return archive_failed(d, msg);
+    *n = (size_t)got;
+    d->ended = got == 0;
+    /* libarchive stops silently at bytes that do not start another stream. */
+    if (d->ended && (uint64_t)archive_filter_bytes(d->archive, -1) != d->inner->received)
+        return fail_corrupt(msg, "unexpected data after the end of the stream");
+    return 0;
+}
+
+static int decompressor_read(struct load_source *source, uint8_t *out, size_t cap,
+                             uint64_t deadline_ms, size_t *n, struct tg_errmsg *msg)
+{
+    struct decompressor *d = source->ctx;
+
+    d->deadline_ms = deadline_ms;
+    *n = 0;
+    int err = d->z_open              ? inflate_more(d, out, cap, n, msg)
+              : d->kind == LOAD_LZOP ? lzop_more(d, out, cap, n, msg)
+                                     : archive_more(d, out, cap, n, msg);
+    source->received = d->inner->received;
+    d->output += *n;
+    if (err == 0 && d->output > d->output_max)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "[E-217]decompressed body size exceed BE's conf `streaming_load_max_mb` "
+                       "%llu. increase it if you are sure this load is reasonable",
+                       (unsigned long long)d->output_max);
+    return err;
+}
+
+static void decompressor_accept(struct load_source *source)
+{
+    struct decompressor *d = source->ctx;
+
+    if (d->inner->accept != NULL)
+        d->inner->accept(d->inner);
+}
+
+static int open_archive(struct decompressor *d)
+{
+    d->archive = archive_read_new();
+    if (d->archive == NULL)
+        return TG_NOMEM;
+    int rc = d->kind == LOAD_BZ2    ? archive_read_support_filter_bzip2(d->archive)
+             : d->kind == LOAD_ZSTD ? archive_read_support_filter_zstd(d->archive)
+                                    : archive_read_support_filter_lz4(d->archive);
+    if (rc != ARCHIVE_OK)
+        return TG_UNSUPPORTED;
+    if (archive_read_support_format_raw(d->archive) != ARCHIVE_OK ||
+        archive_read_support_format_empty(d->archive) != ARCHIVE_OK)
+        return TG_UNSUPPORTED;
+    return 0;
+}
+
+int decompressor_open(enum load_compression kind, struct load_source *inner, uint64_t output_max,
+                      struct decompressor **decompressor)
+{
+    struct decompressor *d = malloc(sizeof *d + DECOMPRESSOR_INPUT_BYTES);
+    int err = 0;
+
+    if (d == NULL)
+        return TG_NOMEM;
+    *d = (struct decompressor){
+        .kind = kind,
+        .inner = inner,
+        .output_max = output_max,
+        .source = {.read = decompressor_read, .accept = decompressor_accept, .ctx = d}};
+    if (kind == LOAD_GZ || kind == LOAD_DEFLATE) {
+        d->z_open = inflateInit2(&d->z, kind == LOAD_GZ ? GZIP_WINDOW : RAW_WINDOW) == Z_OK;
+        err = d->z_open ? 0 : TG_NOMEM;
+    } else if (kind != LOAD_LZOP) {
+        err = open_archive(d);
+    }
+    if (err != 0) {
+        decompressor_close(d);
+        return err;
+    }
+    *decompressor = d;
+    return 0;
+}
+
+void decompressor_close(struct decompressor *decompressor)
+{
+    if (decompressor == NULL)
+        return;
+    if (decompressor->z_open)
+        inflateEnd(&decompressor->z);
+    if (decompressor->archive != NULL)
+        archive_read_free(decompressor->archive);
+    buf_close(&decompressor->packed);
+    buf_close(&decompressor->block);
+    free(decompressor);
+}
+
+struct load_source *decompressor_source(struct decompressor *decompressor)
+{
+    return &decompressor->source;
+}

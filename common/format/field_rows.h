@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A batch of rows as field text, passed from the reader of a format to the row converter. */
+#ifndef TG_COMMON_FORMAT_FIELD_ROWS_H
+#define TG_COMMON_FORMAT_FIELD_ROWS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+
+enum field_bad_kind {
+    FIELD_BAD_COUNT = 1, /* wrong number of fields: `found` */
+    FIELD_BAD_UTF8,
+    FIELD_BAD_TOO_LONG,
+    FIELD_BAD_OPEN, /* the text ended inside an enclosed field */
+    FIELD_BAD_TEXT  /* described by `reason` */
+};
+
+/* A row that could not be split into fields. */
+struct field_bad {
+    enum field_bad_kind kind;
+    uint32_t found;
+    struct slice line;
+    const char *reason; /* for FIELD_BAD_TEXT; owned by the reader */
+};
+
+/* A field that holds the two characters \N rather than NULL. */
+struct field_literal {
+    uint32_t row;
+    uint32_t field;
+};
+
+struct field_rows {
+    const char *text; /* 64 bytes after the last field are readable */
+    uint32_t rows;
+    uint32_t columns;       /* fields per row */
+    const uint32_t *begins; /* field f of row r: text[begins[r * columns + f], ends[…]) */
+    const uint32_t *ends;
+    const struct slice *lines; /* source text of each row, for the error log */
+    const struct field_bad *bad;
+    uint32_t bad_count;
+    const struct field_literal *literals; /* ascending by row */
+    uint32_t literal_count;
+    bool done;   /* no complete row remains in the reader's buffer */
+    bool broken; /* the load must fail, with the reason of the last bad row */
+};
+
+#endif

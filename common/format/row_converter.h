@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts batches of field text to typed columns. Filtered rows are counted, written to the error
+ * log and left out of the selection. One thread at a time. */
+#ifndef TG_COMMON_FORMAT_ROW_CONVERTER_H
+#define TG_COMMON_FORMAT_ROW_CONVERTER_H
+
+#include "common/format/conversion_report.h"
+#include "common/format/error_log.h"
+#include "common/format/field_rows.h"
+#include "common/format/load_options.h"
+#include "common/format/path_row.h"
+#include "common/format/row_mapping.h"
+#include "common/model/vector.h"
+
+/* Converted rows: stored columns in stored order. */
+struct row_batch {
+    struct vector *columns;
+    uint32_t column_count;
+    uint32_t rows;            /* in the vectors */
+    const uint32_t *selected; /* indexes of the rows to load; NULL for all */
+    uint32_t count;           /* number of rows to load */
+};
+
+struct row_converter {
+    const struct row_mapping *mapping;
+    const struct load_options *options;
+    struct error_log *log;
+    uint64_t total;       /* rows seen */
+    uint64_t filtered;    /* rows rejected */
+    uint64_t unselected;  /* rows left out by `where` */
+    struct vector *texts; /* per field, for expressions; NULL without any */
+    /* The AUTO_INCREMENT values that remain, [auto_next, auto_end). The caller sets them after init. */
+    uint64_t auto_next;
+    uint64_t auto_end;
+    bool auto_exhausted;              /* the reason for a TG_LIMIT */
+    struct conversion_report *report; /* the caller may set it after init */
+    struct buf changes;               /* of this batch, until it is known which rows are kept */
+    struct path_row path; /* the caller sets it for each file, if the mapping has path fields */
+    struct vector *columns;
+    struct vector *constants; /* one row each: for targets without a field */
+    struct vector sign;       /* scratch for row_mapping.sign_field */
+    uint32_t capacity;        /* of the per-row arrays below */
+    uint8_t *bad;
+    uint8_t *dropped;         /* enum drop; 0 if the row is kept */
+    uint16_t *dropped_column; /* the target that caused the drop */
+    uint32_t *selected;
+    uint32_t *zeros;
+};
+
+/* All arguments must outlive the converter. Returns 0, TG_NOMEM, or TG_INVALID for a default that
+ * does not parse. */
+int row_converter_init(struct row_converter *converter, const struct row_mapping *mapping,
+                       const struct load_options *options, struct error_log *log);
+void row_converter_close(struct row_converter *converter);
+
+/* *batch is valid until the next call. Returns 0, TG_NOMEM, TG_LIMIT or the error of
+ * mapping->program. */
+int row_converter_run(struct row_converter *converter, const struct field_rows *rows,
+                      struct row_batch *batch);
+
+#endif

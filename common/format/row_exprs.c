@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Name resolution for the headers `columns`, `where` and `delete`. */
+#include "common/format/row_exprs.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+struct scope {
+    const struct schema *schema;
+    const struct load_options *options;
+    struct row_mapping *mapping;
+    struct expr **values; /* of the assignments bound so far */
+    uint32_t count;
+};
+
+static bool has_names(const struct sql_node *node)
+{
+    for (uint32_t i = 0; i < node->count; i++)
+        if (has_names(node->args[i]))
+            return true;
+    return node->kind == SQL_NODE_COLUMN;
+}
+
+bool row_exprs_is_constant(const struct load_names *columns, const char *name)
+{
+    for (uint32_t i = 0; i < columns->assignment_count; i++)
+        if (strcasecmp(columns->assignments[i].name, name) == 0)
+            return !has_names(columns->assignments[i].value.root);
+    return false;
+}
+
+/* In `columns`, a name is the text of a field or an earlier assignment. As in Doris, an assignment
+ * hides a field of the same name only if it is not to a column of the table. */
+static struct expr *resolve_field(void *ctx, const char *name)
+{
+    struct scope *s = ctx;
+    struct expr *assigned = NULL;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (strcasecmp(s->options->columns.assignments[i].name, name) == 0)
+            assigned = s->values[i];
+    if (assigned != NULL && schema_find(s->schema, name, strlen(name)) < 0)
+        return assigned;
+    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->path_count; i++) {
+        struct row_field *field = &s->mapping->fields[i];
+        if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
+            continue;
+        if (field->input == NULL)
+            field->input =
+                expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING});
+        return field->input;
+    }
+    return assigned;
+}
+
+/* Conditions see the typed columns first. */
+static struct expr *resolve_column(void *ctx, const char *name)
+{
+    struct scope *s = ctx;
+    int index = schema_find(s->schema, name, strlen(name));
+
+    if (index < 0)
+        return resolve_field(ctx, name);
+    struct row_target *target = &s->mapping->targets[index];
+    if (target->input == NULL)
+        target->input = expr_input(s->mapping->program, target->type);
+    return target->input;
+}
+
+static int bind_assignment(struct scope *s, const struct load_assignment *assignment,
+                           struct tg_errmsg *msg)
+{
+    struct row_mapping *m = s->mapping;
+    const char *name = assignment->name;
+    int index = schema_find(s->schema, name, strlen(name));
+    struct expr *value = expr_bind(m->program, assignment->value.root, resolve_field, s);
+
+    s->values[s->count++] = value;
+    if (index < 0 && load_text_is_sign_name(slice_str(name))) {
+        if (!m->unique || s->options->delete_rows)
+            return tg_fail(msg, TG_INVALID,
+                           "a delete sign needs a UNIQUE table and merge_type APPEND");
+        /* StarRocks's __op = 'delete' would otherwise filter every row. */
+        if (assignment->value.root->kind == SQL_NODE_STRING)
+            return tg_fail(msg, TG_INVALID, "a delete sign must be 0 or 1, not a string");
+        index = (int)m->target_count - 1;
+    } else if (index < 0 && strncasecmp(name, "__DORIS_", strlen("__DORIS_")) == 0) {
+        return tg_fail(msg, TG_INVALID, "the table has no such hidden column");
+    }
+    if (index >= 0) {
+        struct row_target *target = &m->targets[index];
+        if (target->expr != NULL)
+            return tg_fail(msg, TG_INVALID, "Duplicate column: %s", name);
+        if (target->field >= 0)
+            m->fields[target->field].target = -1;
+        target->field = -1;
+        target->expr =
+            expr_assign(m->program, value, target->type, target->is_unique_key || target->is_sign);
+    }
+    int sequence = schema_find_sequence(s->schema);
+    if (sequence >= 0 && sequence != index && strcasecmp(name, s->options->sequence_field) == 0)
+        m->targets[sequence].expr =
+            expr_assign(m->program, value, m->targets[sequence].type, false);
+    return expr_program_error(m->program, msg);
+}
+
+/* A condition sees the default of an omitted column. That would be mistaken for the value that the
+ * row has in the table, or is about to be given. */
+static int check_condition(const struct scope *s, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < s->schema->column_count; i++) {
+        const struct row_target *target = &s->mapping->targets[i];
+        bool is_default = !target->is_auto && (target->is_unique_key ||
+                                               !(s->options->partial || s->options->delete_rows));
+
+        if (target->input != NULL && !row_target_is_loaded(target) && !is_default)
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s' is not in the input, and a condition cannot read stored or "
+                           "generated values",
+                           target->name);
+    }
+    return expr_program_error(s->mapping->program, msg);
+}
+
+static int bind_all(struct scope *s, struct tg_errmsg *msg)
+{
+    const struct load_options *o = s->options;
+    struct row_mapping *m = s->mapping;
+    int err;
+
+    for (uint32_t i = 0; i < o->columns.assignment_count; i++)
+        if ((err = bind_assignment(s, &o->columns.assignments[i], msg)) != 0)
+            return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);
+    if (o->where.root != NULL)
+        m->where = expr_bind_predicate(m->program, o->where.root, resolve_column, s);
+    if ((err = check_condition(s, msg)) != 0)
+        return load_text_failed(msg, err, "where", NULL);
+    if (o->delete_when.root == NULL)
+        return 0;
+    struct row_target *sign = &m->targets[m->target_count - 1];
+    if (row_target_is_loaded(sign)) {
+        err = tg_fail(msg, TG_INVALID, "the load also has a delete sign; use only one of them");
+    } else {
+        sign->expr = expr_bind_predicate(m->program, o->delete_when.root, resolve_column, s);
+        sign->nullable = true; /* an unknown condition does not delete */
+        err = check_condition(s, msg);
+    }
+    return err != 0 ? load_text_failed(msg, err, "delete", NULL) : 0;
+}
+
+int row_exprs_bind(const struct schema *schema, const struct load_options *options, uint64_t now_us,
+                   struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    const uint32_t count = options->columns.assignment_count;
+
+    if (count == 0 && options->where.root == NULL && options->delete_when.root == NULL)
+        return 0;
+    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
+    mapping->program =
+        expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
+    int err = scope.values != NULL && mapping->program != NULL
+                  ? bind_all(&scope, msg)
+                  : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    free(scope.values);
+    return err;
+}
