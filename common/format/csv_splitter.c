@@ -557,13 +557,33 @@ static bool split_batch(struct csv_splitter *s, bool final)
     return s->from == before || s->from == s->len;
 }
 
+/* Fast path for a message that is one plain row. Returns false, consuming nothing, otherwise. */
+static bool split_single_row(struct csv_splitter *s, size_t end)
+{
+    const struct csv_format *f = &s->format;
+    const uint32_t at = s->rows * f->columns;
+    struct csv_found found;
+
+    if (is_wide(f) || s->may_rewrite || at + f->columns > s->positions ||
+        s->bad_count == s->bad_max)
+        return false;
+    csv_scan_plain(s->data, s->from, end, f->column.bytes[0], f->line.bytes[0], s->begins + at,
+                   s->ends + at, s->positions - at, &found);
+    if (found.lines > 0 || found.scanned < end)
+        return false;
+    add_row(s, at, found.count + 1, s->from, end, found.high);
+    s->from = end;
+    return true;
+}
+
 /* Like split_batch, for framed input. */
 static bool split_messages(struct csv_splitter *s)
 {
     while (frame_next(s->data, s->len, &s->from, &s->message_left)) {
         const size_t end = s->from + s->message_left;
 
-        split_row_by_row(s, end, true, UINT32_MAX);
+        if (!split_single_row(s, end))
+            split_row_by_row(s, end, true, UINT32_MAX);
         s->message_left = end - s->from;
         if (s->message_left > 0)
             return false;

@@ -126,6 +126,32 @@ static void test_rows_end_with_their_message(void **state)
           "<1><>\n<2><34567890123456789012345678901234>\n--\n");
 }
 
+static void test_plain_messages_split_like_lines(void **state)
+{
+    (void)state;
+    static const char alphabet[] = "aaaaaaaaaaaa,,,,~~\n\r\xFF";
+    char body[4000];
+    unsigned seed = 1;
+
+    for (uint32_t round = 0; round < 200; round++) {
+        struct csv_format format = format_of(",", "\\n", 1 + round % 4);
+
+        for (size_t i = 0; i < sizeof body; i++)
+            body[i] = alphabet[i == 0 ? 0 : (size_t)rand_r(&seed) % strlen(alphabet)];
+        struct buf frames = test_frames(slice_of(body, sizeof body));
+        for (size_t i = 0; i < sizeof body; i++)
+            body[i] = body[i] == '~' ? '\n' : body[i];
+        char *lines = split(&format, body, sizeof body, CSV_CHUNK_BYTES, sizeof body);
+        format.framed = true;
+        char *messages =
+            split(&format, (const char *)frames.data, frames.len, 16 + 20 * round, 100);
+        assert_string_equal(messages, lines);
+        free(messages);
+        free(lines);
+        buf_close(&frames);
+    }
+}
+
 static void test_last_row_without_delimiter(void **state)
 {
     (void)state;
@@ -418,6 +444,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_rows_end_with_their_message),
+        cmocka_unit_test(test_plain_messages_split_like_lines),
         cmocka_unit_test(test_last_row_without_delimiter),
         cmocka_unit_test(test_overlapping_separators),
         cmocka_unit_test(test_line_delimiter_takes_precedence),
