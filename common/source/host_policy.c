@@ -12,9 +12,11 @@
 
 #define SEPARATORS ", \t"
 
-/* Link-local addresses, the metadata services of AWS and Alibaba Cloud outside those, and the
- * unspecified addresses, which reach this machine without being in a loopback range. */
-#define RESERVED "169.254.0.0/16,fe80::/10,fd00:ec2::/32,100.100.100.200,0.0.0.0/8,::"
+/* Link-local addresses, the metadata services of AWS, Alibaba, Azure, Google and Oracle outside
+ * those, and the unspecified addresses, which reach this machine without being in a loopback range. */
+#define RESERVED                                                                         \
+    "169.254.0.0/16,fe80::/10,fd00:ec2::/32,100.100.100.200,168.63.129.16,fd20:ce::254," \
+    "192.0.0.192,fd00:c1::a9fe:a9fe,0.0.0.0/8,::"
 
 enum { V4_AT = 12, IP_BITS = 128, NO_MATCH = -1 };
 

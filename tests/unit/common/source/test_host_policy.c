@@ -35,6 +35,10 @@ static void reserved_addresses_must_be_listed_themselves(void **state)
                                            "febf::1",
                                            "fd00:ec2::254",
                                            "100.100.100.200",
+                                           "168.63.129.16",
+                                           "fd20:ce::254",
+                                           "192.0.0.192",
+                                           "fd00:c1::a9fe:a9fe",
                                            "0.0.0.0",
                                            "::"};
 
