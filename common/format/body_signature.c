@@ -30,6 +30,9 @@ static const struct {
     {"\x89LZO", PACKED("lzop", "lzop", LOAD_LZOP)},
     {"PK\x03\x04", OTHER("ZIP")},
     {"PAR1\x15", COLUMNAR("Parquet")},
+    {"ORC?__", COLUMNAR("ORC")},     /* the length of a short compressed chunk follows */
+    {"ORC\n?\x12", COLUMNAR("ORC")}, /* an uncompressed row index follows */
+    {"\xFF\x06__sNaPpY", OTHER("Snappy")},
     {"Obj\x01?\x14\x61vro.", OTHER("Avro")},
     {"Obj\x01?\x16\x61vro.", OTHER("Avro")},
     {"ARROW1__", COLUMNAR("Arrow file (Feather)")},
