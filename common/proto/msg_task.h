@@ -43,7 +43,8 @@ RECORD_DECLARE(job_object, JOB_OBJECT_FIELDS);
     F(RECORD(job_cursor), start)                                                       \
     /* Broker Load. */                                                                 \
     F(UINT(txn_id), txn)                                                               \
-    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)
+    F(LIST(RECORD(job_object), object_count, TASK_OBJECTS_MAX), objects)               \
+    F(ADDED(BOOL), fixed_partitions) /* a probe needs offsets only for `cursors` */
 MESSAGE_DECLARE(msg_task, MSG_TASK_FIELDS);
 
 enum task_outcome {

@@ -16,7 +16,8 @@ enum {
     BACKOFF_MS = 100,
     BACKOFF_MS_MAX = 5000,
     PROBE_SECONDS_MAX = 10,
-    BROKER_LOADS_MAX = 8,          /* at a time; later ones wait */
+    OVERDUE_SECONDS = 600, /* after the batch interval; beyond the timeouts of the task itself */
+    BROKER_LOADS_MAX = 8,  /* at a time; later ones wait */
     OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
 };
 
@@ -249,6 +250,7 @@ static void start_task(const struct job_view *view, struct job_run *run, const s
     slot->task = random_u64(view->random) | 1;
     slot->node =
         nodes->list[(job->id + job->generation + order.slot + slot->failures) % nodes->count];
+    slot->started_ms = view->now_ms;
     slot->awaits_reply = true;
     order.action = order.slot == JOB_PROBE_SLOT ? TASK_PROBE : TASK_LOAD;
     order.id = slot->task;
@@ -269,9 +271,16 @@ static void start_task(const struct job_view *view, struct job_run *run, const s
 
 static void poll_task(const struct job_view *view, struct job_run *run, struct job_slot *slot)
 {
+    const struct load_job *job = job_of(view, run);
+
     if (members_find(&view->state->members, slot->node) == NULL ||
         !health_is_online(view->health, slot->node, view->now_ms)) {
         fail_task(view, run, slot, "the node is down");
+    } else if (job->kind == ROUTINE_LOAD &&
+               view->now_ms - slot->started_ms >
+                   (job->limits.batch_seconds + OVERDUE_SECONDS) * 1000) {
+        /* A node responds to polls even if the task's thread hangs, such as on a disk. */
+        fail_task(view, run, slot, "the task did not end in time");
     } else if (!slot->awaits_reply && view->now_ms >= slot->due_ms) {
         slot->awaits_reply = true;
         view->send(view->data, run, slot->node,
@@ -296,7 +305,8 @@ static void plan_routine(const struct job_view *view, struct job_run *run,
                    (struct msg_task){.slot = JOB_PROBE_SLOT,
                                      .cursor_count = job->cursor_count,
                                      .cursors = job->cursors,
-                                     .start = start});
+                                     .start = start,
+                                     .fixed_partitions = job->fixed_partitions});
     tasks = load_job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
     for (uint32_t slot = 0; slot < tasks; slot++) {
         struct job_cursor cursors[JOB_CURSORS_MAX];

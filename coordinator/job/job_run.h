@@ -15,6 +15,7 @@ enum { JOB_ATTEMPTS_MAX = 20, JOB_PROBE_SLOT = JOB_TASKS_MAX };
 struct job_slot {
     uint64_t task; /* 0 while idle */
     node_id node;
+    uint64_t started_ms;
     bool awaits_reply;
     uint32_t failures; /* in a row */
     uint64_t due_ms;   /* of the next request */

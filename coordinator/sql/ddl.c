@@ -320,6 +320,7 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
             ddl->kind = DDL_SHOW_CREATE_DATABASE;
             return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
         }
+        sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
         ddl->kind = DDL_SHOW_CREATE_TABLE;
         sql_lexer_expect(lexer, "TABLE");
         return parse_table_name(lexer, ddl);

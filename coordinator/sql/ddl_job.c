@@ -412,6 +412,7 @@ static int parse_load_filter(struct sql_lexer *lexer, struct ddl *ddl)
 
 int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    sql_lexer_reject(lexer, "SHOW LOAD", (const char *const[]){"WARNINGS", "PROFILE", NULL});
     ddl->kind = DDL_SHOW_JOBS;
     ddl->job.kind = BROKER_LOAD;
     ddl->full = true;

@@ -197,17 +197,21 @@ static int set_cursors(struct load_job *job, const char *partitions, const char 
                        struct tg_errmsg *msg)
 {
     const bool has_offsets = offsets != NULL;
+    bool listed[JOB_CURSORS_MAX] = {false};
 
     while (partitions != NULL && (offsets != NULL) == has_offsets) {
         struct job_cursor cursor = job->start;
         char item[ITEM_BYTES];
         uint64_t partition;
 
-        if (parse_number("kafka_partitions", take_item(&partitions, item), 0, INT32_MAX, &partition,
-                         msg) != 0 ||
+        if (parse_number("kafka_partitions", take_item(&partitions, item), 0, JOB_CURSORS_MAX - 1,
+                         &partition, msg) != 0 ||
             (has_offsets && parse_offset(job, take_item(&offsets, item), &cursor, msg) != 0))
             return TG_INVALID;
         cursor.partition = (int32_t)partition;
+        if (listed[partition])
+            return tg_fail(msg, TG_INVALID, "kafka_partitions lists %d twice", cursor.partition);
+        listed[partition] = true;
         if (!job->fixed_partitions && load_job_cursor(job, cursor.partition) == NULL)
             return tg_fail(msg, TG_INVALID, "the job has not found partition %d yet",
                            cursor.partition);
@@ -231,6 +235,11 @@ static int set_positions(const struct properties *given, struct load_job *job,
 
     start = start != NULL ? start : properties_get(given, "kafka_default_offsets");
     if (old_topic == NULL || (topic != NULL && strcmp(topic, old_topic) != 0)) {
+        /* The defaults would read the partitions of other jobs, and skip to their ends. */
+        if (job->fixed_partitions && (partitions == NULL || (offsets == NULL && start == NULL)))
+            return tg_fail(msg, TG_INVALID,
+                           "changing kafka_topic discards the job's kafka_partitions and "
+                           "kafka_offsets; give both again");
         job->cursor_count = 0;
         job->fixed_partitions = partitions != NULL;
     }

@@ -101,6 +101,9 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
     if (result->input_err == TG_DATA_QUALITY && result->first_error[0] != '\0')
         return tg_fail(msg, TG_DATA_QUALITY, "%s; first error: %s", result->message,
                        result->first_error);
+    /* Back-pressure acts before the input is read. This is a limit that the rows themselves exceed. */
+    if (result->input_err == TG_LIMIT)
+        return tg_fail(msg, TG_TOO_LARGE, "%s", result->message);
     return tg_fail(msg, result->input_err != 0 ? result->input_err : TG_TXN_ABORTED, "%s",
                    result->message);
 }

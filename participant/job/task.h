@@ -10,7 +10,7 @@ struct task {
     struct msg_task order;
     struct load_options options; /* from order.target.headers; the source may adjust them */
     struct msg_task_reply reply; /* owns what the source allocates in it */
-    atomic_bool stop;            /* set from any thread; the source must return within a second */
+    atomic_bool stop;            /* set from any thread; the source must return within seconds */
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
 
     /* Not for sources. */
@@ -27,6 +27,7 @@ struct task {
 struct task_source {
     /* Routine Load: allocates reply.batch.ranges, with one for every partition of the topic. `from` is
      * the resolved offset of its cursor in the order, or else of order.start. `to` is its end.
+     * With order.fixed_partitions, both are unspecified for a partition without a cursor.
      *
      * Broker Load: allocates reply.objects, with those that match order.target.paths. */
     int (*probe)(void *ctx, struct task *task, struct tg_errmsg *msg);

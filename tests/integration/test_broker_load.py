@@ -219,6 +219,14 @@ def test_failures_are_explained(c, s3):
         assert message in failure(c, s3, data("a", path))
 
 
+def test_rows_that_exceed_a_limit_are_not_retried(c, s3):
+    c.create_table("u", f"k INT, id BIGINT NOT NULL AUTO_INCREMENT({2**63 - 3})")
+    s3.objects["f"] = rows(range(9))
+    label = submit(c, s3, data("f", table="u", clauses="(k, v)"))
+    error = tide.wait_until("the task fails", lambda: show_load(c, label).get("ErrorMsg"))
+    assert "AUTO_INCREMENT" in error and "attempt" not in error
+
+
 def test_refused_statements(c):
     for target, properties, message in (
         (data("file:///etc/passwd"), "", "local files"),

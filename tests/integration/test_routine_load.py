@@ -71,6 +71,13 @@ def test_offset_out_of_range_pauses_the_job(cluster, broker):
     job.wait_keys([3, 4])
 
 
+def test_start_with_a_slow_broker_and_another_partition_offline(cluster, broker):
+    broker.produce("t", messages([1]))
+    broker.remove_leader("t", 1)
+    broker.delay_offset_lookups(1300)
+    start(cluster(), broker.address, "t", source={"kafka_partitions": 0}).wait_keys([1])
+
+
 def test_another_log_under_the_same_name_pauses_the_job(cluster, broker):
     c = cluster()
     broker.produce("t", messages([1, 2]))

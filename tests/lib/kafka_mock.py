@@ -10,6 +10,8 @@ import tide
 LIBRARY = ctypes.CDLL("librdkafka.so.1")
 PRODUCER = 0
 COPY_PAYLOAD = 2
+BROKER_ID = 1
+LIST_OFFSETS = 2
 
 
 class Handle(c_void_p):
@@ -41,6 +43,14 @@ class Broker:
 
     def create_topic(self, topic, partitions=1):
         assert call("mock_topic_create", self.mock, topic, partitions, 1) == 0
+
+    def remove_leader(self, topic, partition):
+        assert call("mock_partition_set_leader", self.mock, topic, partition, -1) == 0
+
+    def delay_offset_lookups(self, ms):
+        delay = (BROKER_ID, LIST_OFFSETS, c_size_t(1), 0, ms)
+        for _ in range(1000):
+            assert call("mock_broker_push_request_error_rtts", self.mock, *delay) == 0
 
     def produce(self, topic, values, partition=0):
         """The values are ASCII text or None."""

@@ -293,6 +293,16 @@ static void test_task_of_an_old_leader(void **state)
     assert_int_equal(versions(), 1);
 }
 
+static void test_hung_task_is_replaced(void **state)
+{
+    (void)state;
+    struct call *hung = start_routine(CREATE KAFKA(""));
+    fake_clock_advance_ms(&f.scene.clock, 3600 * 1000);
+    answer(hung, (struct msg_task_reply){.outcome = TASK_RUNNING});
+    expect("SHOW ROUTINE LOAD", "did not end in time");
+    assert_int_not_equal(take(TASK_LOAD)->node, hung->node);
+}
+
 static void test_statements_fence_tasks(void **state)
 {
     (void)state;
@@ -365,6 +375,8 @@ static void test_partitions_and_offsets(void **state)
     expect("SHOW ROUTINE LOAD", "{0:9,1:4}");
     sql(ALTER "FROM KAFKA ('kafka_topic' = 'y', 'kafka_partitions' = '1', 'kafka_offsets' = "
               "'OFFSET_END')");
+    expect(ALTER KAFKA(""), "give both again");
+    expect(ALTER KAFKA(", 'kafka_partitions' = '1'"), "give both again");
     sql("RESUME ROUTINE LOAD FOR j");
     probe(2);
     expect("SHOW ROUTINE LOAD", "{1:OFFSET_ZERO}");
@@ -580,6 +592,10 @@ static void test_invalid_statements(void **state)
     expect("CREATE ROUTINE LOAD j ON u" KAFKA(""), "Unknown table 'u'");
     expect("LOAD LABEL l (DATA INFILE ('http://h/a') INTO TABLE t FORMAT AS 'orc')",
            "format 'orc' is not supported");
+    expect(CREATE KAFKA(", 'kafka_partitions' = '0,1,1'"), "lists 1 twice");
+    expect(CREATE KAFKA(", 'kafka_partitions' = '1024'"), "from 0 to 1023");
+    expect("SHOW CREATE ROUTINE LOAD FOR j", "ROUTINE LOAD is not supported");
+    expect("SHOW LOAD WARNINGS", "WARNINGS is not supported");
     expect(LOAD " WITH HDFS ()", "HDFS is not supported");
     expect("CANCEL LOAD WHERE LABEL = ''", "expected a job name");
 }
@@ -607,6 +623,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_offsets_move_only_with_a_commit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_task_of_an_old_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_hung_task_is_replaced, setup, teardown),
         cmocka_unit_test_setup_teardown(test_statements_fence_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_limits_span_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
