@@ -158,6 +158,9 @@ static int parse(const struct cli_usage *usage, int argc, char **argv,
                                                               : "--db and --table are required");
     if (keys == NULL && args.count > 0)
         return cli_usage_error(usage, "unexpected argument '%s'", args.items[0]);
+    if (args.count > STRING_LIST_MAX)
+        return cli_usage_error(usage, "more than %d key values; give one for each key column",
+                               STRING_LIST_MAX);
     for (size_t i = 0; i < args.count && keys != NULL; i++)
         keys->items[keys->count++] = args.items[i];
     return CLI_OK;

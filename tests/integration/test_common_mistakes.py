@@ -50,3 +50,12 @@ def test_json_keys_are_case_sensitive(c):
 )
 def test_sql_hints(c, statement, hint):
     assert hint in c.sql(statement, "d", fails=True)
+
+
+def tool(c, command, status=0):
+    return tide.run("tidegate", *command.split(), "--url", c.address(), status=status)
+
+
+@pytest.mark.parametrize("command", ["get", "history"])
+def test_many_keys_instead_of_one(c, command):
+    assert "one for each key column" in tool(c, f"{command} -D d -t t" + " 1" * 65, status=2)
