@@ -6,7 +6,7 @@
 #include "client/cli/cli_flags.h"
 #include "client/client.h"
 
-enum { CLI_TIMEOUT_S_MAX = 259200, CLI_PASSWORD_BYTES = 256 };
+enum { CLI_TIMEOUT_S_MAX = 259200, CLI_PASSWORD_BYTES = 256, CLI_DB_BYTES = 256 };
 
 struct cli_connect {
     const char *url;
@@ -17,6 +17,7 @@ struct cli_connect {
     bool ask_password;
     uint64_t timeout_s;
     const char *ca_file;
+    char db_storage[CLI_DB_BYTES]; /* for cli_take_table */
 };
 
 #define CLI_CONNECT_INIT          \
@@ -60,6 +61,11 @@ struct cli_condition {
         "if-unchanged-since", 0, CLI_TEXT, &(condition).since, 0, "N",       \
             "commit only if no later version changed the partitions written" \
     }
+
+/* Unless --db or --table was given, moves a DB.TABLE at `index` from args to connect->db and *table.
+ * Returns whether both are now known. */
+bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *connect,
+                    const char **table);
 
 /* Appends a header line; nothing if value is NULL. */
 void cli_header(struct buf *out, const char *name, const char *value);

@@ -168,13 +168,13 @@ int cli_diff(int argc, char **argv)
                      .color = isatty(STDOUT_FILENO) && getenv("NO_COLOR") == NULL};
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(d.connect),
-        {"table", 't', CLI_TEXT, &d.table, 0, "NAME", "table"},
+        {"table", 't', CLI_TEXT, &d.table, 0, "NAME", "with --db, instead of DB.TABLE"},
         {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
         {"where", 0, CLI_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
         {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
         {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};
     const struct cli_usage usage = {
-        "tidegate diff --db NAME --table NAME [FLAGS] FROM [TO]",
+        "tidegate diff DB.TABLE [FLAGS] FROM [TO]",
         "Prints the rows that only FROM has (-) and that only TO has (+), in key order.\n"
         "Each is a version, a time or a savepoint. TO defaults to the latest version.",
         flags, sizeof flags / sizeof flags[0]};
@@ -184,8 +184,8 @@ int cli_diff(int argc, char **argv)
 
     if (rc != CLI_OK)
         return rc;
-    if (d.connect.db[0] == '\0' || d.table == NULL || args.count < 1 || args.count > 2)
-        return cli_usage_error(&usage, "--db, --table and one or two versions are required");
+    if (!cli_take_table(&args, 0, &d.connect, &d.table) || args.count < 1 || args.count > 2)
+        return cli_usage_error(&usage, "DB.TABLE and one or two versions are required");
     rc = cli_connect(&d.connect, &client);
     if (rc != CLI_OK)
         return rc;

@@ -35,7 +35,7 @@ struct read_flags {
 
 #define READ_FLAGS(read)                                                                          \
     CLI_CONNECT_TABLE((read).connect),                                                            \
-        {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "table"},                              \
+        {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "with --db, instead of DB.TABLE"},     \
         {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
         {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},            \
         {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},  \
@@ -145,17 +145,19 @@ static int run(const struct read_flags *flags, const char *route, const char *fr
     return more && read.limit == NULL ? CLI_FAILED : rc;
 }
 
-static int parse(const struct cli_usage *usage, int argc, char **argv,
-                 const struct read_flags *read, struct string_list *keys)
+static int parse(const struct cli_usage *usage, int argc, char **argv, struct read_flags *read,
+                 struct string_list *keys)
 {
     struct cli_args args;
     int rc = cli_flags_parse(usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
+    cli_take_table(&args, 0, &read->connect, &read->table);
     if (read->connect.db[0] == '\0' || (read->table == NULL && !read->table_is_optional))
-        return cli_usage_error(usage, read->table_is_optional ? "--db is required"
-                                                              : "--db and --table are required");
+        return cli_usage_error(usage, read->table_is_optional
+                                          ? "DB.TABLE or --db is required"
+                                          : "expected either DB.TABLE, or --db and --table");
     if (keys == NULL && args.count > 0)
         return cli_usage_error(usage, "unexpected argument '%s'", args.items[0]);
     if (args.count > STRING_LIST_MAX)
@@ -170,9 +172,8 @@ int cli_scan(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
     const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read)};
-    const struct cli_usage usage = {"tidegate scan --db NAME --table NAME [FLAGS]",
-                                    "Prints all rows of a table.", flags,
-                                    sizeof flags / sizeof flags[0]};
+    const struct cli_usage usage = {"tidegate scan DB.TABLE [FLAGS]", "Prints all rows of a table.",
+                                    flags, sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
 
     return rc != CLI_OK ? rc : run(&read, "_scan", "from");
@@ -182,7 +183,7 @@ int cli_get(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
     const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read)};
-    const struct cli_usage usage = {"tidegate get --db NAME --table NAME [FLAGS] KEY…",
+    const struct cli_usage usage = {"tidegate get DB.TABLE [FLAGS] KEY…",
                                     "Prints one row; KEY is the value of each key column.", flags,
                                     sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, &read.from);
@@ -200,7 +201,7 @@ int cli_range(int argc, char **argv)
         POINT_FLAGS(read),
         {"from", 0, CLI_LIST, &read.from, 0, "KEY", "inclusive lower bound; repeat per key column"},
         {"to", 0, CLI_LIST, &read.to, 0, "KEY", "exclusive upper bound; repeat per key column"}};
-    const struct cli_usage usage = {"tidegate range --db NAME --table NAME --from KEY --to KEY",
+    const struct cli_usage usage = {"tidegate range DB.TABLE --from KEY --to KEY",
                                     "Prints the rows in a key range, in key order.", flags,
                                     sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
@@ -212,7 +213,7 @@ int cli_history(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
     const struct cli_flag flags[] = {READ_FLAGS(read), FEED_FLAGS(read)};
-    const struct cli_usage usage = {"tidegate history --db NAME --table NAME [FLAGS] KEY…",
+    const struct cli_usage usage = {"tidegate history DB.TABLE [FLAGS] KEY…",
                                     "Prints every retained version of a row, oldest first.", flags,
                                     sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, &read.from);
@@ -231,7 +232,7 @@ int cli_changes(int argc, char **argv)
         {"mode", 'm', CLI_TEXT, &read.mode, 0, "MODE", "log (default), cdc, net or keys"},
         {"wait-ms", 0, CLI_TEXT, &read.wait_ms, 0, "MS", "time to wait for new changes"}};
     const struct cli_usage usage = {
-        "tidegate changes --db NAME [--table NAME] [FLAGS]",
+        "tidegate changes {DB.TABLE | --db NAME} [FLAGS]",
         "Prints the changes of a table or database in (--after, --until].", flags,
         sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);

@@ -18,9 +18,9 @@ struct request {
     void (*print)(const struct json_value *data);
 };
 
-#define TABLE_FLAGS(request)                                                           \
-    {"table", 't', CLI_TEXT, &(request).table, 0, "NAME", "table"},                    \
-        {"json", 0, CLI_BOOL, &(request).json, 0, NULL, "print the response as JSON"}, \
+#define TABLE_FLAGS(request)                                                                 \
+    {"table", 't', CLI_TEXT, &(request).table, 0, "NAME", "with --db, instead of DB.TABLE"}, \
+        {"json", 0, CLI_BOOL, &(request).json, 0, NULL, "print the response as JSON"},       \
         CLI_CONNECT_TABLE((request).connect)
 
 static const char WAIT_HELP[] = "time to wait for completion (default and maximum 20000)";
@@ -173,12 +173,12 @@ static int run(const struct cli_usage *usage, int argc, char **argv, struct requ
 
     if (rc != CLI_OK)
         return rc;
-    if (request->connect.db[0] == '\0' || request->table == NULL)
-        return cli_usage_error(usage, "--db and --table are required");
+    if (!cli_take_table(&args, request->method == NULL ? 1 : 0, &request->connect, &request->table))
+        return cli_usage_error(usage, "expected either DB.TABLE, or --db and --table");
     if (request->method != NULL && args.count > 0)
         return cli_usage_error(usage, "unexpected argument '%s'", args.items[0]);
     if (request->method == NULL && !parse_action(&args, request))
-        return cli_usage_error(usage, "expected create NAME, drop NAME or list");
+        return cli_usage_error(usage, "expected create or drop with a NAME, or list");
     rc = cli_connect(&request->connect, &client);
     if (rc != CLI_OK)
         return rc;
@@ -194,7 +194,7 @@ int cli_compact(int argc, char **argv)
     const struct cli_flag flags[] = {{"wait-ms", 0, CLI_TEXT, &request.wait_ms, 0, "MS", WAIT_HELP},
                                      TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate compact --db NAME --table NAME",
+        "tidegate compact DB.TABLE",
         "Flushes and merges the table on every replica now. The results of reads do not change.",
         flags, sizeof flags / sizeof flags[0]};
 
@@ -211,7 +211,7 @@ int cli_recluster(int argc, char **argv)
         {"wait-ms", 0, CLI_TEXT, &request.wait_ms, 0, "MS", WAIT_HELP},
         TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate recluster --db NAME --table NAME [--partition NAME] [--buckets N]",
+        "tidegate recluster DB.TABLE [--partition NAME] [--buckets N]",
         "Rewrites the table into fully sorted runs, including its bulk loads. With --buckets it\n"
         "creates a version with the same rows, and fails if a load writes the partition meanwhile.",
         flags, sizeof flags / sizeof flags[0]};
@@ -230,7 +230,7 @@ int cli_clean(int argc, char **argv)
         {"wait-ms", 0, CLI_TEXT, &request.wait_ms, 0, "MS", WAIT_HELP},
         TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate clean --db NAME --table NAME [--keep N] [--dry-run]",
+        "tidegate clean DB.TABLE [--keep N] [--dry-run]",
         "Permanently deletes old versions, except those that savepoints, holds and running reads\n"
         "need. Lists what keeps the remaining ones.",
         flags, sizeof flags / sizeof flags[0]};
@@ -252,7 +252,7 @@ int cli_restore(int argc, char **argv)
          "even if precommitted transactions can then no longer commit"},
         TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate restore --db NAME --table NAME --version N | --savepoint NAME | --as-of TIME",
+        "tidegate restore DB.TABLE --version N | --savepoint NAME | --as-of TIME",
         "Commits a new version with the rows, partitions and columns of an earlier one. Nothing "
         "is\n"
         "deleted, so another restore undoes it.",
@@ -268,7 +268,7 @@ int cli_savepoint(int argc, char **argv)
         {"version", 0, CLI_TEXT, &request.version, 0, "N", "version to keep (default: the latest)"},
         TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate savepoint create NAME | drop NAME | list  --db NAME --table NAME",
+        "tidegate savepoint create|drop|list DB.TABLE [NAME]",
         "A savepoint keeps one version readable until it is dropped. Read it with --savepoint.",
         flags, sizeof flags / sizeof flags[0]};
 
@@ -284,7 +284,7 @@ int cli_hold(int argc, char **argv)
         {"ttl", 0, CLI_TEXT, &request.ttl, 0, "SECONDS", "time until it expires (default 86400)"},
         TABLE_FLAGS(request)};
     const struct cli_usage usage = {
-        "tidegate hold create NAME | drop NAME | list  --db NAME --table NAME",
+        "tidegate hold create|drop|list DB.TABLE [NAME]",
         "A hold keeps a version and all later changes for a consumer of the change feed. Creating\n"
         "it again renews it; the version and TTL then default to their current values.",
         flags, sizeof flags / sizeof flags[0]};

@@ -113,7 +113,7 @@ int cli_timeline(int argc, char **argv)
         {"state", 0, CLI_TEXT, &list.state, 0, "NAME", "requested, inflight or completed"},
         {"verbose", 0, CLI_BOOL, &list.verbose, 0, NULL, "all details, as in tidegate show"},
         {"json", 0, CLI_BOOL, &list.json, 0, NULL, "print JSON lines"}};
-    const struct cli_usage usage = {"tidegate timeline --db NAME [--table NAME] [FLAGS]",
+    const struct cli_usage usage = {"tidegate timeline {DB.TABLE | --db NAME} [FLAGS]",
                                     "Prints the timeline of a table or database, newest first.",
                                     flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
@@ -121,9 +121,9 @@ int cli_timeline(int argc, char **argv)
 
     if (rc != CLI_OK)
         return rc;
+    cli_take_table(&args, 0, &list.connect, &list.table);
     if (list.connect.db[0] == '\0' || args.count > 0)
-        return cli_usage_error(&usage,
-                               "--db is required, and positional arguments are not allowed");
+        return cli_usage_error(&usage, "expected either DB.TABLE or --db");
     if (list.limit == 0)
         list.limit = UINT64_MAX;
     rc = run(&list);
@@ -140,10 +140,10 @@ int cli_show(int argc, char **argv)
     struct listing list = {.connect = CLI_CONNECT_INIT, .limit = 1, .verbose = true};
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(list.connect),
-        {"table", 't', CLI_TEXT, &list.table, 0, "NAME", "table"},
+        {"table", 't', CLI_TEXT, &list.table, 0, "NAME", "with --db, instead of DB.TABLE"},
         {"json", 0, CLI_BOOL, &list.json, 0, NULL, "print the instant as JSON"}};
     const struct cli_usage usage = {
-        "tidegate show --db NAME --table NAME [VERSION]",
+        "tidegate show DB.TABLE [VERSION]",
         "Prints the commit that created a version (default: the latest), even if it has expired.",
         flags, sizeof flags / sizeof flags[0]};
     char latest[NUMBER_BYTES];
@@ -153,8 +153,8 @@ int cli_show(int argc, char **argv)
 
     if (rc != CLI_OK)
         return rc;
-    if (list.connect.db[0] == '\0' || list.table == NULL || args.count > 1)
-        return cli_usage_error(&usage, "expected --db, --table and at most one VERSION");
+    if (!cli_take_table(&args, 0, &list.connect, &list.table) || args.count > 1)
+        return cli_usage_error(&usage, "expected DB.TABLE and at most one VERSION");
     if (args.count == 0) {
         /* Prints nothing and reads no history. */
         struct listing probe = {.connect = list.connect, .table = list.table, .state = "REQUESTED"};

@@ -59,3 +59,15 @@ def tool(c, command, status=0):
 @pytest.mark.parametrize("command", ["get", "history"])
 def test_many_keys_instead_of_one(c, command):
     assert "one for each key column" in tool(c, f"{command} -D d -t t" + " 1" * 65, status=2)
+
+
+def test_commands_name_a_table_as_load_does(c):
+    c.sql("CREATE TABLE d.named (k DECIMAL(2,1)) UNIQUE KEY(k)")
+    c.load_ok("named", b"1.5\n")
+    for command in "scan {}", "get {} 1.5", "diff {} 0 1", "changes {}", "show {} 1":
+        assert tool(c, command.format("d.named")) == tool(c, command.format("-D d -t named")) != ""
+    assert "deltacommit" in tool(c, "timeline d.named")
+    assert "audit: version 1" in tool(c, "savepoint create d.named audit")
+    for name in "", "named", "d.", ".named", "d" * 256 + ".t", "d.named -D e", "d.named -t t":
+        assert "expected either DB.TABLE" in tool(c, f"restore {name} --version 0", status=2)
+    assert "version 2 restores version 0" in tool(c, "restore d.named --version 0")
