@@ -546,6 +546,8 @@ int client_download(struct client *client, const char *target, client_sink *sink
 
 /* Doris error messages have the form "errCode = 2, detailMessage = TEXT". */
 #define DETAIL "detailMessage = "
+/* What a TLS port responds to plain HTTP. */
+#define NEEDS_TLS "this port requires TLS"
 
 int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
 {
@@ -577,6 +579,11 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
         return tg_fail(msg, TG_UNSUPPORTED,
                        "unknown route (HTTP status 404); this command needs a coordinator's HTTP "
                        "address, not a participant's");
+    if (!is_json && reply->body.len > 0 &&
+        memmem(reply->body.data, reply->body.len, NEEDS_TLS, sizeof NEEDS_TLS - 1) != NULL)
+        return tg_fail(msg, TG_REFUSED,
+                       "the cluster requires TLS; give its CA with --ca-file or TIDEGATE_CA_FILE, "
+                       "or use https:// if the system trusts it");
     if (!is_json)
         return tg_fail(msg, TG_CORRUPT, "unexpected non-JSON response with HTTP status %d: %.*s",
                        reply->status, (int)(reply->body.len < 200 ? reply->body.len : 200),

@@ -95,7 +95,10 @@ static int create_staging(struct restore *r)
         return err;
     r->participants = json_value_count(json_value_get(s->data, "backends"));
     buf_printf(&r->sql, "CREATE DATABASE IF NOT EXISTS %s", r->staging);
-    return backup_session_sql(s, &r->sql);
+    err = backup_session_sql(s, &r->sql);
+    return err == TG_REFUSED
+               ? tg_wrap(s->msg, err, "could not start the restore (which needs ADMIN_PRIV)")
+               : err;
 }
 
 /* ---- Tables ---- */

@@ -190,6 +190,8 @@ static void print_nodes(const struct cluster *cluster)
             printf("  mysql 127.0.0.1:%u", node->mysql_port);
         putchar('\n');
     }
+    if (cluster->nodes[0].http_port != CLUSTER_HTTP_PORT)
+        printf("To connect: export TIDEGATE_URL=127.0.0.1:%u\n", cluster->nodes[0].http_port);
     if (ca_file != NULL)
         printf("To connect: export TIDEGATE_CA_FILE=%s\n", ca_file);
 }

@@ -48,10 +48,10 @@ int survey_add_field(struct survey *s, struct slice name)
     if (target < 0 && s->table->inferred && (target = column_list_add(s->table, name, s->msg)) < 0)
         return target;
     if (target < 0 && !s->options->ignore_unknown)
-        return tg_fail(
-            s->msg, TG_INVALID,
-            "the table has no column \"%s\"; add it with ALTER TABLE, or use --ignore-unknown",
-            s->fields.names[field]);
+        return tg_fail(s->msg, TG_INVALID,
+                       "the table has no column \"%s\"; add it with ALTER TABLE, map the fields "
+                       "with --columns, or use --ignore-unknown",
+                       s->fields.names[field]);
     s->targets[field] = target;
     return field;
 }

@@ -271,6 +271,15 @@ static const char *hint_for(const char *feature)
         {"TIMESTAMP", "; use DATETIME"},
         {"TIMESTAMPTZ", "; use DATETIME"},
         {"PRIMARY KEY", "; use UNIQUE KEY(...) after the column list"},
+        {"LIKE", "; edit the output of SHOW CREATE TABLE"},
+        {"DATA", "; use `tidegate load`"},
+        {"BACKUP", "; use `tidegate backup create`"},
+        {"SNAPSHOT", "; use `tidegate backup restore`"},
+        {"SYSTEM", "; use `tidegate node` or `tidegate coordinator`"},
+        {"ALTER TABLE", "; a schema change is complete when its statement returns"},
+        {"STREAM LOAD", "; use SHOW TRANSACTION or SHOW TIMELINE"},
+        {"USERS", "; use SHOW ALL GRANTS"},
+        {"ROLE", "; grant privileges to each user"},
         {"UPDATE", "; INSERT the new rows into a UNIQUE table"}};
 
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)

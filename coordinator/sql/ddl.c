@@ -115,8 +115,12 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
         parse_if(lexer, ddl, true);
         return parse_new_database(lexer, ddl->db);
     }
+    sql_lexer_reject(lexer, "CREATE",
+                     (const char *const[]){"ROLE", "VIEW", "MATERIALIZED VIEW", NULL});
     if (!sql_lexer_take(lexer, "TABLE"))
-        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "DATABASE or TABLE");
+        return lexer->err != 0
+                   ? lexer->err
+                   : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX, USER or ROUTINE LOAD");
     ddl->kind = DDL_CREATE_TABLE;
     parse_if(lexer, ddl, true);
     parse_table_name(lexer, ddl);
@@ -164,6 +168,7 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_take(lexer, "TO");
         return parse_new_database(lexer, ddl->new_name);
     }
+    sql_lexer_reject(lexer, "ALTER", (const char *const[]){"SYSTEM", NULL});
     ddl->kind = DDL_ALTER_TABLE;
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
@@ -188,7 +193,8 @@ static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
     bool database = sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
 
     if (!database && !sql_lexer_take(lexer, "TABLE"))
-        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "DATABASE or TABLE");
+        return lexer->err != 0 ? lexer->err
+                               : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
     ddl->kind = database ? DDL_DROP_DATABASE : DDL_DROP_TABLE;
     parse_if(lexer, ddl, false);
     if (database)
@@ -279,6 +285,8 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
                  {"FRONTENDS", DDL_SHOW_FRONTENDS},
                  {"WARNINGS", DDL_SHOW_WARNINGS}};
 
+    sql_lexer_reject(lexer, "SHOW",
+                     (const char *const[]){"ALTER TABLE", "STREAM LOAD", "USERS", NULL});
     for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++)
         if (sql_lexer_take(lexer, plain[i].word)) {
             ddl->kind = plain[i].kind;
@@ -364,7 +372,8 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
             return ddl_job_parse_control(lexer, state, ddl);
     if (sql_lexer_take(lexer, "LOAD"))
         return ddl_job_parse_load(lexer, ddl);
-    sql_lexer_reject(lexer, "the statement", (const char *const[]){"UPDATE", NULL});
+    sql_lexer_reject(lexer, "the statement",
+                     (const char *const[]){"UPDATE", "EXPLAIN", "BACKUP", NULL});
     if (sql_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
     if (sql_lexer_take(lexer, "ALTER"))
@@ -382,6 +391,10 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         ddl->kind = DDL_TRUNCATE_PARTITIONS;
         return ddl_partition_parse_names(lexer, ddl);
     }
+    if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is in query_command.c */
+        sql_lexer_reject(lexer, "RESTORE", (const char *const[]){"SNAPSHOT", NULL});
+        return sql_lexer_fail(lexer, "TABLE");
+    }
     if (sql_lexer_take(lexer, "GRANT"))
         return ddl_user_parse(lexer, USER_GRANT, ddl);
     if (sql_lexer_take(lexer, "REVOKE"))
@@ -394,9 +407,8 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         ddl->kind = DDL_DESCRIBE;
         return parse_table_name(lexer, ddl);
     }
-    return lexer->err != 0
-               ? lexer->err
-               : sql_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
+    return lexer->err != 0 ? lexer->err
+                           : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
 }
 
 int ddl_parse_end(struct sql_lexer *lexer)

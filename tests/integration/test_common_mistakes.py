@@ -46,6 +46,16 @@ def test_json_keys_are_case_sensitive(c):
         ("CREATE TABLE x (k INT) PRIMARY KEY (k)", "use UNIQUE KEY"),
         ("select * from t, t", "DuckDB or Spark"),
         ("UPDATE t SET v = 1", "INSERT the new rows"),
+        ("CREATE TABLE x LIKE t", "SHOW CREATE TABLE"),
+        ("LOAD DATA INFILE 'f' INTO TABLE t", "tidegate load"),
+        ("BACKUP SNAPSHOT d.s TO r", "tidegate backup create"),
+        ("RESTORE SNAPSHOT d.s FROM r", "tidegate backup restore"),
+        ("RESTORE t TO VERSION 1", "expected TABLE"),
+        ("ALTER SYSTEM ADD BACKEND 'a:1'", "tidegate node"),
+        ("SHOW ALTER TABLE COLUMN", "is complete when"),
+        ("SHOW STREAM LOAD", "use SHOW TRANSACTION"),
+        ("SHOW USERS", "SHOW ALL GRANTS"),
+        ("CREATE ROLE r", "to each user"),
     ],
 )
 def test_sql_hints(c, statement, hint):
@@ -71,3 +81,13 @@ def test_commands_name_a_table_as_load_does(c):
     for name in "", "named", "d.", ".named", "d" * 256 + ".t", "d.named -D e", "d.named -t t":
         assert "expected either DB.TABLE" in tool(c, f"restore {name} --version 0", status=2)
     assert "version 2 restores version 0" in tool(c, "restore d.named --version 0")
+
+
+def test_cluster_on_other_ports_says_how_to_connect(c):
+    assert f"export TIDEGATE_URL={c.address()}\n" in c.tool("start")
+
+
+def test_restoring_a_backup_as_a_limited_user(c, tmp_path):
+    c.sql("CREATE USER ann IDENTIFIED BY 'secret'")
+    tool(c, f"backup create -D d {tmp_path}")
+    assert "ADMIN_PRIV" in tool(c, f"backup restore -D e {tmp_path} -u ann -p secret", status=1)

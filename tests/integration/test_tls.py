@@ -102,7 +102,7 @@ def test_clients(cluster):
     tool(c.address(), "load", "--ca-file", ca, "-t", "t", Path(c.top, "rows"))
     count = "sql", "SELECT count(*) FROM t"
     assert "1001" in tool(c.address(), *count, env={"TIDEGATE_CA_FILE": ca})
-    assert "use https://" in tool(c.address(), *count, status=1)
+    assert "give its CA with --ca-file" in tool(c.address(), *count, status=1)
     assert "check --ca-file" in tool(f"https://{c.address()}", *count, status=1)
 
 

@@ -181,7 +181,8 @@ static void test_create_and_drop(void **state)
 static void test_syntax_error_position(void **state)
 {
     expect_error(*state, QUERY_STATEMENT, "", "", "CREATE TABEL x", TG_SYNTAX,
-                 "line 1, column 8: expected DATABASE or TABLE, found 'TABEL'");
+                 "line 1, column 8: expected DATABASE, TABLE, INDEX, USER or ROUTINE LOAD, "
+                 "found 'TABEL'");
 }
 
 static void test_default_replication(void **state)

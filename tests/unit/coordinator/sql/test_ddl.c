@@ -117,10 +117,10 @@ static void test_error_positions(void **state)
         const char *message;
     } cases[] = {
         {"", TG_SYNTAX,
-         "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, "
+         "line 1, column 1: expected a statement such as SELECT, CREATE or SHOW, "
          "found the end of the statement"},
         {"MERGE 1", TG_SYNTAX,
-         "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, found "
+         "line 1, column 1: expected a statement such as SELECT, CREATE or SHOW, found "
          "'MERGE'"},
         {"CREATE TABLE t (a INT,\n b WRONG) DISTRIBUTED BY HASH(a)", TG_SYNTAX,
          "line 2, column 4: expected a column type, found 'WRONG'"},
