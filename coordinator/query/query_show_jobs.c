@@ -381,7 +381,8 @@ int query_print_jobs(const struct query_call *call, struct json_writer *out, str
         if (query_selects_job(call, job, PRIV_ALL))
             rows[count++] = row_of(call, job);
     }
-    qsort(rows, count, sizeof *rows, compare_rows);
+    if (count > 0)
+        qsort(rows, count, sizeof *rows, compare_rows);
     if (ddl->kind == DDL_SHOW_TASKS) {
         print = print_tasks;
         query_result_begin(out, QUERY_COLUMNS(task_columns));

@@ -9,16 +9,15 @@
 
 void feed_token_print(const struct feed_token *token, char out[FEED_TOKEN_BYTES])
 {
-    const char *end = out + FEED_TOKEN_BYTES;
+    size_t len = (size_t)snprintf(out, FEED_TOKEN_BYTES, "%d.%" PRIu64 ".%" PRIu64,
+                                  (int)token->kind, token->id, token->after);
 
-    out += snprintf(out, FEED_TOKEN_BYTES, "%d.%" PRIu64 ".%" PRIu64, (int)token->kind, token->id,
-                    token->after);
     if (token->kind == TOKEN_ROWS)
-        out += snprintf(out, (size_t)(end - out), ".%" PRIu64, token->skip);
+        len += (size_t)snprintf(out + len, FEED_TOKEN_BYTES - len, ".%" PRIu64, token->skip);
     if (token->kind == TOKEN_KEY)
-        out += snprintf(out, (size_t)(end - out), ".%" PRIu64 ".", token->until);
+        len += (size_t)snprintf(out + len, FEED_TOKEN_BYTES - len, ".%" PRIu64 ".", token->until);
     for (uint32_t i = 0; i < token->key_len; i++)
-        out += snprintf(out, (size_t)(end - out), "%02x", token->key[i]);
+        len += (size_t)snprintf(out + len, FEED_TOKEN_BYTES - len, "%02x", token->key[i]);
 }
 
 static uint64_t take_number(const char **at)

@@ -227,7 +227,7 @@ static void report(struct write *w, const struct load_result *result, struct msg
 static void load(struct write *w, struct msg_sql_reply *reply)
 {
     const struct msg_read_point_reply *point = &w->table.snapshot.point;
-    struct load_options options;
+    struct load_options options = {0};
     const struct load_request request = {.db = w->statement->tables[0].db,
                                          .table = w->statement->tables[0].table,
                                          .user = w->ctx->session->user,
