@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Short runs of the rigs behind `make sweep`, `make powercut` and `make chaos`."""
 
+import re
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
+import shim
 import tide
 
 SWEEPS = {
@@ -28,6 +31,23 @@ def run_rig(command):
 @pytest.mark.parametrize("name", SWEEPS)
 def test_sweep(name):
     run_rig(f"sweep/{SWEEPS[name]}")
+
+
+@pytest.mark.unsanitized
+def test_openssl_allocates_through_our_hooks(cluster):
+    """It crashes after some failed allocations, which a short sweep would only sometimes pick."""
+    c = cluster()
+    recorder = shim.Shim(c.top)
+    for node in c.nodes():
+        node.stop()
+        recorder.arm(shim.COUNT, ["alloc"], record=True)
+        node.start(recorder.env)
+        maps = Path(f"/proc/{node.pid}/maps").read_text()
+        code = re.search(r"^(\w+)-(\w+) r-x.*/libcrypto\.", maps, re.M)
+        callers = {caller for _, _, caller in recorder.sites().values()}
+        assert callers and not any(int(code[1], 16) <= at < int(code[2], 16) for at in callers), (
+            node
+        )
 
 
 @pytest.mark.privileged
