@@ -87,7 +87,9 @@ def enter(page, name, text):
 
 
 def sees(page, text):
+    """Also waits for the rest of the page, since leaving it would break off its responses."""
     expect(page.locator("body")).to_contain_text(text)
+    expect(page.locator(".leaving, [aria-busy]")).to_have_count(0)
 
 
 def refresh_until(page, what, condition=None):
@@ -258,6 +260,7 @@ def test_abort_a_stuck_transaction(c, console):
 
 def test_empty_pages_and_an_outage(c, console):
     page = console(c, "/")
+    sees(page, "All live")
     for fragment, text in {
         "transactions": "No open transactions",
         "jobs": "No Routine Loads",

@@ -197,10 +197,11 @@ def test_file_that_changes(tool):
 
 def test_read_moves_on_from_a_frozen_coordinator(cluster):
     c = cluster(3, 1)
-    frozen, leader = c.follower(), c.leader()
+    frozen = c.follower()
+    other = next(node for node in c.coordinators if node is not frozen)
     frozen.signal(signal.SIGSTOP)
     try:
-        tide.run("tidegate", "node", "list", "--wait=5", f"--url={frozen.http},{leader.http}")
+        tide.run("tidegate", "node", "list", "--wait=5", f"--url={frozen.http},{other.http}")
     finally:
         frozen.signal(signal.SIGCONT)
 

@@ -26,7 +26,7 @@ def test_alerts_have_tests_and_runbook_entries():
 
 
 def test_metrics_follow_the_cluster(cluster):
-    c = cluster(1, 3, coordinator=["participant_lease_ms=2000"])
+    c = cluster(1, 3)
     leader, (first, second, third) = c.leader(), c.participants
     assert first.metric('tidegate_loads_total{status="fail"}') == 0
     c.sql("CREATE DATABASE d")

@@ -49,7 +49,7 @@ def test_requests_loads_and_reads(cluster):
         response = call(c, "PUT", LOAD, data=MEGABYTE, headers={"label": "once"})
         assert response.json()["Status"] == status
     for method, route in [
-        ("GET", "t/_scan?format=csv"),
+        ("GET", "t/_scan?format=csv&order=key"),  # compaction may change any other order
         ("HEAD", "t/_scan"),
         ("GET", "t/_get?key=2"),
         ("GET", "t/_changes?after=0&limit=3"),

@@ -457,7 +457,7 @@ class History(Model):
 def test_history_matches_model(cluster, kind):
     expiry = [*tide.AGGRESSIVE_EXPIRY, "clean_interval_ms=50", "timeline_summary_s=1"]
     c = cluster(3, 3, expiry, [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
-    history = History(c, kind, tide.seeded_random())
+    history = History(c, kind, tide.seeded_random(fixed=1 + list(TABLES).index(kind)))
     for _ in range(tide.scale(1, 1, 6)):
         history.run_round()
     history.finish()

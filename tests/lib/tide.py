@@ -99,8 +99,9 @@ def scale(short, default, full):
     return full if FULL else short if SHORT else default
 
 
-def seeded_random():
-    seed = int(os.environ.get("SEED", random.randrange(1 << 31)))
+def seeded_random(fixed=None):
+    """A `fixed` seed applies unless SEED or TIDEGATE_TEST_FULL is set."""
+    seed = int(os.environ.get("SEED", random.randrange(1 << 31) if FULL or not fixed else fixed))
     print(f"SEED={seed}", flush=True)
     return random.Random(seed)
 

@@ -141,4 +141,5 @@ def test_deployment_guide(machines):
     load = "echo 3,milk | tidegate load --url tide4:8040 -D shop -t orders -s , -l last -"
     wait_for("Success|FINISHED", load)
     scan = curl.replace("gateway", "tide4:8040") + "/shop/orders/_scan?format=csv"
+    wait_for("3,milk", scan)  # after the election, tide4 must renew its lease on the users
     assert sorted(machines.type(scan).split()) == ["1,tea", "2,bread", "3,milk"]
