@@ -146,7 +146,7 @@ int main(int argc, char **argv)
 
     if (argc < 2)
         bench_die(
-            "usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory]");
+            "usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory] [ROUNDS]");
     bench_cluster_read(argv[1], &cluster);
     size_t bytes = (argc > 2 ? strtoull(argv[2], NULL, 10) : 200) * 1000000;
     const char *list = argc > 3 ? argv[3] : "bare,csv1,expr1,csv3,json1";
@@ -162,7 +162,8 @@ int main(int argc, char **argv)
         {"json1", &json, "json", json_rows, 1, 1, BUCKETS, ""},
         {"memory", &csv, "csv", csv_rows, MEMORY_TIMES, 1, 1, ""},
     };
-    for (unsigned round = 1; round <= ROUNDS; round++) {
+    unsigned long rounds = argc > 4 ? strtoul(argv[4], NULL, 10) : ROUNDS;
+    for (unsigned round = 1; round <= rounds; round++) {
         if (wanted(list, "bare"))
             bare_loop(&csv, argv[1]);
         for (size_t i = 0; i < sizeof jobs / sizeof jobs[0]; i++)
