@@ -145,8 +145,8 @@ int main(int argc, char **argv)
     uint64_t json_rows = 0;
 
     if (argc < 2)
-        bench_die(
-            "usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory] [ROUNDS]");
+        bench_die("usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory] "
+                  "[ROUNDS]");
     bench_cluster_read(argv[1], &cluster);
     size_t bytes = (argc > 2 ? strtoull(argv[2], NULL, 10) : 200) * 1000000;
     const char *list = argc > 3 ? argv[3] : "bare,csv1,expr1,csv3,json1";

@@ -82,6 +82,33 @@ static inline uint8_t multiply(struct expr *e, const struct expr_value *v, struc
 }
 EXPR_BATCH(multiply, 2)
 
+/* Fast path for doubles without NULLs, which is what a load's fields become in arithmetic. */
+static bool finite_arithmetic(struct expr *e, uint32_t rows)
+{
+    const struct expr *left = e->args[0], *right = e->args[1];
+    const int64_t op = e->function->variant;
+    bool finite = true;
+
+    if (e->layout != LAYOUT_F64 || left->layout != LAYOUT_F64 || right->layout != LAYOUT_F64 ||
+        left->column->has_nulls || right->column->has_nulls)
+        return false;
+    const double *a = (const double *)left->column->fixed,
+                 *b = (const double *)right->column->fixed;
+    const size_t a_step = !left->is_constant, b_step = !right->is_constant;
+    double *out = (double *)e->result.fixed;
+    for (uint32_t row = 0; row < rows; row++, a += a_step, b += b_step) {
+        out[row] = op == '*' ? *a * *b : op == '+' ? *a + *b : *a - *b;
+        finite &= isfinite(out[row]) != 0;
+    }
+    return finite;
+}
+
+static void arithmetic_batch(struct expr *e, uint32_t rows)
+{
+    if (!finite_arithmetic(e, rows))
+        (e->function->variant == '*' ? multiply_batch : add_batch)(e, rows);
+}
+
 static inline uint8_t divide(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (e->args[0]->family == CLASS_REAL)
@@ -214,9 +241,9 @@ static uint8_t power(struct expr *e, const struct expr_value *v, struct expr_val
 }
 
 const struct expr_function EXPR_NUMERIC[] = {
-    {"+", "nn:1", .batch = add_batch, .variant = '+', .prepare = arithmetic_type},
-    {"-", "nn:1", .batch = add_batch, .variant = '-', .prepare = arithmetic_type},
-    {"*", "nn:1", .batch = multiply_batch, .variant = '*', .prepare = arithmetic_type},
+    {"+", "nn:1", .batch = arithmetic_batch, .variant = '+', .prepare = arithmetic_type},
+    {"-", "nn:1", .batch = arithmetic_batch, .variant = '-', .prepare = arithmetic_type},
+    {"*", "nn:1", .batch = arithmetic_batch, .variant = '*', .prepare = arithmetic_type},
     {"/", "nn:1", .batch = divide_batch, .variant = '/', .prepare = arithmetic_type},
     {"% mod", "nn:1", .row = modulo, .variant = '%', .prepare = arithmetic_type},
     {"div", "ii:i", .row = integer_operator, .variant = '/'},

@@ -131,6 +131,36 @@ INTEGER_FIELD(smallint_field, int16_t)
 INTEGER_FIELD(int_field, int32_t)
 INTEGER_FIELD(largeint_field, __int128)
 
+/* Up to 7 digits before the point and 8 after it. Both operands of the division are then exact, so
+ * the result is correctly rounded (Clinger, "How to read floating point numbers accurately"). */
+static inline bool short_double(const char *p, uint32_t len, double *value)
+{
+    const bool negative = len > 1 && *p == '-';
+
+    p += negative;
+    len -= negative;
+    uint64_t others = fast_not_digits(load_u64le(p) ^ FAST_ZEROS) | UINT64_C(1) << 63;
+    uint32_t whole = (uint32_t)__builtin_ctzll(others) / 8;
+    if (len == 0 || whole == 0)
+        return false;
+    if (len <= whole) {
+        *value = (double)(int64_t)fast_eight(fast_load(p, len));
+    } else {
+        uint32_t scale = len - whole - 1;
+        if (p[whole] != '.' || scale == 0 || scale > 8)
+            return false;
+        uint64_t fraction = fast_load(p + whole + 1, scale);
+        if (fast_not_digits(fraction))
+            return false;
+        uint64_t digits =
+            fast_eight(fast_load(p, whole)) * TYPE_POW10[scale] + fast_eight(fraction);
+        *value = (double)(int64_t)digits / (double)(int64_t)TYPE_POW10[scale];
+    }
+    if (negative)
+        *value = -*value;
+    return true;
+}
+
 CONVERT_LOOP(convert_boolean, int8_t, boolean_field(p, len, &to[i]))
 CONVERT_LOOP(convert_tinyint, int8_t, tinyint_field(p, len, &to[i]))
 CONVERT_LOOP(convert_smallint, int16_t, smallint_field(p, len, &to[i]))
@@ -138,7 +168,8 @@ CONVERT_LOOP(convert_int, int32_t, int_field(p, len, &to[i]))
 CONVERT_LOOP(convert_bigint, int64_t, fast_integer(p, len, &to[i]))
 CONVERT_LOOP(convert_largeint, __int128, largeint_field(p, len, &to[i]))
 CONVERT_LOOP(convert_float, float, type_parse_float(p, len, &to[i]))
-CONVERT_LOOP(convert_double, double, type_parse_double(p, len, &to[i]))
+CONVERT_LOOP(convert_double, double,
+             short_double(p, len, &to[i]) || type_parse_double(p, len, &to[i]))
 CONVERT_LOOP(convert_date, uint32_t, fast_date(p, len, &to[i]))
 
 static void convert_decimal64(struct convert *c, uint32_t at, uint32_t end)

@@ -143,6 +143,29 @@ static void test_matches_type_parse(void **state)
     free(fields.text);
 }
 
+/* Every prefix and suffix of these texts, so digits and points also lie just outside the field. */
+static void test_doubles_match_strtod(void **state)
+{
+    static const char texts[][48] = {"987654321.123456789", "-1234567.00000001", "-0.0e1",
+                                     "1.2.3-4"};
+
+    (void)state;
+    for (size_t t = 0; t < sizeof texts / sizeof texts[0]; t++)
+        for (uint32_t begin = 0; texts[t][begin] != 0; begin++)
+            for (uint32_t end = begin; end <= strlen(texts[t]); end++) {
+                char copy[48] = "", *rest;
+                double expected = strtod(memcpy(copy, texts[t] + begin, end - begin), &rest);
+                struct vector out;
+
+                vector_init(&out, (struct column_type){.kind = TYPE_DOUBLE});
+                type_convert_column(out.type, texts[t], &begin, &end, 1, 1, NULL, &out, NULL);
+                assert_int_equal(vector_is_null(&out, 0), rest == copy || *rest != 0);
+                if (!vector_is_null(&out, 0))
+                    assert_memory_equal(out.fixed, &expected, sizeof expected);
+                vector_close(&out);
+            }
+}
+
 static void test_clean_column(void **state)
 {
     (void)state;
@@ -315,9 +338,13 @@ static void test_full_vector(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_matches_type_parse), cmocka_unit_test(test_clean_column),
-        cmocka_unit_test(test_tile_fallback),      cmocka_unit_test(test_stride),
-        cmocka_unit_test(test_string_truncation),  cmocka_unit_test(test_bad_json_becomes_null),
+        cmocka_unit_test(test_matches_type_parse),
+        cmocka_unit_test(test_doubles_match_strtod),
+        cmocka_unit_test(test_clean_column),
+        cmocka_unit_test(test_tile_fallback),
+        cmocka_unit_test(test_stride),
+        cmocka_unit_test(test_string_truncation),
+        cmocka_unit_test(test_bad_json_becomes_null),
         cmocka_unit_test(test_full_vector),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
