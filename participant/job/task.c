@@ -20,6 +20,14 @@ struct task_call {
     struct completion done;
 };
 
+static void set_error_url(struct task *task, const char *file)
+{
+    struct job_batch *batch = &task->reply.batch;
+
+    batch->error_url = tg_must_realloc(batch->error_url, JOB_ERROR_URL_BYTES);
+    snprintf(batch->error_url, JOB_ERROR_URL_BYTES, "%s%s", task->error_url_prefix, file);
+}
+
 static void count_rows(struct task_call *call, const struct load_result *result)
 {
     struct job_batch *batch = &call->task->reply.batch;
@@ -31,11 +39,8 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                         .filtered = result->filtered_rows,
                                         .unselected = result->unselected_rows,
                                         .bytes = result->bytes});
-    if (result->error_file[0] != '\0') {
-        batch->error_url = tg_must_realloc(batch->error_url, JOB_ERROR_URL_BYTES);
-        snprintf(batch->error_url, JOB_ERROR_URL_BYTES, "%s%s", call->task->error_url_prefix,
-                 result->error_file);
-    }
+    if (result->error_file[0] != '\0')
+        set_error_url(call->task, result->error_file);
 }
 
 static int attach(void *data, const struct load_result *result, struct job_batch *batch,
@@ -156,6 +161,18 @@ static bool is_permanent(int err)
     return false;
 }
 
+static void log_failure(struct task *task)
+{
+    struct error_log log;
+
+    error_log_init(&log, task->loads->errors);
+    error_log_add(&log, task->reply.error, slice_str(""));
+    const char *file = error_log_finish(&log);
+    if (file != NULL)
+        set_error_url(task, file);
+    error_log_close(&log);
+}
+
 void task_run(struct task *task, const struct task_source *source)
 {
     const bool is_probe = task->order.action == TASK_PROBE;
@@ -171,6 +188,9 @@ void task_run(struct task *task, const struct task_source *source)
         task->reply.outcome = is_permanent(err) ? TASK_FAILED : TASK_RETRY;
         snprintf(task->reply.error, sizeof task->reply.error, "%s",
                  msg.text[0] != '\0' ? msg.text : tg_strerror(err));
+        /* The ErrorURL of a paused job explains the pause. Filtered rows already have a log. */
+        if (task->order.kind == ROUTINE_LOAD && is_permanent(err) && err != TG_DATA_QUALITY)
+            log_failure(task);
     } else if (task->order.kind == ROUTINE_LOAD && !is_probe && !task->has_rows) {
         task->reply.outcome = TASK_NO_ROWS;
     } else {

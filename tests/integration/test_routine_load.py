@@ -21,12 +21,16 @@ def broker():
         yield mock
 
 
+def error_log(row):
+    url = urllib.parse.urlsplit(row["ErrorLogUrls"])
+    return tide.request(url.netloc, "GET", f"{url.path}?{url.query}").text()
+
+
 def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
     c = cluster()
     broker.produce("t", ["1,a", '2,"open', '3,"b"', None, "4,c\n5,d\n", "6," + "x" * 600_000])
     job = start(c, broker.address, "t", 'COLUMNS TERMINATED BY ","', enclose='"')
-    url = urllib.parse.urlsplit(job.wait_paused("too many filtered rows")["ErrorLogUrls"])
-    assert '2,"open' in tide.request(url.netloc, "GET", f"{url.path}?{url.query}").text()
+    assert '2,"open' in error_log(job.wait_paused("too many filtered rows"))
     job.resume_with(max_error_number=1)
     counts = job.wait_keys([1, 3, 4, 5, 6])["Statistic"]
     assert (counts["errorRows"], counts["unselectedRows"]) == (1, 1)
@@ -66,7 +70,8 @@ def test_batch_limits(cluster, broker, limit):
 def test_offset_out_of_range_pauses_the_job(cluster, broker):
     broker.produce("t", messages(range(5)))
     job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0, "kafka_offsets": 99})
-    job.wait_paused("offset 99 of partition 0 is out of range")
+    reason = "offset 99 of partition 0 is out of range"
+    assert reason in error_log(job.wait_paused(reason))
     job.resume_with({"kafka_partitions": 0, "kafka_offsets": 3})
     job.wait_keys([3, 4])
 

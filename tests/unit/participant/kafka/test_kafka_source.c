@@ -36,6 +36,7 @@ static void create_topic(const char *topic, int64_t time_ms)
 static int setup(void **state)
 {
     (void)state;
+    static struct load_context loads;
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     char error[256];
 
@@ -44,6 +45,7 @@ static int setup(void **state)
     mock = rd_kafka_handle_mock_cluster(producer);
     hosts.allowed[0] = '\0';
     memset(&task, 0, sizeof task);
+    task.loads = &loads;
     task.order.limits = (struct job_limits){.batch_seconds = 1, .batch_rows = 1, .batch_bytes = 1};
     properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
     create_topic("t", 1000);
