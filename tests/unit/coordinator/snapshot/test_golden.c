@@ -228,7 +228,6 @@ static void run_retention(struct state_builder *b)
     assert_int_equal(state_builder_apply(b, &start), 0);
 }
 
-/* Builds a state that contains every kind of snapshot record. */
 static void run_scenario(struct state_builder *b)
 {
     state_builder_init(b);
@@ -267,24 +266,221 @@ static void test_golden_log(void **unused)
     state_builder_close(&b);
 }
 
-static void test_golden_snapshot(void **unused)
+static void check_snapshot(const struct state_builder *b, const char *file)
 {
-    (void)unused;
     static uint8_t bytes[FILE_MAX];
-    struct state_builder b;
-    run_scenario(&b);
     struct buf fresh = BUF_INIT;
-    state_encode(&b.state, &fresh);
-    struct slice snapshot = read_golden("snapshot-v9.bin", &fresh, bytes);
+    state_encode(&b->state, &fresh);
+    struct slice snapshot = read_golden(file, &fresh, bytes);
     assert_true(slice_equal(snapshot, slice_of(fresh.data, fresh.len)));
     struct state state;
     assert_int_equal(state_init(&state), 0);
     assert_int_equal(state_decode(&state, snapshot, NULL), 0);
     state_builder_check(&state);
-    assert_int_equal(state_hash(&state), state_hash(&b.state));
+    assert_int_equal(state_hash(&state), state_hash(&b->state));
     state_close(&state);
     buf_close(&fresh);
+}
+
+static void test_golden_snapshot(void **unused)
+{
+    (void)unused;
+    struct state_builder b;
+    run_scenario(&b);
+    check_snapshot(&b, "snapshot-v9.bin");
     state_builder_close(&b);
+}
+
+static void apply(struct state_builder *b, const struct command *command)
+{
+    if (state_builder_apply(b, command) != 0)
+        fail_msg("%s: %s", command_type_name(command->type), b->last.msg.text);
+}
+
+static void run_zones_and_users(struct state_builder *b)
+{
+    const struct command commands[] = {
+        {.type = COMMAND_MEMBER_REGISTER,
+         .member = {.message = {.requested_id = 1,
+                                .new_nonce = 2,
+                                .node_uuid = "n",
+                                .http = "a:1",
+                                .rpc = "a:2"},
+                    .public_http = "b:3",
+                    .public_https = true,
+                    .thrift = "b:4",
+                    .zone = "east",
+                    .feature_level = 1}},
+        {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 1},
+        {.type = COMMAND_USER_CHANGE,
+         .user = "root",
+         .user_change.change = {.action = USER_CREATE, .name = "etl", .password.bytes = {1, 2, 3}}},
+        {.type = COMMAND_USER_CHANGE,
+         .user_change.change = {.action = USER_GRANT,
+                                .name = "etl",
+                                .grant = {.db = "d", .table = "t", .privileges = PRIV_LOAD}}},
+    };
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+        apply(b, &commands[i]);
+}
+
+static void run_table_changes(struct state_builder *b, table_id table)
+{
+    char terms[] = "`1`";
+    uint32_t column = 1;
+    struct index_def index = {.name = "i", .terms = terms, .column_count = 1, .columns = &column};
+    struct column_change change = {.action = COLUMN_RENAME,
+                                   .column = state_builder_find(b, "d", "t")->schema.columns[1],
+                                   .new_name = "w"};
+    state_builder_load(b, "d", "t", "first");
+    state_builder_load(b, "d", "t", "second");
+    const struct command commands[] = {
+        {.type = COMMAND_ALTER_COLUMNS,
+         .alter_schema = {.db = "d", .table = "t", .change = {.count = 1, .list = &change}}},
+        {.type = COMMAND_RESTORE,
+         .restore = {.db = "d", .table = "t", .to = {.at = READ_VERSION, .value = 1}}},
+        {.type = COMMAND_INDEX_CHANGE,
+         .index = {.table = table, .name = "i", .added = {.count = 1, .list = &index}}},
+    };
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        apply(b, &commands[i]);
+        if (b->last.txn != 0)
+            assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, b->last.txn, 1), 0);
+    }
+}
+
+/* Leaves a paused Routine Load, and a cancelled and a running Broker Load. */
+static void run_load_jobs(struct state_builder *b, table_id table)
+{
+    char topic[] = "orders", url[] = "s3://b/k", error_url[] = "http://a:1/log";
+    struct named_text property = {.name = "kafka_topic", .value = topic};
+    struct job_path path = {.url = url};
+    struct job_target target = {.table = table, .name = "t", .path_count = 1, .paths = &path};
+    struct command create = {.type = COMMAND_LOAD_JOB_CREATE};
+    create.load_job.job = (struct load_job){.db = catalog_database(&b->state.catalog, "d")->id,
+                                            .name = "j",
+                                            .owner = "etl",
+                                            .comment = "c",
+                                            .source = {.count = 1, .list = &property},
+                                            .target_count = 1,
+                                            .targets = &target,
+                                            .limits = {.tasks = 2,
+                                                       .batch_seconds = 3,
+                                                       .batch_rows = 40,
+                                                       .batch_bytes = 500,
+                                                       .error_rows = 6,
+                                                       .error_ratio = JOB_RATIO_ONE,
+                                                       .timeout_seconds = 70},
+                                            .start = {.offset = JOB_OFFSET_TIME, .time_ms = 8}};
+    apply(b, &create);
+    struct job_range range = {
+        .partition = 2, .from = 10, .to = 22, .last = {.offset = 21, .hash = 4711}};
+    struct command step = {.type = COMMAND_LOAD_JOB_POSITION, .job_step.reason = "failed"};
+    step.job_step.batch =
+        (struct job_batch){.job = b->state.seq,
+                           .generation = 1,
+                           .range_count = 1,
+                           .ranges = &range,
+                           .counts = {.loaded = 5, .filtered = 3, .unselected = 4, .bytes = 99},
+                           .error_url = error_url};
+    apply(b, &step);
+    step.type = COMMAND_LOAD_JOB_ADVANCE;
+    apply(b, &step);
+    step.type = COMMAND_LOAD_JOB_FAIL;
+    apply(b, &step);
+    apply(b, &(struct command){.type = COMMAND_LOAD_JOB_ALTER,
+                               .load_job.job = b->state.load_jobs.list[0]});
+
+    create.load_job.job.kind = BROKER_LOAD;
+    create.load_job.key.request = b->next_request++;
+    apply(b, &create);
+    step.job_step.batch.job = b->state.seq;
+    step.type = COMMAND_LOAD_JOB_RETRY;
+    apply(b, &step);
+    step.type = COMMAND_LOAD_JOB_CANCEL;
+    apply(b, &step);
+    create.load_job.key.request = b->next_request++;
+    apply(b, &create);
+    assert_int_equal(b->state.load_jobs.count, 2);
+    assert_int_equal(b->state.load_jobs.ended_count, 1);
+}
+
+static void test_golden_features(void **unused)
+{
+    (void)unused;
+    struct state_builder b;
+    state_builder_init(&b);
+    run_zones_and_users(&b);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    table_id id = b.last.table;
+    run_table_changes(&b, id);
+    run_load_jobs(&b, id);
+    check_log(&b, "commands-v1-features.bin");
+    check_snapshot(&b, "snapshot-v9-features.bin");
+    state_builder_close(&b);
+}
+
+/* The commands that neither log has. Fields are named, so that reordering them changes the bytes. */
+static void test_golden_records(void **unused)
+{
+    (void)unused;
+    static uint8_t bytes[FILE_MAX];
+    static struct partition partition = {.name = "p", .bucket_count = 2, .id = 3};
+    static struct imported_label label = {.text = "l", .user = "etl"};
+    static struct work_summary summary = {.table = 1, .action = INSTANT_COMPACTION, .since_us = 2};
+    static const struct command commands[] = {
+        {.type = COMMAND_RECOVER, .recover.skipped_ids = 1},
+        {.type = COMMAND_COORDINATOR_SET_ADDRESS, .coordinator = {.id = 2, .feature_level = 1}},
+        {.type = COMMAND_ARCHIVE_CREATE, .archive_create = {.count = 1, .nodes = {2}}},
+        {.type = COMMAND_TIMELINE_EVICT, .timeline_evict.pages = 1},
+        {.type = COMMAND_TIMELINE_SUMMARIZE, .summarize = {.count = 1, .summaries = &summary}},
+        {.type = COMMAND_RENAME_TABLE, .alter_schema = {.db = "d", .table = "t", .new_name = "u"}},
+        {.type = COMMAND_RENAME_DB, .alter_schema = {.db = "d", .new_name = "e"}},
+        {.type = COMMAND_PARTITION_ADD,
+         .partitions = {.table = 1,
+                        .partitions = {.kind = PARTITION_LIST, .count = 1, .list = &partition},
+                        .automatic = true,
+                        .dynamic_seq = 2}},
+        {.type = COMMAND_PARTITION_DROP, .partitions = {.table = 1, .force = true}},
+        {.type = COMMAND_PARTITION_TRUNCATE, .partitions = {.table = 1, .if_exists = true}},
+        {.type = COMMAND_SAVEPOINT_DROP, .keep = {.table = 1, .name = "s"}},
+        {.type = COMMAND_HOLD_DROP, .keep = {.table = 1, .name = "h"}},
+        {.type = COMMAND_HOLD_EXPIRE, .keep = {.table = 1, .name = "h"}},
+        {.type = COMMAND_CLUSTER_MARK,
+         .cluster_mark = {.table = 1, .partition = 2, .mark = 4, .issued = 3}},
+        {.type = COMMAND_REBUCKET_STEP,
+         .rebucket = {.table = 1, .candidate_count = 1, .candidates = {2}}},
+        {.type = COMMAND_JOB_END,
+         .job = {.table = 1,
+                 .id = 2,
+                 .stats = {.jobs = 3,
+                           .bytes_written = 4,
+                           .bytes_freed = 5,
+                           .versions = 6,
+                           .instants = 7}}},
+        {.type = COMMAND_LOAD_JOB_CONTROL,
+         .job_control = {.state = LOAD_JOB_STOPPED, .count = 1, .jobs = {3}}},
+        {.type = COMMAND_LOAD_JOB_COMMIT, .job_step = {.batch.job = 1, .loads = 2, .objects = 3}},
+        {.type = COMMAND_LOAD_DONE, .load_done = {.auto_used = 1, .batch.job = 2}},
+        {.type = COMMAND_LABELS_IMPORT, .labels = {.db = "d", .count = 1, .list = &label}},
+        {.type = COMMAND_REPLICAS_COMPARED,
+         .compared = {.tablet = 1, .placement_epoch = 2, .compared = 7, .equal = 3}},
+    };
+    struct buf fresh = BUF_INIT;
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+        command_encode(&commands[i], &fresh);
+    struct slice golden = read_golden("commands-v1-records.bin", &fresh, bytes);
+    assert_true(slice_equal(golden, buf_slice(&fresh)));
+    buf_close(&fresh);
+    struct cursor cursor;
+    cursor_init(&cursor, golden.data, golden.len);
+    while (cursor_left(&cursor) > 0) {
+        struct command command;
+        assert_int_equal(command_decode(&cursor, &command), 0);
+        command_close(&command);
+    }
 }
 
 static void test_golden_archive_rows(void **unused)
@@ -311,8 +507,8 @@ static void test_golden_archive_rows(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_golden_log),
-        cmocka_unit_test(test_golden_snapshot),
+        cmocka_unit_test(test_golden_log),          cmocka_unit_test(test_golden_snapshot),
+        cmocka_unit_test(test_golden_features),     cmocka_unit_test(test_golden_records),
         cmocka_unit_test(test_golden_archive_rows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
