@@ -5,6 +5,7 @@ Usage: analytics.py CLUSTER_DIRECTORY ROWS
 """
 
 import json
+import operator
 import statistics
 import sys
 import time
@@ -16,6 +17,7 @@ import pyarrow as pa
 import pyarrow.csv
 
 ROUNDS = 7
+SCAN_SECONDS = 16  # for each route
 CENTS = "(90000 + hash(n, 4) % 9500000)"
 # The Star Schema Benchmark's lineorder, distributed like the rows of support.c.
 COLUMNS = {
@@ -71,6 +73,10 @@ def request(address, path, body=None, method=None, **headers):
     return urllib.request.urlopen(urllib.request.Request(url, body, headers, method=method))
 
 
+def medians(samples, scale=1):
+    return [round(scale * statistics.median(values), 2) for values in zip(*samples)]
+
+
 def measure(cpu_clock, action, rounds=ROUNDS):
     """Returns the median elapsed and CPU milliseconds."""
     samples = []
@@ -78,7 +84,7 @@ def measure(cpu_clock, action, rounds=ROUNDS):
         began, cpu = time.perf_counter(), cpu_clock()
         action()
         samples.append((time.perf_counter() - began, cpu_clock() - cpu))
-    return [round(1000 * statistics.median(values), 2) for values in zip(*samples)]
+    return medians(samples, scale=1000)
 
 
 def report(bench, **figures):
@@ -118,16 +124,29 @@ def compare_scans(cluster, rows):
     def count(batches):
         assert sum(map(len, batches)) == rows
 
+    def scan(via, format_, consume):
+        target = getattr(cluster, via), f"bench/lineorder/_scan?format={format_}"
+        return measure(cluster.cpu_seconds, lambda: consume(request(*target)), rounds=1)
+
     for via in ("participant", "coordinator"):
-        for format_, reader, consume in (
-            ("csv", "none", discard),
-            ("csv_with_names", "pyarrow", lambda response: count(pyarrow.csv.open_csv(response))),
-            ("arrow", "pyarrow", lambda response: count(pa.ipc.open_stream(response))),
+        deadline = time.monotonic() + SCAN_SECONDS
+        # Only once, because parsing takes longer than several pairs.
+        parsed = [scan(via, "csv_with_names", lambda body: count(pyarrow.csv.open_csv(body)))]
+        csv, arrow = [], []
+        while not csv or time.monotonic() < deadline:
+            csv.append(scan(via, "csv", discard))
+            arrow.append(scan(via, "arrow", lambda body: count(pa.ipc.open_stream(body))))
+        for format_, reader, samples in (
+            ("csv", "none", csv),
+            ("csv_with_names", "pyarrow", parsed),
+            ("arrow", "pyarrow", arrow),
         ):
-            target = getattr(cluster, via), f"bench/lineorder/_scan?format={format_}"
-            ms, cpu_ms = measure(cluster.cpu_seconds, lambda: consume(request(*target)), rounds=3)
+            ms, cpu_ms = medians(samples)
             rate = round(1000 * rows / ms)
             report("scan", via=via, format=format_, reader=reader, rows_per_s=rate, cpu_ms=cpu_ms)
+        # Adjacent pairs cancel drift in the speed of the machine.
+        speed, cpu = medians(map(operator.truediv, *pair) for pair in zip(csv, arrow))
+        report("arrow_over_csv", via=via, speed_ratio=speed, cpu_ratio=cpu, pairs=len(csv))
 
 
 def compare_queries(cluster, duck):
