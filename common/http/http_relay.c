@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/http/http_response.h"
@@ -37,7 +38,7 @@ struct relay {
     llhttp_t parser;
     struct buf headers; /* of the response */
     size_t header_start;
-    struct buf body; /* a small response is collected, so that it keeps its Content-Length */
+    struct buf body; /* one chunk, or all of a small response, which keeps its Content-Length */
     bool streaming;
 };
 
@@ -175,15 +176,34 @@ static int on_head_end(llhttp_t *parser)
     return head_only; /* 1 tells llhttp that no body follows */
 }
 
+/* The rest of a chunk is received in place. content_length is the number of bytes that it lacks. */
+static uint8_t *body_space(void *data, size_t *len)
+{
+    struct relay *relay = data;
+
+    *len = MIN(relay->parser.content_length, relay->body.capacity - relay->body.len);
+    return relay->body.len > 0 && *len > 0 ? relay->body.data + relay->body.len : NULL;
+}
+
+/* Chunks are passed on whole, which saves system calls here and a copy in the client. */
 static int on_response_body(llhttp_t *parser, const char *at, size_t len)
 {
     struct relay *relay = parser->data;
+    struct buf *body = &relay->body;
 
-    if (relay->streaming)
-        http_exchange_stream_write(relay->exchange, at, len);
+    if (body->len == 0)
+        buf_reserve(body, len + MIN(parser->content_length, HTTP_WRITE_HIGH));
+    if (body->len > 0 && (const uint8_t *)at == body->data + body->len)
+        body->len += len;
     else
-        buf_append(&relay->body, at, len);
-    return relay->body.err == 0 ? 0 : -1;
+        buf_append(body, at, len);
+    if (body->err != 0)
+        return -1;
+    if (relay->streaming && (parser->content_length == 0 || body->len >= HTTP_WRITE_HIGH)) {
+        http_exchange_stream_take(relay->exchange, body);
+        buf_clear(body);
+    }
+    return 0;
 }
 
 static int on_response_end(llhttp_t *parser)
@@ -335,6 +355,7 @@ static void on_connected(void *data, int err, const char *reason)
 static void connect_server(struct relay *relay)
 {
     static const struct stream_handlers handlers = {.on_ready = on_connected,
+                                                    .space = body_space,
                                                     .on_read = on_read,
                                                     .on_end = on_end,
                                                     .on_written = on_written,

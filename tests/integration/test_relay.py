@@ -2,6 +2,7 @@
 """Clients that know only a coordinator's address."""
 
 import http.client
+import os
 import select
 import signal
 
@@ -62,6 +63,17 @@ def test_requests_loads_and_reads(cluster):
         assert relayed.content == direct.body
         for name in "content-type", "x-tidegate-version", "x-tidegate-token":
             assert relayed.headers.get(name) == direct.headers.get(name)
+
+
+def test_chunks_larger_than_the_relay_buffer(cluster):
+    c = start(cluster)
+    c.create_table("wide", "k INT NOT NULL, a STRING, b STRING, c STRING")
+    values = [os.urandom(450_000).hex() for _ in range(3)]
+    rows = "".join(",".join([str(k), *values]) + "\n" for k in range(3)).encode()
+    response = call(c, "PUT", "/api/d/wide/_stream_load", data=rows.replace(b",", b"\t"))
+    assert response.json()["Status"] == "Success"
+    path = "/api/d/wide/_scan?format=csv&order=key"
+    assert call(c, "GET", path, allow_redirects=False).content == rows
 
 
 def test_doris_clients_are_redirected(cluster):
