@@ -13,6 +13,7 @@ After a violation the exit status is 1 and the histories, logs and data are kept
 full-disk faults need root; --no-net runs without them."""
 
 import argparse
+import contextlib
 import os
 import random
 import sys
@@ -133,7 +134,8 @@ class Round:
                     f="violation",
                     text=f"{type(thread).__name__} {thread.name} hangs",
                 )
-        Final(self).execute()
+        with contextlib.closing(Final(self)) as final:
+            final.execute()
         ended.set()
         guard.join()
 

@@ -27,6 +27,11 @@ class Final:
         self.history = run.history
         self.cluster = run.cluster
         self.slow = run.options.slow
+        self.connections = {}
+
+    def close(self):
+        while self.connections:
+            self.connections.popitem()[1].sock.close()
 
     def execute(self):
         if not self.settle() or not self.accepts_loads():
@@ -53,14 +58,18 @@ class Final:
         self.fact("violation", text=text)
 
     def state(self, label, node, tries=30):
+        """Reuses connections: a TLS handshake for each label would take longer than QUIET_S."""
         for _ in range(tries):
             try:
                 path = f"/api/{DB}/get_load_state?label={label}"
-                response = wire.request(node, "GET", path, timeout=5).json()
+                if node not in self.connections:
+                    self.connections[node] = wire.Connection(node, timeout=5)
+                self.connections[node].send(tide.request_header("GET", path, {}))
+                response = self.connections[node].response().json()
                 if response["code"] == 0:
                     return response["data"]
             except wire.NoResponse:
-                pass
+                self.close()
             time.sleep(0.3)
         return "no response"
 
