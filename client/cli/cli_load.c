@@ -24,7 +24,7 @@ struct load_flags {
     struct load_files_options files;
     struct cli_condition condition;
     struct string_list headers;
-    const char *columns, *where, *partitions, *txn, *first_line, *timezone, *filter_ratio;
+    const char *columns, *where, *partitions, *txn, *first_line, *filter_ratio;
     bool overwrite;
 };
 
@@ -124,7 +124,7 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
     cli_header(lines, "format", o->survey.format);
     cli_header(lines, "column_separator", o->survey.separator);
     cli_header(lines, "enclose", o->survey.quote);
-    cli_header(lines, "timezone", f->timezone);
+    cli_header(lines, "timezone", o->zone);
     cli_header(lines, "txn_id", f->txn);
     cli_header(lines, "two_phase_commit", o->two_phase || f->txn != NULL ? "true" : NULL);
     progress_bar_init(&source.bar, 0, o->quiet);
@@ -202,7 +202,6 @@ static int load_detected(const struct cli_usage *usage, struct load_flags *f,
         return rc;
     if (dot != NULL)
         buf_append(&db, args->items[0], (size_t)(dot - args->items[0]));
-    cli_header(lines, "timezone", f->timezone != NULL ? f->timezone : "UTC");
     f->files.db = dot != NULL ? buf_cstr(&db) : f->connect.db;
     f->files.table = dot != NULL ? dot + 1 : args->items[0];
     f->files.headers = buf_cstr(lines);
@@ -266,7 +265,8 @@ int cli_load(int argc, char **argv)
         {"separator", 's', CLI_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},
         {"quote", 0, CLI_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
         {"first-line", 0, CLI_TEXT, &f.first_line, 0, "KIND", "names, data or skip"},
-        {"timezone", 0, CLI_TEXT, &f.timezone, 0, "ZONE", "for times with an offset (default UTC)"},
+        {"timezone", 0, CLI_TEXT, &o->zone, 0, "ZONE",
+         "for now() and times with an offset (default: the table's, or UTC)"},
         {"ignore-unknown", 0, CLI_BOOL, &o->survey.ignore_unknown, 0, NULL,
          "skip fields that the table lacks"},
         {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "fail if a value would be changed"},

@@ -25,6 +25,7 @@ struct job {
     struct upload *uploads;
     size_t count; /* of open files */
     char label[LABEL_BYTES];
+    char table_zone[NAME_BYTES]; /* "" if it has none, or the user chose a zone */
 };
 
 static atomic_bool interrupted;
@@ -113,12 +114,16 @@ static bool on_progress(void *data, uint64_t sent)
 static bool send_files(struct job *job)
 {
     const struct load_files_options *options = job->options;
+    const char *zone = options->zone != NULL        ? options->zone
+                       : job->table_zone[0] != '\0' ? job->table_zone
+                                                    : "UTC";
     struct buf target = BUF_INIT;
     struct progress_bar bar;
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < job->count; i++) {
         bytes += job->uploads[i].file.size;
+        cli_header(&job->uploads[i].headers, "timezone", zone);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -225,6 +230,10 @@ static int run_job(struct job *job, const char *const *paths, size_t count)
         err = examine(job, paths[i]);
     if (err == 0 && job->columns.inferred)
         err = create_table(job);
+    else if (err == 0 && options->zone == NULL) /* in another zone, rows could expire early */
+        err = destination_time_zone(d, job->table_zone);
+    if (job->table_zone[0] != '\0' && !options->quiet)
+        printf("Using the table's time zone, %s.\n", job->table_zone);
     fflush(stdout);
     if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
         return err;

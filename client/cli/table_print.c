@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
@@ -37,8 +38,8 @@ static void widen(size_t widths[TABLE_COLUMNS_MAX], size_t i, struct slice text)
 static void print_cell(struct slice text, size_t width, bool last, FILE *out)
 {
     fwrite(text.data, 1, text.len, out);
-    for (size_t i = width_of(text); !last && i < width + 2; i++)
-        fputc(' ', out);
+    if (!last) /* a cell may be wider than its column */
+        fprintf(out, "%*s", (int)(width - MIN(width, width_of(text))) + 2, "");
 }
 
 bool table_print(const struct json_value *value, FILE *out)

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/model/time_zone.h"
 
 enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
 
@@ -43,6 +44,56 @@ int destination_columns(struct destination *d, struct column_list *columns)
         err = column_list_add(columns, json_value_text(json_value_get(column, "name")), &d->msg);
     json_doc_close(doc);
     return err < 0 ? err : 0;
+}
+
+/* SHOW CREATE TABLE starts a line with each property, and escapes line breaks in strings. */
+static bool find_property(const char *definition, const char *name, char value[NAME_BYTES])
+{
+    char start[NAME_BYTES];
+    int len = snprintf(start, sizeof start, "\n\"%s\" = \"", name);
+    const char *at = strstr(definition, start);
+
+    if (at != NULL)
+        snprintf(value, NAME_BYTES, "%.*s", (int)strcspn(at + len, "\""), at + len);
+    return at != NULL;
+}
+
+static void find_time_zone(const char *definition, char zone[NAME_BYTES])
+{
+    char value[NAME_BYTES];
+
+    if (find_property(definition, "row_ttl.time_zone", zone))
+        return;
+    bool is_dynamic = find_property(definition, "dynamic_partition.enable", value)
+                          ? strcasecmp(value, "false") != 0
+                          : find_property(definition, "dynamic_partition.time_unit", value);
+    if (is_dynamic && !find_property(definition, "dynamic_partition.time_zone", zone))
+        snprintf(zone, NAME_BYTES, TIME_ZONE_DEFAULT);
+}
+
+int destination_time_zone(struct destination *d, char zone[NAME_BYTES])
+{
+    const struct json_value *data;
+    struct json_doc *doc;
+    struct buf text = BUF_INIT;
+
+    zone[0] = '\0';
+    buf_append_str(&text, "SHOW CREATE TABLE ");
+    column_list_quote(d->table, &text);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    int err = client_sql(d->client, d->db, buf_cstr(&text), &doc, &data, &d->msg);
+    if (err == 0) {
+        const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
+        struct slice definition = json_value_text(json_value_at(row, 1));
+
+        buf_clear(&text);
+        buf_append(&text, definition.data, definition.len);
+        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+        find_time_zone(buf_cstr(&text), zone);
+    }
+    json_doc_close(doc);
+    buf_close(&text);
+    return err;
 }
 
 static int run(struct destination *d, const char *statement)

@@ -11,6 +11,22 @@
 #include "common/format/body_signature.h"
 #include "common/format/decompressor.h"
 
+enum { MISSING_NAMES_MAX = 5 };
+
+/* A load resets the columns that it lacks, which is easily overlooked when it replaces rows. */
+static void describe_missing(struct survey *s)
+{
+    uint32_t missing = 0;
+
+    for (uint32_t i = 0; !s->table->inferred && s->fields.count > 0 && i < s->table->count; i++)
+        if (column_list_find(&s->fields, slice_str(s->table->names[i])) < 0 &&
+            missing++ < MISSING_NAMES_MAX)
+            buf_printf(s->description, "%s%s", missing == 1 ? "; no field for " : ", ",
+                       s->table->names[i]);
+    if (missing > MISSING_NAMES_MAX)
+        buf_printf(s->description, " and %u more", missing - MISSING_NAMES_MAX);
+}
+
 /* The server matches the columns by name, but would silently skip those that the table lacks. */
 static int survey_arrow(struct survey *s)
 {
@@ -41,6 +57,7 @@ static int survey_arrow(struct survey *s)
         has_unknown |= is_unknown;
         err = survey_add_field(s, name);
     }
+    describe_missing(s);
     if (!has_unknown) /* a list would hide further columns of a later stream in the file */
         s->fields.count = 0;
     arrow_reader_close(&reader);
@@ -59,7 +76,9 @@ static int survey_format(struct survey *s)
     s->at = body_signature_bom(buf_slice(&s->text));
     bool is_json = format != NULL ? strcmp(format, "json") == 0
                                   : s->options->separator == NULL && survey_is_json(s);
-    return is_json ? survey_json(s) : survey_csv(s);
+    int err = is_json ? survey_json(s) : survey_csv(s);
+    describe_missing(s);
+    return err;
 }
 
 int detect_input(const struct survey_options *options, struct slice start,

@@ -10,6 +10,7 @@ import re
 import select
 import signal
 import subprocess
+from datetime import UTC, datetime, timedelta
 
 import pyarrow as pa
 import pytest
@@ -158,6 +159,36 @@ def test_nothing_is_lost_silently(tool):
     assert "skipped 1 bad row" in tool.load("t", "5,a,1\n6\n", "--max-filter-ratio", "0.5")
 
 
+def test_columns_without_a_field_are_named(tool):
+    tool.load("t", "k,a,b,c,d,e,f,g\n1,1,1,1,1,1,1,1\n", "--create", "--key", "k")
+    assert "; no field for b, g\n" in tool.load("t", "k,A,c,d,e,f\n1,2,2,2,2,2\n")
+    assert "; no field for a, b, c, d, e and 2 more\n" in tool.load("t", '{"k":1}')
+    assert "no field" not in tool.load("t", "1,3,3,3,3,3,3,3\n")
+
+
+def test_times_are_in_the_zone_that_expires_them(tool):
+    ttl = "'row_ttl.column'='seen', 'row_ttl.seconds'='3600'"
+    dynamic = """'dynamic_partition.time_unit'='DAY', 'dynamic_partition.end'='2',
+        'dynamic_partition.start'='-2', 'dynamic_partition.create_history_partition'='true'"""
+    now = datetime.now(UTC).replace(microsecond=0, tzinfo=None)
+    tool.c.sql("CREATE DATABASE d")
+    for i, (properties, flags, hours) in enumerate(
+        [
+            ("'retention_versions'='2'", [], 0),
+            (ttl, [], 8),
+            (ttl + ", 'row_ttl.time_zone'='-03:30'", [], -3.5),
+            (ttl, ["--timezone", "+09:00"], 9),
+            (dynamic, [], 8),
+            (dynamic + ", 'dynamic_partition.time_zone'='+02:00'", [], 2),
+        ]
+    ):
+        partitions = "PARTITION BY RANGE(seen) ()" if "dynamic" in properties else ""
+        tool.c.sql(f"""CREATE TABLE d.t{i} (seen DATETIME) {partitions}
+            DISTRIBUTED BY RANDOM BUCKETS 1 PROPERTIES ({properties})""")
+        tool.load(f"t{i}", f"seen\n{now.isoformat()}Z\n", *flags)
+        assert tool.rows(f"t{i}") == [[str(now + timedelta(hours=hours))]], properties
+
+
 def test_later_file_wins(tool):
     files = ["v,k\n" + f"{i},{i // 2}\n" * (1 if i % 2 else 20000) for i in range(12)]
     tool.load("t", files, "--create", "--key", "k")
@@ -217,6 +248,10 @@ def test_script(tool):
     assert tool.rows("t") == [["a';"], ["b--"], ["c'\\"]]
     tide.run("tidegate", "sql", "SELECT 1; /* SELECT 2", status=1)
     tide.run("tidegate", "sql", "USE missing", status=1)
+    assert tide.run("tidegate", "sql", "SELECT repeat('1', 70) a, 2 b").split()[2:] == [
+        "1" * 70,
+        "2",
+    ]
 
 
 def on_terminal(arguments, dialogue):
