@@ -62,17 +62,22 @@ int cli_connect(const struct cli_connect *connect, struct client **client)
 bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *connect,
                     const char **table)
 {
-    if (connect->db[0] != '\0' || *table != NULL || index >= args->count)
-        return connect->db[0] != '\0' && *table != NULL;
+    const bool has_db = connect->db[0] != '\0';
+
+    if (*table != NULL || index >= args->count)
+        return has_db && *table != NULL;
     const char *name = args->items[index];
     size_t len = strcspn(name, ".");
 
-    if (len == 0 || len >= sizeof connect->db_storage || name[len] != '.' || name[len + 1] == '\0')
+    if (len == 0 || len >= sizeof connect->db_storage ||
+        (has_db ? name[len] == '.' : name[len] != '.' || name[len + 1] == '\0'))
         return false;
-    memcpy(connect->db_storage, name, len);
-    connect->db_storage[len] = '\0';
-    connect->db = connect->db_storage;
-    *table = name + len + 1;
+    if (!has_db) {
+        memcpy(connect->db_storage, name, len);
+        connect->db_storage[len] = '\0';
+        connect->db = connect->db_storage;
+    }
+    *table = has_db ? name : name + len + 1;
     args->count--;
     memmove(args->items + index, args->items + index + 1,
             (args->count - index) * sizeof args->items[0]);

@@ -62,8 +62,8 @@ struct cli_condition {
             "commit only if no later version changed the partitions written" \
     }
 
-/* Unless --db or --table was given, moves a DB.TABLE at `index` from args to connect->db and *table.
- * Returns whether both are now known. */
+/* Unless --table was given, moves the argument at `index` to connect->db and *table. It is DB.TABLE,
+ * or with --db only TABLE. Returns whether both are now known. */
 bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *connect,
                     const char **table);
 

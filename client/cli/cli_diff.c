@@ -9,6 +9,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "common/base/check.h"
 #include "common/base/time_text.h"
 
 enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */ };
@@ -16,6 +17,8 @@ enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */
 struct revision {
     char version[NUMBER_BYTES];
     char time[TIME_TEXT_SIZE];
+    struct buf columns; /* their names as a line of CSV, without its end */
+    bool has_columns;   /* that line is complete */
 };
 
 struct diff {
@@ -30,11 +33,16 @@ struct diff {
     uint64_t inserted, updated, deleted;
 };
 
-static bool discard(void *data, const void *bytes, size_t len)
+static bool take_columns(void *data, const void *bytes, size_t len)
 {
-    (void)data;
-    (void)bytes;
-    (void)len;
+    struct revision *revision = data;
+    const char *end = memchr(bytes, '\n', len);
+
+    if (!revision->has_columns)
+        buf_append(&revision->columns, bytes,
+                   end != NULL ? (size_t)(end - (const char *)bytes) : len);
+    revision->has_columns |= end != NULL;
+    TG_CHECK_MEMORY(revision->columns.err == 0);
     return true;
 }
 
@@ -57,9 +65,10 @@ static int resolve(struct client *client, const struct diff *d, const char *text
 
     client_target(&target, d->connect.db, d->table, "_scan");
     cli_parameter(&target, "limit", "1");
+    cli_parameter(&target, "format", "csv_with_names");
     if (text != NULL)
         cli_parameter(&target, parameter_for(text), text);
-    int rc = cli_download(client, &target, discard, NULL, &reply);
+    int rc = cli_download(client, &target, take_columns, out, &reply);
     if (rc == CLI_OK &&
         (http_reply_header(&reply, "X-Tidegate-Version", out->version, sizeof out->version) != 0 ||
          http_reply_header(&reply, "X-Tidegate-As-Of", us, sizeof us) != 0))
@@ -69,7 +78,7 @@ static int resolve(struct client *client, const struct diff *d, const char *text
     return rc;
 }
 
-static void print_row(struct diff *d, char sign, const char *fields)
+static void print_line(struct diff *d, char sign, const char *start, const char *rest)
 {
     if (d->stat)
         return;
@@ -78,9 +87,21 @@ static void print_row(struct diff *d, char sign, const char *fields)
                d->from.version, d->from.time, d->connect.db, d->table, d->to.version, d->to.time);
     d->has_heading = true;
     if (d->color)
-        printf("\033[%dm%c{%s\033[m\n", sign == '-' ? 31 : 32, sign, fields);
+        printf("\033[%dm%c%s%s\033[m\n", sign == '-' ? 31 : 32, sign, start, rest);
     else
-        printf("%c{%s\n", sign, fields);
+        printf("%c%s%s\n", sign, start, rest);
+}
+
+/* Rows are compared in the columns of the later version, so they do not show a dropped one. */
+static void print_columns(struct diff *d)
+{
+    const char *from = buf_cstr(&d->from.columns), *to = buf_cstr(&d->to.columns);
+
+    TG_CHECK_MEMORY(from != NULL && to != NULL);
+    if (strcmp(from, to) == 0)
+        return;
+    print_line(d, '-', "columns: ", from);
+    print_line(d, '+', "columns: ", to);
 }
 
 /* The operation is the last field before the columns, and those before it are numbers. */
@@ -102,14 +123,14 @@ static int print_change(struct diff *d, const char *line)
 
         if (before == NULL)
             return TG_NOMEM;
-        print_row(d, '-', d->reversed ? fields : before);
-        print_row(d, '+', d->reversed ? before : fields);
+        print_line(d, '-', "{", d->reversed ? fields : before);
+        print_line(d, '+', "{", d->reversed ? before : fields);
         buf_clear(&d->before);
         d->updated++;
     } else {
         bool inserted = slice_equal_str(op, "insert") != d->reversed;
 
-        print_row(d, inserted ? '+' : '-', fields);
+        print_line(d, inserted ? '+' : '-', "{", fields);
         ++*(inserted ? &d->inserted : &d->deleted);
     }
     return d->before.err;
@@ -142,6 +163,7 @@ static int print_diff(struct client *client, struct diff *d)
     struct buf target = BUF_INIT;
     struct http_reply reply = {0};
 
+    print_columns(d);
     d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
     client_target(&target, d->connect.db, d->table, "_changes");
     cli_parameter(&target, "mode", "net");
@@ -194,6 +216,8 @@ int cli_diff(int argc, char **argv)
         rc = resolve(client, &d, args.count > 1 ? args.items[1] : NULL, &d.to);
     if (rc == CLI_OK)
         rc = print_diff(client, &d);
+    buf_close(&d.from.columns);
+    buf_close(&d.to.columns);
     client_close(client);
     return rc;
 }

@@ -33,39 +33,27 @@ struct read_flags {
     bool table_is_optional;
 };
 
-#define READ_FLAGS(read)                                                                          \
-    CLI_CONNECT_TABLE((read).connect),                                                            \
-        {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "with --db, instead of DB.TABLE"},     \
-        {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
-        {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},            \
-        {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},  \
-        {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},         \
-        {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},       \
-        {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
-        {"format",                                                                                \
-         'f',                                                                                     \
-         CLI_TEXT,                                                                                \
-         &(read).format,                                                                          \
-         0,                                                                                       \
-         "FORMAT",                                                                                \
-         "json (default), csv, csv_with_names or arrow"},                                         \
-    {                                                                                             \
-        "deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted" \
-    }
+/* clang-format off */
+#define READ_FLAGS(read)                                                                  \
+    CLI_CONNECT_TABLE((read).connect),                                                    \
+    {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "with --db, instead of DB.TABLE"}, \
+    {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},          \
+    {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},        \
+    {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},     \
+    {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},   \
+    {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},            \
+    {"format", 'f', CLI_TEXT, &(read).format, 0, "FORMAT",                                \
+     "json (default), csv, csv_with_names or arrow"}
 
-#define POINT_FLAGS(read)                                                                 \
-    {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},            \
-        {"savepoint", 0, CLI_TEXT, &(read).savepoint, 0, "NAME", "as of that savepoint"}, \
-        {"as-of",                                                                         \
-         'a',                                                                             \
-         CLI_TEXT,                                                                        \
-         &(read).as_of,                                                                   \
-         0,                                                                               \
-         "TIME",                                                                          \
-         "as of that time: microseconds since the epoch, or 2026-01-31T12:00:00+01:00"},  \
-    {                                                                                     \
-        "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"        \
-    }
+#define POINT_FLAGS(read)                                                                         \
+    {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},                    \
+    {"savepoint", 0, CLI_TEXT, &(read).savepoint, 0, "NAME", "as of that savepoint"},             \
+    {"as-of", 'a', CLI_TEXT, &(read).as_of, 0, "TIME",                                            \
+     "as of that time: microseconds since the epoch, or 2026-01-31T12:00:00+01:00"},              \
+    {"deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted"},  \
+    {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},      \
+    {"key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"}
+/* clang-format on */
 
 #define FEED_FLAGS(read)                                                                      \
     {"after", 0, CLI_TEXT, &(read).after, 0, "BOUND", "version or time (default earliest)"},  \

@@ -125,6 +125,7 @@ static void print_partitions(const struct json_value *partitions, uint64_t total
 static void print_entry_details(const struct json_value *entry)
 {
     const struct json_value *partitions = json_value_get(entry, "partitions");
+    uint64_t input_bytes = client_json_uint(entry, "input_bytes");
     char size[SIZE_TEXT_BYTES];
 
     if (has(entry, "table")) {
@@ -137,7 +138,9 @@ static void print_entry_details(const struct json_value *entry)
     if (client_json_uint(entry, "rowsets") > 0) {
         fputs("Written:     ", stdout);
         print_written(entry);
-        printf(", from %s of input\n", size_text(client_json_uint(entry, "input_bytes"), size));
+        if (input_bytes > 0)
+            printf(", from %s of input", size_text(input_bytes, size));
+        putchar('\n');
     }
     if (partitions != NULL)
         print_partitions(partitions, client_json_uint(entry, "partition_count"));

@@ -150,7 +150,8 @@ static void find_unit(struct expr *e)
             e->data = (void *)&UNITS[i];
     if (e->data == NULL)
         expr_fail(e->program, TG_INVALID,
-                  "date_trunc takes year, quarter, month, week, day, hour, minute or second");
+                  "the second argument of date_trunc must be year, quarter, month, week, day, "
+                  "hour, minute or second");
 }
 
 static uint8_t date_trunc(struct expr *e, const struct expr_value *v, struct expr_value *out)

@@ -280,6 +280,8 @@ static const char *hint_for(const char *feature)
         {"STREAM LOAD", "; use SHOW TRANSACTION or SHOW TIMELINE"},
         {"USERS", "; use SHOW ALL GRANTS"},
         {"ROLE", "; grant privileges to each user"},
+        {"OVERWRITE", "; use `tidegate load --overwrite` or the load header overwrite"},
+        {"REPLACE", "; use `tidegate load --overwrite` or the load header overwrite"},
         {"UPDATE", "; INSERT the new rows into a UNIQUE table"}};
 
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)

@@ -101,6 +101,11 @@ static int classify(struct sql_builder *b, struct sql_node **value)
         *value = sql_node_new(b, number ? SQL_NODE_NUMBER : SQL_NODE_STRING, token->text);
         return number ? TOKEN_NUMBER : TOKEN_STRING;
     }
+    if (token->kind == SQL_SYMBOL &&
+        (strchr("[{", token->at[0]) != NULL || (left > 1 && memcmp(token->at, "->", 2) == 0)))
+        sql_lexer_fail_at(lexer, TG_SYNTAX,
+                          "[...], {...} and -> are not supported; put a nested value in quotes, "
+                          "and read its parts with json_extract(column, '$.name[0]')");
     for (size_t i = 0; i < sizeof TOKENS / sizeof TOKENS[0]; i++) {
         const char *text = TOKENS[i].text;
         size_t len = strlen(text);

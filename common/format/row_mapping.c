@@ -247,7 +247,8 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS
                        "Only unique key merge on write support partial update; partial_columns "
-                       "requires a table with enable_unique_key_merge_on_write");
+                       "requires a table that was created with enable_unique_key_merge_on_write = "
+                       "true, which is not the default");
     if (options->partial && options->format != LOAD_CSV && options->columns.count == 0)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS

@@ -12,6 +12,7 @@
 #include "coordinator/sql/ddl_job.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
+#include "coordinator/sql/ddl_tuning.h"
 #include "coordinator/sql/ddl_user.h"
 
 void ddl_close(struct ddl *ddl)
@@ -63,11 +64,15 @@ bool ddl_is_information_schema(const char *db)
 
 int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES])
 {
-    if (sql_lexer_name(lexer, "a table name", table, NAME_BYTES) != 0 ||
-        !sql_lexer_take(lexer, "."))
+    if (sql_lexer_name(lexer, "a table name", table, NAME_BYTES) != 0)
         return lexer->err;
-    memcpy(db, table, NAME_BYTES);
-    return sql_lexer_name(lexer, "a table name", table, NAME_BYTES);
+    /* Doris's own catalog, which is the only one here, may precede the database. */
+    for (int dots = strcasecmp(table, "internal") == 0 ? 2 : 1;
+         dots > 0 && sql_lexer_take(lexer, "."); dots--) {
+        memcpy(db, table, NAME_BYTES);
+        sql_lexer_name(lexer, "a table name", table, NAME_BYTES);
+    }
+    return lexer->err;
 }
 
 static int parse_table_name(struct sql_lexer *lexer, struct ddl *ddl)
@@ -113,7 +118,9 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
         ddl->kind = DDL_CREATE_DATABASE;
         parse_if(lexer, ddl, true);
-        return parse_new_database(lexer, ddl->db);
+        parse_new_database(lexer, ddl->db);
+        ddl_tuning_list_properties(lexer, ddl);
+        return lexer->err;
     }
     sql_lexer_reject(lexer, "CREATE",
                      (const char *const[]){"ROLE", "VIEW", "MATERIALIZED VIEW", NULL});
@@ -354,10 +361,10 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err != 0
                ? lexer->err
                : sql_lexer_fail(
-                     lexer,
-                     "DATABASES, TABLES, COLUMNS, PARTITIONS, CREATE, TRANSACTION, TIMELINE, "
-                     "SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, FRONTENDS, "
-                     "VARIABLES or WARNINGS");
+                     lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
+                            "TIMELINE, "
+                            "SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, FRONTENDS, "
+                            "VARIABLES or WARNINGS");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)

@@ -39,22 +39,6 @@ static void parse_column(struct sql_lexer *lexer, enum column_action action, boo
         sql_lexer_name(lexer, "a column name", change->after, sizeof change->after);
 }
 
-/* They tune Doris's schema change job. */
-static void skip_properties(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    char *text = NULL;
-
-    sql_lexer_expect(lexer, "(");
-    do {
-        if (sql_lexer_string(lexer, "a property name in quotes", &text) == 0)
-            ddl_no_effect(ddl, "%.64s", text);
-        sql_lexer_expect(lexer, "=");
-        sql_lexer_string(lexer, "a property value in quotes", &text);
-    } while (sql_lexer_take(lexer, ","));
-    sql_lexer_expect(lexer, ")");
-    free(text);
-}
-
 static void parse_clause(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl)
 {
     sql_lexer_expect(lexer, "COLUMN");
@@ -70,8 +54,7 @@ static void parse_clause(struct sql_lexer *lexer, enum column_action action, str
     if (several)
         sql_lexer_expect(lexer, ")");
     sql_lexer_reject(lexer, "the clause", (const char *const[]){"TO rollup", "FROM rollup", NULL});
-    if (sql_lexer_take(lexer, "PROPERTIES"))
-        skip_properties(lexer, ddl);
+    ddl_tuning_list_properties(lexer, ddl); /* they tune Doris's schema change job */
 }
 
 int ddl_alter_parse(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl)

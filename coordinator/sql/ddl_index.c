@@ -89,7 +89,7 @@ int ddl_index_parse_definition(struct sql_lexer *lexer, struct ddl *ddl)
             index.method++;
     if (sql_lexer_is(lexer, "PROPERTIES"))
         ddl_no_effect(ddl, "PROPERTIES of INDEX %s", index.name);
-    ddl_tuning_skip_properties(lexer);
+    ddl_tuning_list_properties(lexer, NULL);
     if (sql_lexer_take(lexer, "COMMENT"))
         sql_lexer_string(lexer, "a comment in quotes", &index.comment);
     add_index(lexer, ddl, index, &terms);

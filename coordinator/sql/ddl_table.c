@@ -136,8 +136,9 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
     } else if (ddl->kind == DDL_ALTER_TABLE) {
         return sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
-            "property '%s' cannot be changed; ALTER TABLE sets clustering_loads, "
-            "retention_seconds, retention_versions, row_ttl.* and dynamic_partition.*",
+            "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
+            "clustering_loads, retention_seconds, retention_versions, row_ttl.* and "
+            "dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)

@@ -92,12 +92,14 @@ static void skip_string(struct sql_lexer *lexer)
     sql_lexer_step(lexer);
 }
 
-void ddl_tuning_skip_properties(struct sql_lexer *lexer)
+void ddl_tuning_list_properties(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (!sql_lexer_take(lexer, "PROPERTIES"))
         return;
     sql_lexer_expect(lexer, "(");
     do {
+        if (ddl != NULL && lexer->token.kind == SQL_STRING)
+            ddl_no_effect(ddl, "%.64s", lexer->token.text);
         skip_string(lexer);
         sql_lexer_expect(lexer, "=");
         skip_string(lexer);
@@ -147,7 +149,7 @@ bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
         skip_definition(lexer, ddl, "ROLLUP");
         if (sql_lexer_take(lexer, "DUPLICATE") && sql_lexer_expect(lexer, "KEY") == 0)
             skip_columns(lexer, &ddl->schema);
-        ddl_tuning_skip_properties(lexer);
+        ddl_tuning_list_properties(lexer, NULL);
     } while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");
     return true;

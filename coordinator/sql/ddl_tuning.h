@@ -11,8 +11,8 @@
 void ddl_no_effect(struct ddl *ddl, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 bool ddl_tuning_is_property(const char *name);
-/* Consumes PROPERTIES (...) if it starts here. */
-void ddl_tuning_skip_properties(struct sql_lexer *lexer);
+/* Consumes PROPERTIES (...) if it starts here, and lists its names unless `ddl` is NULL. */
+void ddl_tuning_list_properties(struct sql_lexer *lexer, struct ddl *ddl);
 /* Consumes CLUSTER BY, ORDER BY or ROLLUP. False if none starts here. */
 bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl);
 

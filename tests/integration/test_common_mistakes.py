@@ -56,10 +56,27 @@ def test_json_keys_are_case_sensitive(c):
         ("SHOW STREAM LOAD", "use SHOW TRANSACTION"),
         ("SHOW USERS", "SHOW ALL GRANTS"),
         ("CREATE ROLE r", "to each user"),
+        ("INSERT OVERWRITE TABLE t VALUES (1)", "load --overwrite"),
+        ("ALTER TABLE t REPLACE WITH TABLE u", "load --overwrite"),
+        ("INSERT INTO t VALUES ([1])", "nested value in quotes"),
+        ("INSERT INTO t VALUES ({1: 2})", "nested value in quotes"),
+        ("SELECT k['a'] FROM t", "json_extract"),
+        ("SELECT k->'$.a' FROM t", "json_extract"),
+        ("SELECT date_trunc('day', now())", "second argument"),
     ],
 )
 def test_sql_hints(c, statement, hint):
     assert hint in c.sql(statement, "d", fails=True)
+
+
+def test_doris_catalog_and_database_properties(c):
+    created = c.sql("CREATE DATABASE internal PROPERTIES ('replication_num' = '1')")
+    assert created["no_effect"] == ["replication_num"]
+    c.sql("CREATE TABLE internal.d.qualified (k INT)")
+    c.sql("CREATE TABLE internal.qualified (j INT)")
+    assert c.sql("DESC d.qualified")["data"][0][0] == "k"
+    assert c.sql("DESC internal.internal.qualified")["data"][0][0] == "j"
+    c.sql("DROP TABLE hive.d.qualified", fails=True)
 
 
 def tool(c, command, status=0):
@@ -76,11 +93,19 @@ def test_commands_name_a_table_as_load_does(c):
     c.load_ok("named", b"1.5\n")
     for command in "scan {}", "get {} 1.5", "diff {} 0 1", "changes {}", "show {} 1":
         assert tool(c, command.format("d.named")) == tool(c, command.format("-D d -t named")) != ""
+        assert tool(c, command.format("d.named")) == tool(c, command.format("-D d named"))
     assert "deltacommit" in tool(c, "timeline d.named")
     assert "audit: version 1" in tool(c, "savepoint create d.named audit")
     for name in "", "named", "d.", ".named", "d" * 256 + ".t", "d.named -D e", "d.named -t t":
         assert "expected either DB.TABLE" in tool(c, f"restore {name} --version 0", status=2)
     assert "version 2 restores version 0" in tool(c, "restore d.named --version 0")
+
+
+def test_diff_shows_a_dropped_column(c):
+    c.create_table("narrowed", "k INT, a INT, b INT")
+    c.load_ok("narrowed", b"1\t2\t3\n")
+    c.sql("ALTER TABLE d.narrowed DROP COLUMN b")
+    assert tool(c, "diff d.narrowed 1").splitlines()[2:] == ["-columns: k,a,b", "+columns: k,a"]
 
 
 def test_cluster_on_other_ports_says_how_to_connect(c):
