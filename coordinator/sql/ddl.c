@@ -362,9 +362,8 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
                ? lexer->err
                : sql_lexer_fail(
                      lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
-                            "TIMELINE, "
-                            "SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, FRONTENDS, "
-                            "VARIABLES or WARNINGS");
+                            "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
+                            "FRONTENDS, VARIABLES or WARNINGS");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
