@@ -81,7 +81,7 @@ static int run_statement(struct shell *shell)
         unsigned long long rows = client_json_uint(data, "affected_rows");
 
         printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
-    } else if (!table_print(data, stdout)) {
+    } else if (!(shell->script.vertical ? table_print_vertical : table_print)(data, stdout)) {
         puts("ok");
         print_no_effect(json_value_get(data, "no_effect"));
     }
@@ -195,7 +195,8 @@ static int run_interactive(struct shell *shell)
     el_set(editor, EL_CLIENTDATA, shell);
     el_set(editor, EL_PROMPT, prompt);
     el_source(editor, NULL);
-    puts("End each statement with ';'. Type quit or Ctrl-D to leave.");
+    puts(
+        "End each statement with ';', or \\G for a line per column. Type quit or Ctrl-D to leave.");
     while ((line = read_line(shell, editor)) != NULL) {
         if (shell->script.statement.len == 0 && sscanf(line, " %7[^; \n]", word) == 1 &&
             (strcmp(word, "quit") == 0 || strcmp(word, "exit") == 0 || strcmp(word, "\\q") == 0))
@@ -222,7 +223,8 @@ int cli_sql(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate sql [FLAGS] [STATEMENT...]",
         "Runs statements, separated by semicolons, and stops at the first error. Without\n"
-        "STATEMENT or --file, or for '-', it reads standard input; on a terminal it prompts.",
+        "STATEMENT or --file, or for '-', it reads standard input; on a terminal it prompts.\n"
+        "End a statement with \\G instead to print each column on its own line.",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
     int rc = cli_flags_parse(&usage, argc, argv, &args);

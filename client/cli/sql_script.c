@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A scanner that knows only quotes, comments and semicolons. */
+/* A scanner that knows only quotes, comments and the ends of statements. */
 #include "client/cli/sql_script.h"
 
 #include <ctype.h>
@@ -13,6 +13,8 @@ static size_t step(char *inside, const char *at)
         return 2;
     }
     if ((*inside == '\'' || *inside == '"') && at[0] == '\\' && (at[1] == '\\' || at[1] == *inside))
+        return 2;
+    if (*inside == 0 && strncmp(at, "\\G", 2) == 0)
         return 2;
     if (*inside == 0 && strncmp(at, "--", 2) == 0)
         *inside = '#';
@@ -32,11 +34,13 @@ bool sql_script_next(struct sql_script *script, const char **text)
         bool is_token = before == 0 && script->inside != '#' && script->inside != '*' &&
                         !isspace((unsigned char)*at);
 
+        script->vertical = is_token && strncmp(at, "\\G", 2) == 0;
+        bool is_end = script->vertical || (is_token && *at == ';');
         *text += len;
         script->lines += *at == '\n';
-        if (script->statement.len == 0 && (!is_token || *at == ';'))
+        if (script->statement.len == 0 && (!is_token || is_end))
             continue;
-        if (is_token && *at == ';')
+        if (is_end)
             return true;
         if (script->statement.len == 0)
             script->first_line = script->lines + 1;

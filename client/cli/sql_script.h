@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Splits text into statements at semicolons outside quotes and comments, by the rules of sql_lexer.h.
+/* Splits text into statements at ; and \G outside quotes and comments, by the rules of sql_lexer.h.
  * Unlike the lexer, it can resume when more lines arrive. */
 #ifndef TG_CLIENT_CLI_SQL_SCRIPT_H
 #define TG_CLIENT_CLI_SQL_SCRIPT_H
@@ -12,6 +12,7 @@ struct sql_script {
     unsigned lines;       /* line ends seen */
     unsigned first_line;  /* of the statement, from 1 */
     char inside;          /* the open quote, '#' or '*' in a comment, else 0 */
+    bool vertical;        /* the statement that was found last ends with \G */
 };
 
 /* Consumes *text, which consists of whole lines, up to the end of a statement. Returns true if it found

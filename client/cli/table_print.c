@@ -78,6 +78,30 @@ bool table_print(const struct json_value *value, FILE *out)
     return true;
 }
 
+bool table_print_vertical(const struct json_value *value, FILE *out)
+{
+    const struct json_value *meta = json_value_get(value, "meta");
+    const struct json_value *rows = json_value_get(value, "data");
+    const struct json_value *row, *column, *cell;
+    struct json_iter iter, columns, cells;
+
+    if (json_value_kind(meta) != JSON_ARRAY || json_value_kind(rows) != JSON_ARRAY)
+        return false;
+    const int width = table_column_width(meta, "name", 0);
+    json_iter_init(&iter, rows);
+    for (const char *gap = ""; json_iter_element(&iter, &row); gap = "\n") {
+        fputs(gap, out);
+        json_iter_init(&columns, meta);
+        json_iter_init(&cells, row);
+        while (json_iter_element(&columns, &column) && json_iter_element(&cells, &cell)) {
+            fprintf(out, "%*.*s: ", width, MEMBER(column, "name"));
+            print_cell(cell_text(cell), 0, true, out);
+            fputc('\n', out);
+        }
+    }
+    return true;
+}
+
 int table_column_width(const struct json_value *rows, const char *key, int min)
 {
     struct json_iter iter;

@@ -27,7 +27,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TG_CHECK(err == 0 || err == TG_CORRUPT || err == TG_REFUSED);
     TG_CHECK(err != TG_CORRUPT || msg.text[0] != '\0');
     if (err == 0) {
-        (void)table_print(value, nowhere);
+        (void)(table_print(value, nowhere) && table_print_vertical(value, nowhere));
         (void)client_json_uint(value, "leader");
     }
     json_doc_close(doc);

@@ -215,6 +215,10 @@ def test_script(tool):
         DROP TABLE t""")
     assert "script.sql:4" in tide.run("tidegate", "sql", "-f", script, status=1)
     assert tool.rows("t") == [["a';"], ["b--"], ["c'\\"]]
+    wide = r"SELECT `k;`, '\\G' AS name FROM d.t ORDER BY 1 LIMIT 2\G; /* \G */ SELECT 1 n"
+    assert tide.run("tidegate", "sql", wide) == (
+        "  k;: a';\nname: \\G\n\n  k;: b--\nname: \\G\nn\n1\n"
+    )
     tide.run("tidegate", "sql", "SELECT 1; /* SELECT 2", status=1)
     tide.run("tidegate", "sql", "USE missing", status=1)
 
