@@ -170,6 +170,7 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
         if (strcmp(f->first_line, first_lines[i]) == 0)
             survey->first_line = (enum first_line)i;
     survey->own_columns = f->columns != NULL;
+    survey->skips_bad_rows = f->filter_ratio != NULL && strtod(f->filter_ratio, NULL) > 0;
     if (f->first_line != NULL && survey->first_line == FIRST_LINE_DETECT)
         return cli_usage_error(usage, "--first-line must be names, data or skip");
     if (survey->format != NULL && strcmp(survey->format, "csv") != 0 &&

@@ -174,7 +174,7 @@ static int run_transaction(struct job *job)
                                      .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
-    uint64_t rows = 0;
+    uint64_t rows = 0, bad_rows = 0;
     bool changed = false;
 
     sigaction(SIGINT, &action, NULL);
@@ -187,11 +187,16 @@ static int run_transaction(struct job *job)
 
         changed |= report(upload, response);
         rows += client_json_uint(response, "NumberLoadedRows");
+        bad_rows += upload->err != 0 ? client_json_uint(response, "NumberFilteredRows") : 0;
     }
     if (!sent || (changed && options->strict)) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
-        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s",
-                       sent ? ", because --strict allows no changed values" : "");
+        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s",
+                       sent ? ", because --strict allows no changed values"
+                       : bad_rows > 0
+                           ? "; correct the bad rows, or skip them with --max-filter-ratio"
+                           : "",
+                       job->columns.inferred ? "; the new table remains" : "");
     }
     int err = destination_end(d, options->two_phase ? "precommit" : "commit");
     if (err != 0) {

@@ -15,6 +15,7 @@ struct survey_options {
     const char *quote;     /* one character, "" for none; NULL to detect */
     enum first_line first_line;
     bool ignore_unknown; /* skip fields that the table lacks */
+    bool skips_bad_rows; /* the user allows some */
     bool own_columns;    /* the user sends the header `columns` */
 };
 

@@ -307,13 +307,32 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
     return 0;
 }
 
-static void infer_types(struct survey *s, const struct csv_format *format, size_t at)
+static size_t count_lines(const struct survey *s, const struct csv_format *format, size_t end)
+{
+    size_t lines = 0;
+
+    for (size_t i = 0; i < end; i++)
+        lines += s->text.data[i] == format->line.bytes[0];
+    return lines;
+}
+
+/* A row with other fields would fail the load only after the table had been created, with types that
+ * need not fit that row once it is corrected. Earlier windows had `lines` lines. */
+static int infer_types(struct survey *s, const struct csv_format *format, size_t at, size_t lines)
 {
     struct row row;
 
-    while (next_row(s, format, &at, &row))
+    while (next_row(s, format, &at, &row)) {
+        if (row.split.found != s->fields.count && !s->options->skips_bad_rows)
+            return tg_fail(s->msg, TG_INVALID,
+                           "line %zu has %u field%s instead of %u; correct the file, or skip such "
+                           "rows with --max-filter-ratio",
+                           lines + count_lines(s, format, row.begins[0]) + 1, row.split.found,
+                           row.split.found == 1 ? "" : "s", s->fields.count);
         for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++)
             type_guess_add(&s->table->types[s->targets[i]], field_text(s, format, &row, i), false);
+    }
+    return 0;
 }
 
 /* Whether the text has a backslash that escapes nothing, as in C:\new. \N and \0 have a meaning. */
@@ -341,7 +360,7 @@ static struct fit examine_window(const struct survey *s, struct csv_format *form
 /* Reads to the end, because the first field that shows how a file is quoted can be anywhere. */
 static int read_rows(struct survey *s, struct csv_format *format, size_t data_at)
 {
-    size_t quoted = 0;
+    size_t quoted = 0, lines = 0;
     bool plain_backslash = false;
     int err = 0;
 
@@ -359,8 +378,11 @@ static int read_rows(struct survey *s, struct csv_format *format, size_t data_at
             return tg_fail(s->msg, TG_INVALID,
                            "it escapes quotes with a backslash, but has other backslashes that "
                            "would be lost; export it with doubled quotes, or use --table");
-        if (s->table->inferred)
-            infer_types(s, format, data_at);
+        if (s->table->inferred) {
+            if ((err = infer_types(s, format, data_at, lines)) != 0)
+                return err;
+            lines += count_lines(s, format, fit.end);
+        }
         data_at = 0;
         quoted += fit.quoted;
         s->at = fit.end;

@@ -181,6 +181,19 @@ def test_running_again(tool):
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 
+def test_bad_rows_in_a_new_table(tool):
+    start = 'k,v\n1,"two\nlines"\n\n' + f"1,{'x' * 1000}\n" * 2200  # three windows
+    assert "line 2205 has 1 field instead of 2" in tool.load(
+        "t", start + "1.5\n", "--create", status=1
+    )
+    assert "line 3 has 3 fields" in tool.load("t", "k,v\n1,a\n2,b,c\n3,d\n", "--create", status=1)
+    assert "`k` DECIMAL" in tool.load("t", "k,v\n1,a\n1.5,b\n", "--create")
+    assert "skipped 1" in tool.load("u", "k,v\n1,a\n2\n", "--create", "--max-filter-ratio=0.5")
+    assert "--max-filter-ratio; the new table remains" in tool.load(
+        "v", b"k,v\n1,\xfc\n", "--create", status=1
+    )
+
+
 def test_file_that_changes(tool):
     """Opening the pipe returns once the command has examined the file before it."""
     file, pipe = tool.directory / "file", tool.directory / "pipe"
