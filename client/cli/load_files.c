@@ -15,6 +15,7 @@
 #include "client/import/detect.h"
 #include "client/import/upload.h"
 #include "common/base/check.h"
+#include "common/proto/txn_2pc_response.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 
@@ -86,10 +87,12 @@ static int create_table(struct job *job)
 }
 
 /* Covers the name of each file, because two days' files may be equal, but not its directory or its
- * position, because the order of a shell pattern depends on the locale. */
+ * position, because the order of a shell pattern depends on the locale. It starts with the first of the
+ * names, so that people can find the load in a timeline. */
 static int derive_label(struct job *job)
 {
     uint64_t created_us, files = 0;
+    const char *first = "";
     int err = destination_created_us(&job->destination, &created_us);
 
     for (size_t i = 0; i < job->count; i++) {
@@ -97,9 +100,15 @@ static int derive_label(struct job *job)
         const char *name = file->spool >= 0 ? "" : basename(file->path);
 
         files += checksum64_named(name, strlen(name), &file->digest, sizeof file->digest);
+        if (i == 0 || strcmp(name, first) < 0)
+            first = name;
     }
-    snprintf(job->label, sizeof job->label, "load-%08" PRIx32 "%016" PRIx64,
-             (uint32_t)(job->options->identity ^ created_us), files);
+    snprintf(job->label, sizeof job->label, "%.64s-%08" PRIx32 "%016" PRIx64,
+             first[0] != '\0' ? first : "load", (uint32_t)(job->options->identity ^ created_us),
+             files);
+    for (char *c = job->label; *c != '\0'; c++)
+        if (!txn_label_is_valid((char[]){*c, '\0'}))
+            *c = '_';
     job->destination.label = job->label;
     return err;
 }

@@ -181,6 +181,15 @@ def test_running_again(tool):
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 
+def test_label_names_the_first_file(tool):
+    paths = [tool.directory / name for name in ("z.csv", "März 1" + "x" * 200)]
+    for path in paths:
+        path.write_text("k\n1\n")
+    output = tide.run("tidegate", "load", "d.t", *paths, "--create")
+    label = re.search(r"label (M__rz_1x{57}-[0-9a-f]{24})\)", output)[1]
+    assert f"Already loaded (label {label})" in tide.run("tidegate", "load", "d.t", *paths[::-1])
+
+
 def test_bad_rows_in_a_new_table(tool):
     start = 'k,v\n1,"two\nlines"\n\n' + f"1,{'x' * 1000}\n" * 2200  # three windows
     assert "line 2205 has 1 field instead of 2" in tool.load(
