@@ -569,6 +569,20 @@ int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
                    (const char *)text.data);
 }
 
+int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg *msg)
+{
+    const char *body = reply->body.len > 0 ? (const char *)reply->body.data : "";
+
+    if (reply->status >= 502 && reply->status <= 504 &&
+        body[0] == '<') /* nodes send no HTML errors */
+        return tg_fail(msg, TG_CORRUPT,
+                       "a proxy got no response from the cluster (HTTP status %d), so the outcome "
+                       "is unknown; check whether a coordinator is down",
+                       reply->status);
+    return tg_fail(msg, TG_CORRUPT, "unexpected non-JSON response with HTTP status %d: %.*s",
+                   reply->status, (int)(reply->body.len < 200 ? reply->body.len : 200), body);
+}
+
 int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                     const struct json_value **data, struct tg_errmsg *msg)
 {
@@ -585,9 +599,7 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                        "the cluster requires TLS; give its CA with --ca-file or TIDEGATE_CA_FILE, "
                        "or use https:// if the system trusts it");
     if (!is_json)
-        return tg_fail(msg, TG_CORRUPT, "unexpected non-JSON response with HTTP status %d: %.*s",
-                       reply->status, (int)(reply->body.len < 200 ? reply->body.len : 200),
-                       reply->body.len > 0 ? (const char *)reply->body.data : "");
+        return client_unexpected_response(reply, msg);
     const struct json_value *root = json_doc_root(*doc);
     const struct json_value *code = json_value_get(root, "code");
     *data = json_value_get(root, "data");

@@ -84,6 +84,8 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                     const struct json_value **data, struct tg_errmsg *msg);
 /* Returns TG_REFUSED with the message of a failed load, two-phase request or envelope. */
 int client_response_error(const struct json_value *root, struct tg_errmsg *msg);
+/* Describes a response that should have been JSON. Returns TG_CORRUPT. */
+int client_unexpected_response(const struct http_reply *reply, struct tg_errmsg *msg);
 /* client_request without a body, then client_envelope. A NULL target (from buf_cstr) is TG_NOMEM. */
 int client_call(struct client *client, const char *method, const char *target,
                 struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);

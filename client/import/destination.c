@@ -149,7 +149,7 @@ static int two_phase(struct destination *d, const char *headers)
     int err =
         client_request(d->client, "PUT", buf_cstr(&target), headers, NULL, 0, &reply, &d->msg);
     if (err == 0 && json_doc_parse(reply.body.data, reply.body.len, NULL, &doc, NULL) != 0)
-        err = tg_fail(&d->msg, TG_CORRUPT, "unexpected response with HTTP status %d", reply.status);
+        err = client_unexpected_response(&reply, &d->msg);
     if (err == 0 &&
         !slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")), "Success"))
         err = client_response_error(json_doc_root(doc), &d->msg);

@@ -54,7 +54,7 @@ static int check_response(struct upload *upload, const struct http_reply *reply,
                           struct tg_errmsg *msg)
 {
     if (json_doc_parse(reply->body.data, reply->body.len, NULL, &upload->response, NULL) != 0)
-        return tg_fail(msg, TG_CORRUPT, "unexpected response with HTTP status %d", reply->status);
+        return client_unexpected_response(reply, msg);
     const struct json_value *root = json_doc_root(upload->response);
     return slice_equal_str(json_value_text(json_value_get(root, "Status")), "Success")
                ? 0

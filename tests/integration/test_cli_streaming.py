@@ -33,8 +33,8 @@ def shell(script, *args):
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
 
-    def respond(self, length):
-        self.send_response(200)
+    def respond(self, length, status=200):
+        self.send_response(status)
         self.send_header("Content-Length", length)
         self.send_header("Connection", "close")
         self.end_headers()
@@ -44,6 +44,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.respond(1100 * MIB)
         for _ in range(1100 if "_scan" in self.path else 1):
             self.wfile.write(bytes(MIB))
+
+    def do_POST(self):
+        """Responds as nginx does when its upstream is down."""
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.respond(13, 504)
+        self.wfile.write(b"<html></html>")
 
     def do_PUT(self):
         total = 0
@@ -75,6 +81,10 @@ def url():
 def test_large_scan(url):
     result = shell('"$@" | wc -c', "scan", url, *TABLE)
     assert (result.returncode, int(result.stdout)) == (0, 1100 * MIB), result.stderr
+
+
+def test_error_page_of_a_proxy(url):
+    assert "the outcome is unknown" in tide.run("tidegate", "sql", url, "SELECT 1", status=1)
 
 
 def test_large_load(url):
