@@ -207,6 +207,11 @@ static int connection_error(const struct transfer *t, struct tg_errmsg *msg)
         t->result == CURLE_TOO_MANY_REDIRECTS)
         return tg_fail(msg, TG_INVALID, "%s; check the URL and where it redirects",
                        curl_easy_strerror(t->result));
+    /* What OpenSSL makes of a response in plain HTTP. */
+    if (t->result == CURLE_SSL_CONNECT_ERROR && (strstr(text, "wrong version number") != NULL ||
+                                                 strstr(text, "packet length too long") != NULL))
+        return tg_fail(msg, TG_INVALID, "the server does not use TLS; start the %s with http://",
+                       t->is_s3 ? "endpoint" : "URL");
     const bool permanent =
         t->result == CURLE_PEER_FAILED_VERIFICATION || t->result == CURLE_SSL_CACERT_BADFILE;
     return tg_fail(msg, permanent ? TG_INVALID : TG_UNREACHABLE, "%s", text);

@@ -213,6 +213,7 @@ def test_failures_are_explained(c, s3):
         "cut": "truncated",
         f"{s3.url}/b/x?signature={SECRET}": '/b/x": not found',
         f"{s3.url}/b/cut?signature={SECRET}": "truncated",
+        f"{s3.url}/b/a".replace("http", "https"): "does not use TLS; start the URL with http://",
         "http://127.0.0.2:1/": "job_denied_hosts",
         "http://0.0.0.0:1/": "link-local or reserved",
     }.items():
