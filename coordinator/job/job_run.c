@@ -170,6 +170,8 @@ static void finish_task(const struct job_view *view, struct job_run *run, struct
         run->loads += reply->loads;
         job_counts_add(&run->counts, &reply->batch.counts);
     } else if (reply->outcome == TASK_NO_ROWS && advances) {
+        if (reply->error[0] != '\0')
+            memcpy(run->bad_row, reply->error, sizeof run->bad_row);
         propose(view, run, COMMAND_LOAD_JOB_ADVANCE,
                 (struct command_job_step){.batch = reply->batch});
     }
@@ -209,7 +211,8 @@ void job_run_applied(const struct job_view *view, struct job_run *run,
 {
     run->proposals--;
     if (result != NULL && result->err == TG_DATA_QUALITY)
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s", result->msg.text);
+        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
+                run->bad_row[0] != '\0' ? "; first error: " : "", run->bad_row);
     else if (result != NULL && result->err != 0)
         memcpy(run->error, result->msg.text, sizeof run->error);
 }

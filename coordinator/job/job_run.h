@@ -33,6 +33,7 @@ struct job_run {
     char error[TG_ERRMSG_MAX];     /* the last one that is being retried, or "" */
     struct msg_task_reply *probes; /* the latest for each target; owned */
     uint32_t probe_count;
+    char bad_row[TG_ERRMSG_MAX]; /* the first error of the latest batch that had only bad rows */
     /* Broker Load. */
     uint32_t slot_count, objects, loads;
     uint64_t bytes; /* of all objects */

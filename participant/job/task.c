@@ -49,8 +49,13 @@ static int attach(void *data, const struct load_result *result, struct job_batch
     struct task_call *call = data;
 
     count_rows(call, result);
-    if (call->task->reply.batch.counts.loaded == 0) /* a commit would create a version */
-        return tg_fail(msg, TG_CANCELED, "the batch has no rows to load");
+    if (call->task->reply.batch.counts.loaded == 0) { /* a commit would create a version */
+        snprintf(call->task->reply.error, sizeof call->task->reply.error, "%s",
+                 result->first_error);
+        return tg_fail(msg, TG_CANCELED, "the batch has %s",
+                       result->filtered_rows > 0 ? "bad rows, and no others to load"
+                                                 : "no rows to load");
+    }
     call->task->has_rows = true;
     record_copy(job_batch_record, &call->task->reply.batch, batch);
     return 0;

@@ -34,6 +34,8 @@ def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
     job.resume_with(max_error_number=1)
     counts = job.wait_keys([1, 3, 4, 5, 6])["Statistic"]
     assert (counts["errorRows"], counts["unselectedRows"]) == (1, 1)
+    broker.produce("t", ["7,only,bad"])
+    job.wait_paused("first error: Column count mismatch")
 
 
 def test_json_and_progress_without_versions(cluster, broker):
