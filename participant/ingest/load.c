@@ -483,8 +483,8 @@ static void complete(struct load *load)
     log_info("load",
              "end status=%s txn=%" PRIu64 " label=%s table=%s.%s rows=%" PRIu64 " filtered=%" PRIu64
              " bytes=%" PRIu64 " ms=%" PRIu64 " message=%s",
-             load_status_name(r->status), r->txn, request->options->label, request->db,
-             request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
+             load_status_name(r->status), r->txn, r->txn != 0 ? r->label : request->options->label,
+             request->db, request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
              log_quote(r->message));
     if (context->history != NULL)
         load_history_add(context->history, load->run.node, clock_wall_us(context->clock), request,

@@ -188,6 +188,7 @@ def test_label_names_the_first_file(tool):
     output = tide.run("tidegate", "load", "d.t", *paths, "--create")
     label = re.search(r"label (M__rz_1x{57}-[0-9a-f]{24})\)", output)[1]
     assert f"Already loaded (label {label})" in tide.run("tidegate", "load", "d.t", *paths[::-1])
+    assert f" label={label} " in tool.c.participants[0].log()
 
 
 def test_bad_rows_in_a_new_table(tool):
