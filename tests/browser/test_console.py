@@ -134,6 +134,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     sees(page, "This also undoes 2 later versions.")
     click(page, "Restore version 5", "button")
     sees(page, "505.00 → 5.05")
+    expect(page.locator(".notice.bad")).to_have_count(0)
     assert "version 10 restores version 5" in tide.run(
         *(w for w in command if w not in ("-W", "\\"))
     )
@@ -175,6 +176,12 @@ def test_values_are_exact_and_inert(c, console):
     click(page, "bad-row")
     click(page, "Show 1 bad row")
     expect(page.locator("td.value")).to_have_text(HOSTILE + r"\tv")
+    for text in "v", "":
+        c.load_ok("t", f"1\t{text}\n", {"label": f"to-{text}"})
+    click(page, "d.t")
+    enter(page, "Label contains", "to-")
+    click(page, "to-")
+    sees(page, "v → empty")
     page.goto("/ui#/tables/d/<img src=x>")
     expect(page.get_by_role("alert")).to_contain_text("<img src=x>")
 
@@ -350,8 +357,13 @@ def test_jobs(c, console):
     c.sql(f"CREATE ROUTINE LOAD d.feed ON t FROM KAFKA ({source})")
     c.sql("PAUSE ROUTINE LOAD FOR d.feed")
     c.sql("LOAD LABEL d.backfill (DATA INFILE ('http://127.0.0.1:1/a.csv') INTO TABLE t)")
+    typo = "'format' = 'json', 'jsonpaths' = '['"
+    c.sql(f"CREATE ROUTINE LOAD d.typo ON t PROPERTIES ({typo}) FROM KAFKA ({source})")
     page = console(c)
+    refresh_until(page, "2 paused")
     click(page, "Jobs")
+    sees(page, "jsonpaths is not JSON")
+    expect(page.get_by_text("Show bad rows")).to_have_count(0)
     expect(page.get_by_label("Routine Loads")).to_contain_text("feedclicksd.tPAUSED")
     expect(page.get_by_label("Broker Loads")).to_contain_text("backfill")
     c.sql("STOP ROUTINE LOAD FOR d.feed")

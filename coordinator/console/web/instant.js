@@ -96,7 +96,7 @@ export function instantCard(view, table, instant) {
   const version = versionOf(instant);
   const body = [
     instantFacts(instant),
-    instant.reason && notice("bad", message(instant.reason)),
+    instant.action !== "restore" && instant.reason && notice("bad", message(instant.reason)),
     instant.lost && notice("bad", "Rows of this version were declared lost."),
     instant.txn &&
       h(

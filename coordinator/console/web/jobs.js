@@ -21,6 +21,11 @@ const explanation = (text, label) => [
   label && [" ", link(pageHref(["failed-loads"], { q: label }), "Show bad rows")],
 ];
 
+/** ErrorLogUrls does not tell, because it also explains other reasons for a pause. */
+const hadBadRows = ({ ErrorLogUrls, Statistic, ReasonOfStateChanged }) =>
+  ErrorLogUrls &&
+  (JSON.parse(Statistic).errorRows > 0 || ReasonOfStateChanged.includes("DATA_QUALITY_ERROR"));
+
 const ROUTINE_COLUMNS = [
   ["Name", (job) => job.Name, "wrap"],
   ["Topic", (job) => JSON.parse(job.DataSourceProperties).topic, "wrap"],
@@ -32,7 +37,7 @@ const ROUTINE_COLUMNS = [
   [
     "Message",
     (job) =>
-      explanation(job.OtherMsg || job.ReasonOfStateChanged, job.ErrorLogUrls && `.${job.Id}.`),
+      explanation(job.OtherMsg || job.ReasonOfStateChanged, hadBadRows(job) && `.${job.Id}.`),
     "wrap",
   ],
 ];

@@ -22,8 +22,12 @@ export function overviewPage(view) {
 async function fetchStatus(api) {
   const { coordinators, cluster } = await api.call(["cluster"]);
   if (!cluster) return { coordinators };
-  const [nodes, open] = await Promise.all([api.call(["nodes"]), api.call(["_transactions"])]);
-  return { coordinators, ...nodes, ...open };
+  const [nodes, open, jobs] = await Promise.all([
+    api.call(["nodes"]),
+    api.call(["_transactions"]),
+    api.sql("SHOW ROUTINE LOAD"),
+  ]);
+  return { coordinators, ...nodes, ...open, jobs };
 }
 
 const sum = (items, name) => items.reduce((total, item) => total + item[name], 0);
@@ -46,8 +50,16 @@ function replicaHealth({ nodes, tablets_low, tablets_moving, replicas_behind }) 
   return badge("good", "All healthy");
 }
 
+function jobHealth(jobs) {
+  const paused = jobs.filter((job) => job.State === "PAUSED").length;
+  const retrying = jobs.filter((job) => job.OtherMsg).length;
+  if (paused > 0) return badge("warn", `${paused} paused`);
+  if (retrying > 0) return badge("warn", `${retrying} retrying`);
+  return badge("good", "All running");
+}
+
 function summary(status) {
-  const { coordinators, nodes, transactions, transactions_left_off } = status;
+  const { coordinators, nodes, transactions, transactions_left_off, jobs } = status;
   if (!nodes) {
     return notice(
       "bad",
@@ -66,6 +78,8 @@ function summary(status) {
       link(pageHref(["transactions"]), count(transactions.length + transactions_left_off)),
       stuck > 0 ? badge("warn", `${count(stuck)} stuck`) : badge("good", "None stuck"),
     ),
+    jobs.length > 0 &&
+      stat("Routine Loads", link(pageHref(["jobs"]), count(jobs.length)), jobHealth(jobs)),
     stat(
       "Free disk space",
       bytes(sum(live, "disk_free_bytes")),

@@ -68,6 +68,8 @@ const CHANGES = {
   delete: ["bad", "deleted"],
 };
 
+const changed = (tag, text) => h(tag, text === "" ? h("i.muted", "empty") : value(text));
+
 export async function versionChanges(view, { db, table }, version) {
   const { where, token } = view.params;
   const start = token ? { token } : { after: version - 1 };
@@ -86,7 +88,7 @@ export async function versionChanges(view, { db, table }, version) {
   const changes = rows.filter((row) => operation(row) !== "update_before");
   function cell(row, i) {
     const old = operation(row) === "update_after" ? previous.get(row)[i] : row[i];
-    return old === row[i] ? value(old) : [h("del", value(old)), " → ", h("ins", value(row[i]))];
+    return old === row[i] ? value(old) : [changed("del", old), " → ", changed("ins", row[i])];
   }
   const columns = [
     ["Change", (row) => badge(...CHANGES[operation(row)]), "narrow"],
