@@ -128,6 +128,12 @@ def test_deployment_guide(machines):
     assert '"Success"' in machines.type(f"echo 9,hidden | {load} -H label:hidden")
     machines.type("tidegate txn abort -D shop --label hidden")
 
+    # As in a rolling restart, nginx finds each host down. It must not refuse requests afterwards.
+    machines.type(f"""ip route add unreachable 10.0.0.0/29
+        for host in 1 2 3; do {curl}/backends | grep -c 'Bad Gateway'; done
+        ip route del unreachable 10.0.0.0/29
+        tidegate node list""")
+
     def wait_for(text, command):
         tide.wait_until(text, lambda: re.search(text, machines.type(f"{command} || true")), every=1)
 
