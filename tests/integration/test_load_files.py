@@ -212,6 +212,29 @@ def test_running_again(tool):
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 
 
+def test_label_names_the_first_file(tool):
+    paths = [tool.directory / name for name in ("z.csv", "März 1" + "x" * 200)]
+    for path in paths:
+        path.write_text("k\n1\n")
+    output = tide.run("tidegate", "load", "d.t", *paths, "--create")
+    label = re.search(r"label (M__rz_1x{57}-[0-9a-f]{24})\)", output)[1]
+    assert f"Already loaded (label {label})" in tide.run("tidegate", "load", "d.t", *paths[::-1])
+    assert f" label={label} " in tool.c.participants[0].log()
+
+
+def test_bad_rows_in_a_new_table(tool):
+    start = 'k,v\n1,"two\nlines"\n\n' + f"1,{'x' * 1000}\n" * 2200  # three windows
+    assert "line 2205 has 1 field instead of 2" in tool.load(
+        "t", start + "1.5\n", "--create", status=1
+    )
+    assert "line 3 has 3 fields" in tool.load("t", "k,v\n1,a\n2,b,c\n3,d\n", "--create", status=1)
+    assert "`k` DECIMAL" in tool.load("t", "k,v\n1,a\n1.5,b\n", "--create")
+    assert "skipped 1" in tool.load("u", "k,v\n1,a\n2\n", "--create", "--max-filter-ratio=0.5")
+    assert "--max-filter-ratio; the new table remains" in tool.load(
+        "v", b"k,v\n1,\xfc\n", "--create", status=1
+    )
+
+
 def test_file_that_changes(tool):
     """Opening the pipe returns once the command has examined the file before it."""
     file, pipe = tool.directory / "file", tool.directory / "pipe"
@@ -246,6 +269,10 @@ def test_script(tool):
         DROP TABLE t""")
     assert "script.sql:4" in tide.run("tidegate", "sql", "-f", script, status=1)
     assert tool.rows("t") == [["a';"], ["b--"], ["c'\\"]]
+    wide = r"SELECT `k;`, '\\G' AS name FROM d.t ORDER BY 1 LIMIT 2\G; /* \G */ SELECT 1 n"
+    assert tide.run("tidegate", "sql", wide) == (
+        "  k;: a';\nname: \\G\n\n  k;: b--\nname: \\G\nn\n1\n"
+    )
     tide.run("tidegate", "sql", "SELECT 1; /* SELECT 2", status=1)
     tide.run("tidegate", "sql", "USE missing", status=1)
     assert tide.run("tidegate", "sql", "SELECT repeat('1', 70) a, 2 b").split()[2:] == [
