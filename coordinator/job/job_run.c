@@ -307,6 +307,9 @@ static void plan_routine(const struct job_view *view, struct job_run *run,
                                      .cursors = job->cursors,
                                      .start = start,
                                      .fixed_partitions = job->fixed_partitions});
+    /* Under OCC, a task that keeps committing would make every batch of the others conflict. */
+    if (catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
+        tasks = 1;
     tasks = load_job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
     for (uint32_t slot = 0; slot < tasks; slot++) {
         struct job_cursor cursors[JOB_CURSORS_MAX];

@@ -382,6 +382,15 @@ static void test_partitions_and_offsets(void **state)
     expect("SHOW ROUTINE LOAD", "{1:OFFSET_ZERO}");
 }
 
+static void test_occ_table_has_one_task(void **state)
+{
+    (void)state;
+    sql("CREATE TABLE o (k INT) PROPERTIES ('concurrency' = 'occ')");
+    sql("CREATE ROUTINE LOAD j ON o PROPERTIES ('desired_concurrent_number' = '2')" KAFKA(""));
+    probe(2);
+    assert_int_equal(take(TASK_LOAD)->order.cursor_count, 2);
+}
+
 static void test_jobs_follow_their_table(void **state)
 {
     (void)state;
@@ -627,6 +636,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_statements_fence_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_limits_span_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_occ_table_has_one_task, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_grants_and_secrets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
