@@ -104,6 +104,9 @@ const struct config_option participant_option_table[] = {
            NULL),
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
+    NUMBER(job_tasks_max, 1, 1024, "128",
+           "Maximum concurrent tasks of Routine Load and Broker Load; further ones take turns.",
+           NULL),
     {"job_allowed_hosts", CONFIG_STRING, FIELD(job_hosts.allowed), HOST_LIST_BYTES, 0, 0, "",
      "Comma-separated names, *.domains, addresses and CIDR ranges that Routine Load and Broker "
      "Load may reach. Empty means all but link-local addresses.",

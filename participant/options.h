@@ -53,6 +53,7 @@ struct participant_options {
     uint64_t streaming_load_json_max_mb;
     uint64_t publish_timeout_ms;
     uint64_t commit_visible_wait_ms;
+    uint64_t job_tasks_max;
     struct host_policy job_hosts;
 
     uint64_t sql_statements_max;

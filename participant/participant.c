@@ -361,7 +361,8 @@ static int open_tasks(struct participant *p, struct tg_errmsg *msg)
     int err = kafka_source_open(&p->options->job_hosts, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
     if (err == 0)
-        err = task_service_open(api_load_context(p->api.load), sources, &p->tasks);
+        err = task_service_open(api_load_context(p->api.load), sources,
+                                (unsigned)p->options->job_tasks_max, &p->tasks);
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }
 

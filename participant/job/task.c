@@ -181,6 +181,8 @@ void task_run(struct task *task, const struct task_source *source)
 
     if (err == 0 && source->load == NULL)
         err = tg_fail(&msg, TG_UNSUPPORTED, "this participant cannot read the job's source");
+    else if (err == 0 && atomic_load(&task->stop)) /* while it waited for a thread */
+        err = TG_CANCELED;
     else if (err == 0)
         err = (is_probe ? source->probe : source->load)(source->ctx, task, &msg);
     load_options_close(&task->options);

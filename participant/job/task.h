@@ -11,6 +11,7 @@ struct task {
     struct load_options options; /* from order.target.headers; the source may adjust them */
     struct msg_task_reply reply; /* owns what the source allocates in it */
     atomic_bool stop;            /* set from any thread; the source must return within seconds */
+    atomic_bool others_wait;     /* for a thread; a source that can end early should */
     atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
 
     /* Not for sources. */

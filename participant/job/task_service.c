@@ -10,6 +10,8 @@
 #include "common/base/check.h"
 #include "common/base/thread_pool.h"
 
+enum { WAITING_MAX = 4096 };
+
 struct entry {
     struct task task;
     struct task_source source;
@@ -94,9 +96,11 @@ static void on_timer(void *data)
 {
     struct task_service *service = data;
     const uint64_t now_ms = clock_monotonic_ms(service->loads->clock);
+    const bool others_wait = thread_pool_is_exhausted(service->threads);
 
     for (struct entry *entry = service->entries, *next; entry != NULL; entry = next) {
         next = entry->next;
+        atomic_store(&entry->task.others_wait, others_wait);
         if (entry->poll != NULL)
             respond(entry);
         else if (now_ms - entry->polled_ms > TASK_LEASE_MS)
@@ -107,7 +111,7 @@ static void on_timer(void *data)
             service->sources[i].tick(service->sources[i].ctx);
 }
 
-/* Takes the order. Returns NULL if no thread is free. */
+/* Takes the order. Returns NULL if too many tasks wait. */
 static struct entry *start(struct task_service *service, struct msg_task *order)
 {
     struct entry *entry = tg_must_malloc(sizeof *entry);
@@ -121,7 +125,7 @@ static struct entry *start(struct task_service *service, struct msg_task *order)
     snprintf(entry->task.error_url_prefix, sizeof entry->task.error_url_prefix,
              "%s://%s/api/_load_error_log?file=", service->https ? "https" : "http",
              service->address);
-    if (thread_pool_try_run(service->threads, &entry->job) != 0) {
+    if (thread_pool_submit(service->threads, &entry->job) != 0) {
         free_entry(entry);
         return NULL;
     }
@@ -165,11 +169,12 @@ void task_service_handle(struct task_service *service, struct rpc_request *reque
 }
 
 int task_service_open(struct load_context *loads, const struct task_source sources[2],
-                      struct task_service **service)
+                      unsigned running_max, struct task_service **service)
 {
     struct task_service *s = calloc(1, sizeof *s);
 
-    if (s == NULL || thread_pool_open(&(struct thread_pool_options){.threads_max = TASKS_MAX},
+    if (s == NULL || thread_pool_open(&(struct thread_pool_options){.threads_max = running_max,
+                                                                    .queue_max = WAITING_MAX},
                                       &s->threads) != 0) {
         free(s);
         return TG_NOMEM;

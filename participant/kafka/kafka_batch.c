@@ -13,6 +13,7 @@
 
 enum {
     RESPONSE_MS = 30000, /* for a partition to deliver a message or report its end */
+    TURN_MS = 5000,      /* the longest interval while other tasks wait for a thread */
     BACKLOG_MESSAGES =
         100000 /* enough to commit on reaching the end, before the interval is over */
 };
@@ -190,10 +191,11 @@ static int take(struct batch *b, const rd_kafka_message_t *message, struct tg_er
 static bool time_is_up(const struct batch *b)
 {
     const uint64_t elapsed = now_ms() - b->began_ms;
+    const bool is_due = elapsed >= b->task->order.limits.batch_seconds * 1000 ||
+                        (elapsed >= TURN_MS && atomic_load(&b->task->others_wait));
 
-    return elapsed >= b->task->order.limits.batch_seconds * 1000 &&
-           (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
-            (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
+    return is_due && (b->responded == b->fetch.active_count || elapsed >= RESPONSE_MS ||
+                      (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
 }
 
 /* Waits until there is a frame to read or the batch has ended. */

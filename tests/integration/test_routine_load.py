@@ -67,6 +67,16 @@ def test_batch_limits(cluster, broker, limit):
     c.participants[0].stop()  # does not wait for the interval
 
 
+def test_tasks_take_turns(cluster, broker):
+    c = cluster(participant=["job_tasks_max=1"])
+    broker.produce("t", messages([1]))
+    slow = start(c, broker.address, "t", max_batch_interval=3600)
+    slow.wait("its batch is open", lambda _: c.sql("SHOW TRANSACTION", "d")["data"])
+    other = start(c, broker.address, "u", source={"kafka_topic": "t"})
+    slow.wait_keys([1])
+    other.wait("it gets the thread", lambda r: r["State"] == "RUNNING")
+
+
 def test_offset_out_of_range_pauses_the_job(cluster, broker):
     broker.produce("t", messages(range(5)))
     job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0, "kafka_offsets": 99})
