@@ -2334,6 +2334,16 @@ components:
         first_txn: {type: integer, format: int64}
         next_txn: {type: integer, format: int64}
         unfinished: {type: array, items: {type: string}, description: Labels}
+        routine_loads:
+          type: array
+          description: The properties with which each job continues from this instant
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              kafka_topic: {type: string}
+              kafka_partitions: {type: string}
+              kafka_offsets: {type: string}
         tables: {type: array, items: {$ref: '#/components/schemas/BackupTable'}}
     BackupTable:
       type: object

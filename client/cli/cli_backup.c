@@ -20,6 +20,18 @@ static void print_table(const char *table, uint64_t rows, uint64_t replicas)
     fflush(stdout);
 }
 
+static void print_offsets(const struct json_value *routine_loads)
+{
+    struct json_iter jobs;
+
+    json_iter_init(&jobs, routine_loads);
+    for (const struct json_value *job; json_iter_element(&jobs, &job);)
+        printf("Routine Load %s continues from \"kafka_topic\" = \"%s\", \"kafka_partitions\" = "
+               "\"%s\", \"kafka_offsets\" = \"%s\"\n",
+               backup_text(job, "name"), backup_text(job, "kafka_topic"),
+               backup_text(job, "kafka_partitions"), backup_text(job, "kafka_offsets"));
+}
+
 static void print_summary(const char *done, const char *db, const struct backup_manifest *m)
 {
     const struct json_value *unfinished = json_value_get(m->snapshot, "unfinished");
@@ -29,6 +41,7 @@ static void print_summary(const char *done, const char *db, const struct backup_
     time_text_print(client_json_uint(m->snapshot, "time_us"), time);
     printf("%s %s as of %s: tables %zu, rows %" PRIu64 ", labels %" PRIu64 ", bytes %" PRIu64 "\n",
            done, db, time, json_value_count(m->tables), m->rows, m->labels, m->bytes);
+    print_offsets(json_value_get(m->snapshot, "routine_loads"));
     for (size_t i = 0; i < count && i < UNFINISHED_SHOWN; i++) {
         const struct slice label = json_value_text(json_value_at(unfinished, i));
 

@@ -121,10 +121,10 @@ int destination_check_loaded(struct destination *d)
             (size_t)snprintf(filter + len, sizeof filter - len, "%s%c", *c == '_' ? "%5C" : "", *c);
     int err = find_instant(d, filter, &version, &loaded_us);
     if (err == TG_NOT_FOUND)
-        return tg_fail(
-            &d->msg, TG_REFUSED,
-            "label %s was used, but not by a load into this table; choose another --label",
-            d->label);
+        return tg_fail(&d->msg, TG_REFUSED,
+                       "label %s was used, but not by a load into this table; choose another "
+                       "--label, unless the table was restored from a backup that has this input",
+                       d->label);
     for (size_t i = 0; err == 0 && loaded_us > 0 && i < 2; i++) {
         snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
         err = find_instant(d, filter, &later, &later_us);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* _backup and _labels (docs/backup.md). */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +14,7 @@
 
 enum { IDS_PER_PAGE = 8192 };
 
-/* Otherwise it belongs to a statement such as ALTER, or to a rebucketing. */
+/* Otherwise it belongs to a statement such as ALTER, a rebucketing or a Routine Load. */
 static bool is_from_client(const struct txn *txn)
 {
     return (txn->load_count > 0 || txn->explicit_begin) && txn_label_is_valid(txn->label);
@@ -21,7 +22,7 @@ static bool is_from_client(const struct txn *txn)
 
 /* ---- _backup ---- */
 
-/* Columns and partitions change at the commit, and a backup reads the visible versions. */
+/* Columns, partitions and Kafka offsets change at the commit, and a backup reads the visible versions. */
 static int check_settled(const struct state *state, db_id db, struct tg_errmsg *msg)
 {
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next)
@@ -111,6 +112,35 @@ static void print_labels_in(const struct txn_list *list, db_id db, enum txn_stat
             json_writer_str(out, txn->label);
 }
 
+static void print_routine_load(const struct load_job *job, struct json_writer *out)
+{
+    struct buf partitions = BUF_INIT, offsets = BUF_INIT;
+
+    for (uint32_t i = 0; i < job->cursor_count; i++) {
+        buf_printf(&partitions, "%s%d", i > 0 ? "," : "", job->cursors[i].partition);
+        buf_printf(&offsets, "%s%" PRId64, i > 0 ? "," : "", job->cursors[i].offset);
+    }
+    json_writer_object(out);
+    json_member_str(out, "name", job->name);
+    json_member_str(out, "kafka_topic", properties_get(&job->source, "kafka_topic"));
+    print_text(out, "kafka_partitions", &partitions);
+    print_text(out, "kafka_offsets", &offsets);
+    json_writer_object_end(out);
+}
+
+static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct json_writer *out)
+{
+    json_writer_key(out, "routine_loads");
+    json_writer_array(out);
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        const struct load_job *job = &jobs->list[i];
+
+        if (job->db == db && job->kind == ROUTINE_LOAD && load_job_is_positioned(job))
+            print_routine_load(job, out);
+    }
+    json_writer_array_end(out);
+}
+
 int query_print_backup(const struct query_call *call, struct json_writer *out,
                        struct tg_errmsg *msg)
 {
@@ -134,6 +164,7 @@ int query_print_backup(const struct query_call *call, struct json_writer *out,
     print_labels_in(&txns->open, db->id, TXN_PRECOMMITTED, out);
     print_labels_in(&txns->publishing, db->id, TXN_COMMITTED, out);
     json_writer_array_end(out);
+    print_routine_loads(&state->load_jobs, db->id, out);
     json_writer_key(out, "tables");
     json_writer_array(out);
     for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {

@@ -2,6 +2,7 @@
 """Routine Load from a mock broker. tests/sources/test_kafka.py has the cases that need a real one."""
 
 import contextlib
+import re
 import urllib.parse
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 
 import kafka_mock
 import tide
-from routine_load import messages, start
+from routine_load import Job, messages, start
 
 
 @pytest.fixture
@@ -75,6 +76,23 @@ def test_tasks_take_turns(cluster, broker):
     other = start(c, broker.address, "u", source={"kafka_topic": "t"})
     slow.wait_keys([1])
     other.wait("it gets the thread", lambda r: r["State"] == "RUNNING")
+
+
+def test_continue_after_restoring_a_backup(cluster, broker, tmp_path):
+    c = cluster()
+    broker.produce("t", messages(range(60)))
+    broker.produce("t", messages(range(60, 100)), partition=1)
+    job = start(c, broker.address, "t", max_batch_rows=10)
+    job.wait_loaded(10)
+    tide.run("tidegate", "backup", "create", "--url", c.address(), "-D", "d", tmp_path)
+    broker.produce("t", messages(range(100, 110)))
+    c.sql("DROP DATABASE d FORCE")
+    output = tide.run("tidegate", "backup", "restore", "--url", c.address(), tmp_path)
+    source = dict(re.findall(r'"(kafka_\w+)" = "(.*?)"', output))
+    job = Job(c, broker.address, "t", source=source)
+    job.wait("it has read everything", lambda r: r["Progress"] == {"0": "69", "1": "39"})
+    tide.wait_until("the rows are visible", lambda: len(c.scan("t")) >= 110)
+    assert sorted(int(k) for k, _ in c.scan("t")) == list(range(110))
 
 
 def test_offset_out_of_range_pauses_the_job(cluster, broker):
