@@ -285,7 +285,8 @@ static int classify_first_line(const struct survey *s, const struct csv_format *
 static int name_fields(struct survey *s, const struct csv_format *format, const struct row *first,
                        bool has_names)
 {
-    char number[16];
+    const bool skips_unknown = s->options->ignore_unknown && !s->table->inferred;
+    char number[24];
 
     for (uint32_t i = 0; !has_names && s->table->count > 0 && i < first->count; i++) {
         snprintf(number, sizeof number, "c%u", i + 1);
@@ -301,6 +302,11 @@ static int name_fields(struct survey *s, const struct csv_format *format, const 
 
         snprintf(number, sizeof number, "c%u", i + 1);
         int field = survey_add_field(s, has_names && name.len > 0 ? name : slice_str(number));
+        /* A field that is not loaded needs neither a valid nor a unique name. */
+        if (field == TG_INVALID && skips_unknown && column_list_find(s->table, name) < 0) {
+            snprintf(number, sizeof number, "(ignored %u)", i + 1);
+            field = survey_add_field(s, slice_str(number));
+        }
         if (field < 0)
             return field;
     }

@@ -158,6 +158,13 @@ def test_nothing_is_lost_silently(tool):
     assert "skipped 1 bad row" in tool.load("t", "5,a,1\n6\n", "--max-filter-ratio", "0.5")
 
 
+def test_ignored_fields_may_have_any_name(tool):
+    tool.load("t", "k,v\n1,1\n", "--create")
+    tool.load("t", f'x,x,{"y" * 65},"a\nb",v,k\n0,0,0,0,3,2\n', "--ignore-unknown")
+    assert "same column" in tool.load("t", "k,v,v\n4,4,4\n", "--ignore-unknown", status=1)
+    assert sorted(tool.rows("t")) == [[1, 1], [2, 3]]
+
+
 def test_later_file_wins(tool):
     files = ["v,k\n" + f"{i},{i // 2}\n" * (1 if i % 2 else 20000) for i in range(12)]
     tool.load("t", files, "--create", "--key", "k")
