@@ -162,8 +162,8 @@ void api_query(struct api_request *request)
 
     /* The client may have held the body back while its password was changed. */
     int err =
-        guard_login(request->api->options.login.guard, request->user.user, request->user.password,
-                    http_exchange_request(request->exchange)->peer, &msg);
+        http_login_check(&request->api->options.login, http_exchange_request(request->exchange),
+                         NEED_LOGIN, &(struct http_params){.pattern = ""}, &msg);
     if (err != 0) {
         http_login_refuse(request->exchange, err, msg.text);
         return;

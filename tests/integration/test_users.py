@@ -436,6 +436,12 @@ def test_throttle(cluster):
         assert "login_throttled user=root peer=10.0.0.2" in node.log()
         assert "guess" not in node.log()
 
+    # Failures under the proxy's own address, as of forwarded MySQL logins, block no HTTP client.
+    node = c.coordinators[0]
+    assert 429 in [status(node, f"guess{i}", "127.0.0.3", "unknown") for i in range(30)]
+    query = "POST", "/api/query/internal", '{"stmt": "SELECT 1"}', {"X-Forwarded-For": "10.0.0.1"}
+    assert tide.request(node.http, *query, source="127.0.0.3").status == 200
+
 
 def test_passwords_are_not_kept_or_echoed(cluster):
     c = create_tables(cluster(1, 1, ["log_level=debug"], ["log_level=debug"]))
