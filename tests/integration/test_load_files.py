@@ -189,6 +189,13 @@ def test_times_are_in_the_zone_that_expires_them(tool):
         assert tool.rows(f"t{i}") == [[str(now + timedelta(hours=hours))]], properties
 
 
+def test_ignored_fields_may_have_any_name(tool):
+    tool.load("t", "k,v\n1,1\n", "--create")
+    tool.load("t", f'x,x,{"y" * 65},"a\nb",v,k\n0,0,0,0,3,2\n', "--ignore-unknown")
+    assert "same column" in tool.load("t", "k,v,v\n4,4,4\n", "--ignore-unknown", status=1)
+    assert sorted(tool.rows("t")) == [[1, 1], [2, 3]]
+
+
 def test_later_file_wins(tool):
     files = ["v,k\n" + f"{i},{i // 2}\n" * (1 if i % 2 else 20000) for i in range(12)]
     tool.load("t", files, "--create", "--key", "k")
