@@ -51,6 +51,15 @@ static bool is_constant_text(const struct expr *e)
 
 /* ---- Implicit conversions ---- */
 
+bool expr_may_have_clock(struct slice text)
+{
+    bool found = text.len > strlen("2000-01-01");
+
+    for (size_t i = 0; i < text.len && !found; i++)
+        found = isspace(text.data[i]) || tolower(text.data[i]) == 't';
+    return found;
+}
+
 static struct expr *as_time(struct expr_program *p, struct expr *e)
 {
     struct column_type type = {.kind = TYPE_DATETIME,
@@ -61,10 +70,12 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
     if (is_constant_text(e)) { /* a literal has the precision that it is written with */
         struct slice text = vector_bytes(e->column, 0);
         const uint8_t *point = memrchr(text.data, '.', text.len);
+        if (point == NULL)
+            point = memrchr(text.data, ',', text.len);
         type.scale =
             (uint8_t)(point != NULL ? MIN(text.data + text.len - point - 1, DATETIME_SCALE_MAX)
                                     : 0);
-        if (text.len <= strlen("2000-01-01"))
+        if (!expr_may_have_clock(text))
             type = EXPR_TYPE(DATE);
     }
     return expr_cast(p, e, type);
@@ -267,6 +278,15 @@ static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
     return expr_cast(p, e, letter_type(letter, common));
 }
 
+/* A few such calls can produce a megabyte, and match a pattern against it for a second. */
+static bool folds_text(struct expr *const *args, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (!args[i]->is_constant)
+            return false;
+    return has_class(args, count, CLASS_TEXT);
+}
+
 static struct expr *apply(struct expr_program *p, const struct expr_function *f, const char *name,
                           struct expr **args, uint32_t count)
 {
@@ -291,6 +311,9 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
     }
     for (uint32_t i = 0; i < count && p->err == 0; i++)
         args[i] = convert(p, args[i], tolower(parameter(f->signature, i, count)), common, real);
+    if (p->refuses_text_folding && p->err == 0 && folds_text(args, count))
+        expr_fail(p, TG_INVALID, "%s of constant text is not supported; write its result instead",
+                  name);
     if (p->err != 0)
         return NULL;
     char result = f->signature[strlen(f->signature) - 1];

@@ -91,7 +91,8 @@ struct expr {
 struct expr_program {
     struct expr_env env;
     expr_substitute *substitute;
-    struct expr *newest; /* owns all nodes, through `older` */
+    bool refuses_text_folding; /* binding then takes time in proportion to the expression */
+    struct expr *newest;       /* owns all nodes, through `older` */
     uint32_t nodes;
     uint64_t batch;
     uint32_t rows;
@@ -101,6 +102,9 @@ struct expr_program {
     int err;
     struct tg_errmsg msg;
 };
+
+/* Whether the text of a date can also have a time of day, and so an offset. */
+bool expr_may_have_clock(struct slice text);
 
 /* Sets the program's error, unless it has one. Returns NULL. */
 struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)

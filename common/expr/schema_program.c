@@ -56,7 +56,7 @@ static bool may_parse_offset(const struct expr *e)
 {
     if (e->function->names != NULL || e->family != CLASS_TIME || e->args[0]->family != CLASS_TEXT)
         return false;
-    return !e->is_constant || expr_constant(e->args[0]).s.len > strlen("2000-01-01");
+    return !e->is_constant || expr_may_have_clock(expr_constant(e->args[0]).s);
 }
 
 static bool uses_time(const struct expr *e)
@@ -79,7 +79,9 @@ uint32_t schema_program_bind_index(struct schema_program *p, const struct index_
         size_t used = 0;
 
         program->err = sql_parse_expression(text, &used, &tree, &program->msg);
+        program->refuses_text_folding = true; /* a coordinator binds on its event loop */
         terms[count] = expr_bind(program, tree.root, resolve_id, p);
+        program->refuses_text_folding = false;
         sql_tree_close(&tree);
         if (program->err == 0 && uses_time(terms[count]))
             expr_fail(program, TG_INVALID, "the expression depends on the time or on time zones");
