@@ -5,6 +5,7 @@
 #include "common/arrow/arrow_writer.h"
 
 #include <nanoarrow_ipc.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
@@ -13,6 +14,12 @@
 #include "common/model/calendar.h"
 
 enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
+
+/* A NULL STRUCT is stored in four bytes at most, but Arrow has a value for each of its fields. */
+enum {
+    PADDING_BYTES_MAX = 128 << 20,
+    PADDING_BYTES_MIN = 1 << 20 /* if the output is that full */
+};
 
 /* In preorder, like struct type_node. */
 struct node {
@@ -31,6 +38,7 @@ struct arrow_writer {
     struct ArrowIpcEncoder encoder;
     struct ArrowBuffer header;
     struct json_pool *pool;
+    int64_t padding_left; /* bytes, for the current batch */
     uint32_t node_count;
     struct node nodes[];
 };
@@ -165,7 +173,7 @@ static int split_scalar(struct vector *to, struct slice text)
 }
 
 /* `value` is NULL for a NULL row, and for the fields of a NULL STRUCT. */
-static int split_value(struct node *node, const struct json_value *value)
+static int split_value(struct arrow_writer *w, struct node *node, const struct json_value *value)
 {
     bool is_null = value == NULL || json_value_kind(value) == JSON_NULL;
     struct json_iter items = {0};
@@ -173,6 +181,8 @@ static int split_value(struct node *node, const struct json_value *value)
     struct slice name;
     int err = 0;
 
+    if (value == NULL && (w->padding_left -= MAX(node->split.width, 4)) < 0)
+        return TG_TOO_LARGE;
     if (node->size == 1)
         return is_null ? vector_append_null(&node->split)
                        : split_scalar(&node->split, json_value_text(value));
@@ -180,14 +190,14 @@ static int split_value(struct node *node, const struct json_value *value)
         json_iter_init(&items, value);
     if (node->type == NANOARROW_TYPE_STRUCT) {
         for (uint32_t at = 1; err == 0 && at < node->size; at += node[at].size)
-            err = split_value(&node[at], json_iter_member(&items, &name, &item) ? item : NULL);
+            err = split_value(w, &node[at], json_iter_member(&items, &name, &item) ? item : NULL);
     } else if (node->type == NANOARROW_TYPE_LIST) {
         while (err == 0 && json_iter_element(&items, &item))
-            err = split_value(&node[1], item);
+            err = split_value(w, &node[1], item);
     } else {
         while (err == 0 && json_iter_member(&items, &name, &item))
             if ((err = split_scalar(&node[1].split, name)) == 0)
-                err = split_value(&node[2], item);
+                err = split_value(w, &node[2], item);
     }
     if (err != 0 || items.left > 0)
         return err != 0 ? err : TG_CORRUPT;
@@ -195,8 +205,8 @@ static int split_value(struct node *node, const struct json_value *value)
                    : vector_append_fixed(&node->split, &node[1].split.rows);
 }
 
-static int split_column(struct node *node, const struct vector *from, uint32_t begin, uint32_t rows,
-                        struct json_pool *pool)
+static int split_column(struct arrow_writer *w, struct node *node, const struct vector *from,
+                        uint32_t begin, uint32_t rows)
 {
     int err = 0;
 
@@ -207,9 +217,9 @@ static int split_column(struct node *node, const struct vector *from, uint32_t b
         struct json_doc *doc = NULL;
 
         if (text.len > 0) /* NULL is empty, and so is a NOT NULL value of a deleted row */
-            err = json_doc_parse(text.data, text.len, pool, &doc, NULL);
+            err = json_doc_parse(text.data, text.len, w->pool, &doc, NULL);
         if (err == 0)
-            err = split_value(node, doc != NULL ? json_doc_root(doc) : NULL);
+            err = split_value(w, node, doc != NULL ? json_doc_root(doc) : NULL);
         json_doc_close(doc);
     }
     return err == TG_SYNTAX ? TG_CORRUPT : err;
@@ -464,12 +474,13 @@ void arrow_writer_batch(struct arrow_writer *w, const struct vector *columns, ui
 
     if (rows == 0)
         return;
+    w->padding_left = MAX(PADDING_BYTES_MAX - (int64_t)out->len, PADDING_BYTES_MIN);
     set_length(&w->view, rows);
     for (int64_t i = 0; out->err == 0 && i < w->view.n_children; i++, node += node->size) {
         TG_CHECK(begin + rows <= columns[i].rows);
         if (node->size == 1)
             out->err = view_node(node, &columns[i], begin, rows, w->view.children[i]);
-        else if ((out->err = split_column(node, &columns[i], begin, rows, w->pool)) == 0)
+        else if ((out->err = split_column(w, node, &columns[i], begin, rows)) == 0)
             out->err = view_node(node, &node->split, 0, rows, w->view.children[i]);
     }
     if (out->err == 0)

@@ -25,9 +25,14 @@ void arrow_writer_close(struct arrow_writer *writer);
 
 void arrow_writer_schema(struct arrow_writer *writer, struct buf *out);
 /* Appends rows [begin, begin + rows) as one record batch; nothing if rows is 0. Fails with TG_NOMEM,
- * TG_LIMIT (over VECTOR_ROWS_MAX nested elements) or TG_CORRUPT (a nested value of another type). */
+ * TG_LIMIT (over VECTOR_ROWS_MAX nested elements), TG_CORRUPT (a nested value of another type) or
+ * TG_TOO_LARGE (see below). */
 void arrow_writer_batch(struct arrow_writer *writer, const struct vector *columns, uint32_t begin,
                         uint32_t rows, struct buf *out);
 void arrow_writer_end(struct buf *out);
+
+#define ARROW_WRITER_TOO_LARGE                                                                     \
+    "the fields of NULL STRUCT values take over 128 MiB in one Arrow batch; omit that column, or " \
+    "read it as JSON"
 
 #endif

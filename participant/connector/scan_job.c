@@ -100,6 +100,8 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t count)
         arrow_writer_schema(s->writer, &out->stream);
         arrow_writer_batch(s->writer, columns, begin, out->rows, &out->stream);
         arrow_writer_end(&out->stream);
+        if (out->stream.err == TG_TOO_LARGE)
+            dml_fail(ctx, TG_TOO_LARGE, ARROW_WRITER_TOO_LARGE);
         if (dml_check(ctx, out->stream.err))
             sql_cursor_yield(&s->cursor);
     }

@@ -3,6 +3,7 @@
  * transaction share and no other has. */
 #include "participant/read/feed.h"
 
+#include "common/arrow/arrow_writer.h"
 #include "participant/read/table_feed.h"
 
 int feed_run_table(const struct table_reader_context *reader, const struct read_request *request,
@@ -24,6 +25,8 @@ int feed_run_table(const struct table_reader_context *reader, const struct read_
         err = table_feed_write(feed);
     }
     table_feed_close(feed);
+    if (context.page.text.err == TG_TOO_LARGE)
+        tg_fail(msg, err, ARROW_WRITER_TOO_LARGE);
     return feed_page_finish(&context.page, err, rest);
 }
 

@@ -150,6 +150,8 @@ int read_output_run(const struct table_reader_context *context, const struct rea
     read_terms_close(&terms);
     if (err == 0)
         err = out->text.err;
+    if (out->text.err == TG_TOO_LARGE)
+        tg_fail(msg, err, ARROW_WRITER_TOO_LARGE);
     if (err == 0)
         *rest = out->text;
     else

@@ -148,6 +148,18 @@ def test_an_interrupted_read_is_not_a_valid_stream(c):
         batches.read_all()
 
 
+def test_null_structs_cannot_exhaust_memory(c):
+    fields = ",".join(f"f{i}:DECIMAL(38,0)" for i in range(1000))
+    c.create_table("t", f"k INT, a ARRAY<STRUCT<{fields}>>")
+    for k, nulls in (1, 100), (2, 20000):
+        c.load_ok("t", f"{k}\t{json.dumps([None] * nulls)}")
+    node = c.participants[0]
+    small = pa.ipc.open_stream(node.get("/api/d/t/_get?key=1&format=arrow").body).read_all()
+    assert small["a"].to_pylist() == [[None] * 100]
+    for route in "_get?key=2", "_changes?after=1":
+        assert b"NULL STRUCT values" in node.get(f"/api/d/t/{route}&format=arrow").body[:999]
+
+
 def test_values_of_other_arrow_types(c):
     long = "longer than twelve bytes"
     texts = (pa.large_utf8(), pa.string_view(), pa.binary_view(), pa.binary(), pa.binary(len(long)))
