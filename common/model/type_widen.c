@@ -2,6 +2,8 @@
 /* Conversions within a family of types. */
 #include "common/model/type_widen.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 
 enum family { FAMILY_NONE, FAMILY_EXACT, FAMILY_FLOAT, FAMILY_TIME, FAMILY_TEXT };
@@ -36,6 +38,23 @@ bool type_widens(struct column_type from, struct column_type to)
     if (family == FAMILY_EXACT)
         return integer_digits(to) >= integer_digits(from);
     return family != FAMILY_TEXT || to.kind == TYPE_STRING || to.length >= from.length;
+}
+
+bool type_join(struct column_type a, struct column_type b, struct column_type *joined)
+{
+    if (type_widens(a, b) || type_widens(b, a)) {
+        *joined = type_widens(a, b) ? b : a;
+    } else if (family_of(a) == FAMILY_EXACT && family_of(b) == FAMILY_EXACT) {
+        const int scale = MAX(a.scale, b.scale);
+        const int digits = MAX(integer_digits(a), integer_digits(b)) + scale;
+
+        *joined = (struct column_type){.kind = TYPE_DECIMAL,
+                                       .precision = (uint8_t)MIN(digits, DECIMAL_PRECISION_MAX),
+                                       .scale = (uint8_t)scale};
+    } else {
+        *joined = (struct column_type){.kind = TYPE_VARCHAR, .length = MAX(a.length, b.length)};
+    }
+    return type_widens(a, *joined) && type_widens(b, *joined);
 }
 
 bool type_same_layout(struct column_type a, struct column_type b)

@@ -14,6 +14,9 @@ static inline bool type_equal(struct column_type a, struct column_type b)
 }
 /* Whether a column can change from one type to the other. True if they are equal. */
 bool type_widens(struct column_type from, struct column_type to);
+/* Finds the narrowest type that both widen to, given that they widen from a common one. False if
+ * that would be a DECIMAL of too many digits. */
+bool type_join(struct column_type a, struct column_type b, struct column_type *joined);
 /* Whether equal values have the same bytes in both types. */
 bool type_same_layout(struct column_type a, struct column_type b);
 

@@ -34,12 +34,13 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
                         struct tg_errmsg *msg)
 {
     int at = schema_find_id(&past->schema, column->id);
+    struct column_type joined;
 
     column->nullable |= at >= 0 ? past->schema.columns[at].nullable : !column->has_initial;
-    if (at < 0 || type_widens(past->schema.columns[at].type, column->type))
+    if (at < 0)
         return 0;
-    if (type_widens(column->type, past->schema.columns[at].type))
-        return schema_widen_column(column, past->schema.columns[at].type);
+    if (type_join(past->schema.columns[at].type, column->type, &joined))
+        return schema_widen_column(column, joined);
     return tg_fail(msg, TG_INVALID,
                    "column '%s' has incompatible types before and after version %" PRIu64
                    "; split the range there, or start again from a scan",

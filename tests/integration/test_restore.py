@@ -115,6 +115,29 @@ def test_columns_return(cluster):
     assert c.scan("t") == [["1", "2", "3"], ["4", "5", "6"]]
 
 
+def test_feed_spans_unrelated_widenings(cluster):
+    c = start(cluster)
+    c.create_table("t", "k INT, n INT, s CHAR(1)", "UNIQUE")
+
+    def widen(number, text):
+        restore(c, "version=0")
+        c.sql(f"ALTER TABLE d.t MODIFY COLUMN n {number}, MODIFY COLUMN s {text}")
+
+    def changes():
+        return c.participants[0].get("/api/d/t/_changes?after=0&mode=cdc&format=csv")
+
+    widen("BIGINT", "CHAR(3)")
+    c.load_ok("t", f"1\t{2**62}\tabc")
+    widen("DECIMAL(12,2)", "VARCHAR(2)")
+    c.load_ok("t", "1\t0.25\tde")
+    restore(c, "version=3")
+    large, small = f"1,{2**62}.00,abc", "1,0.25,de"
+    rows = [line.split(",", 3)[-1] for line in changes().text().splitlines()]
+    assert rows == [large, large, small, small, large]
+    widen("DECIMAL(38,28)", "STRING")
+    assert "incompatible types" in changes().text()
+
+
 def test_indexed_reads_fall_through(cluster):
     c = start(cluster)
     c.sql(
