@@ -416,7 +416,9 @@ static void parse_query(struct parser *p)
     } else {
         order = &s->selects[0].order;
     }
-    if (order->limit == DML_NO_LIMIT && p->ctx->session->select_limit != 0)
+    const bool has_limit = order->limit != DML_NO_LIMIT ||
+                           (s->select_count == 1 && s->selects[0].order.limit != DML_NO_LIMIT);
+    if (!has_limit && p->ctx->session->select_limit != 0)
         order->limit = p->ctx->session->select_limit;
 }
 

@@ -60,7 +60,11 @@ void query_applied(struct consensus_request *request, int err, const struct appl
 {
     struct query_call *call = request->data;
 
-    if (err != 0)
+    if (err == TG_TOO_LARGE)
+        query_fail(call, err,
+                   "the definitions do not fit in one log entry; "
+                   "add some of the partitions, columns or indexes with ALTER TABLE");
+    else if (err != 0)
         query_fail(call, err, "");
     else if (result->err != 0)
         query_fail(call, result->err, result->msg.text);

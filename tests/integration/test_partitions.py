@@ -99,6 +99,8 @@ def test_definitions(cluster):
         assert texts[1] == texts[2]
     for clause, message in ERRORS.items():
         assert message in c.sql(create + clause, "d", fails=True)
+    lists = (f"PARTITION p{i} VALUES IN {tuple(range(i, 40000, 10))}" for i in range(10))
+    assert "with ALTER TABLE" in c.sql(f"{create} LIST(i) ({','.join(lists)})", "d", fails=True)
 
 
 def test_routing_and_pruning(cluster):

@@ -204,6 +204,7 @@ static void test_order_and_limit(void **state)
     session.select_limit = 1;
     GIVES("select k from t union all select 9", "[1]");
     GIVES("select k from t limit 2", "[1],[2]");
+    GIVES("(select k from t limit 2)", "[1],[2]");
     session.select_limit = 0;
 }
 
