@@ -17,6 +17,8 @@
 #
 # Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
 #
+#   make bench-peers   compare with other systems and update docs/performance.md; ARGS=--help
+#   make bench-growth  CPU and memory as the cluster and its work grow; likewise
 #   make bench-aging   a cluster as it ages: LOADS=100000 CLEAN_LOADS=200000 TRANSACTIONS=1000000
 #   make tsan          tests under ThreadSanitizer
 #   make simulate      deterministic cluster simulation: SEEDS=1000, or SEEDS=7-7 for one seed
@@ -47,7 +49,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
-.PHONY: install deb test-package test-sources
+.PHONY: install deb test-package test-sources bench-peers bench-growth
 .NOTPARALLEL:
 .SILENT:
 
@@ -114,6 +116,15 @@ bench bench-aging:
 	$(CONFIGURE) -DBENCH=ON
 	$(NINJA) programs bench
 	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run $(BENCH_ARGS)
+
+bench-peers: GROUPS = peers
+bench-peers: REPORT_PYTHON = $${TIDEGATE_DEPS:-build/deps}/peers/venv/bin/python
+bench-growth: REPORT_PYTHON = python3
+bench-peers bench-growth:
+	scripts/setup build plot $(GROUPS)
+	$(CONFIGURE) -DBENCH=ON
+	$(NINJA) programs bench
+	$(REPORT_PYTHON) bench/report/$(@:bench-%=%).py $(ARGS)
 
 tsan failpoints: setup-ci
 	$(PYTHON) tests/run.py $@

@@ -1,0 +1,299 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Measures CPU time and memory as one quantity grows, and updates docs/performance.md."""
+
+import random
+import threading
+import time
+from dataclasses import replace
+
+import datasets
+import document
+import harness
+from document import number
+from harness import expect
+from tidegate import Tidegate
+
+CLIENTS = 8
+SAMPLE_MEMORY_S = 0.05
+# With a key of one column, so that the load generator can get its rows.
+PROBE = replace(datasets.LINEORDER, key=("orderkey",), rows=10_000)
+PROBE_ROW = "{},1,1,1,1,1995-01-01,2-HIGH,0,1,1.00,3.00,0.01,0.90,0.60,0.02,1995-02-01,AIR\n"
+
+
+class Point:
+    """The figures at one value of the quantity: CPU time of all nodes, and peak memory."""
+
+    def __init__(self, cluster):
+        self.cluster, self.cpu, self.leader = cluster, {}, {}
+        self.memory = {"participant": 0, "coordinator": 0}
+
+    def sample_memory(self, done):
+        while True:
+            for kind, peak in self.memory.items():
+                nodes = getattr(self.cluster, f"{kind}s")
+                self.memory[kind] = max(peak, self.cluster.memory(nodes))
+            if done.wait(SAMPLE_MEMORY_S):
+                return
+
+    def measure(self, name, action, unit=1e-6):
+        """action() returns its number of operations. `unit` is that of the result, in seconds."""
+        cluster, done = self.cluster, threading.Event()
+        groups = (self.cpu, cluster.nodes), (self.leader, [cluster.leader()])
+        sampler = threading.Thread(target=self.sample_memory, args=[done], daemon=True)
+        sampler.start()
+        before = [cluster.cpu_seconds(nodes) for _, nodes in groups]
+        operations = action()
+        for (figures, nodes), began in zip(groups, before):
+            figures[name] = (cluster.cpu_seconds(nodes) - began) / operations / unit
+        done.set()
+        sampler.join()
+        return operations
+
+    def idle(self):
+        def wait():
+            time.sleep(self.cluster.run.seconds)
+            return self.cluster.run.seconds
+
+        self.cluster.run.settle()
+        self.measure("idle, ms/s", wait, unit=1e-3)
+
+    def probe(self, clients=CLIENTS):
+        """Gets from the table of create_probe(), and then 100-row loads into it."""
+        cluster = self.cluster
+        cluster.run.settle()
+        self.measure("get, µs", lambda: cluster.reads(PROBE, 1, clients)[0])
+        before = cluster.count(PROBE)
+        loads = self.measure("load, µs", lambda: cluster.small_loads(PROBE, clients)[0])
+        expect("rows in Tidegate", cluster.count(PROBE), before + 100 * loads)
+
+    def bulk_load(self, name, dataset, operations, unit=1e-6, times=1):
+        def load():
+            self.cluster.load(dataset, times=times)
+            return operations
+
+        self.cluster.run.settle()
+        self.measure(name, load, unit)
+        expect("rows in Tidegate", self.cluster.count(dataset), dataset.rows * times)
+
+    def result(self, x):
+        def rounded(figures, unit=1):
+            return {name: document.rounded(value / unit) for name, value in figures.items()}
+
+        memory = rounded(self.memory, 1e6)
+        return {"x": x, "cpu": rounded(self.cpu), "leader": rounded(self.leader), "memory": memory}
+
+
+def probe_rows(keys):
+    return "".join(map(PROBE_ROW.format, keys)).encode()
+
+
+def create_probe(cluster, buckets=1, partitions=""):
+    cluster.create(PROBE, buckets=buckets, partitions=partitions)
+    cluster.load(PROBE, probe_rows(range(PROBE.rows)))
+
+
+def curve(label, points):
+    return {"label": label, "points": list(points)}
+
+
+def clients(run):
+    """1 to 1,024 concurrent clients"""
+
+    def point(count):
+        with Tidegate(run) as cluster:
+            create_probe(cluster)
+            point = Point(cluster)
+            point.probe(count)
+            point.measure("transaction, µs", lambda: cluster.transactions(count)[0])
+            return point.result(count)
+
+    run.seconds /= 2
+    return curve("clients", map(point, (1, 4, 16, 64, 256, 1024)))
+
+
+def tablets(run):
+    """up to 100,000 tablets with rows, in other tables than the one in use"""
+    cluster, tables = Tidegate(run), []
+
+    def add_tables(total):
+        added = total - sum(tables)
+        while buckets := min(1000, total - sum(tables)):
+            table = replace(PROBE, name=f"filler{len(tables)}")
+            cluster.create(table, buckets=buckets)
+            cluster.load(table, probe_rows(range(10 * buckets)))
+            tables.append(buckets)
+        return added
+
+    def point(total):
+        point = Point(cluster)
+        point.measure("add a tablet, µs", lambda: add_tables(total))
+        create_probe(cluster)
+        point.idle()
+        point.probe()
+        return point.result(total)
+
+    return curve("tablets", (point(run.scaled(n)) for n in (100, 1000, 10_000, 100_000)))
+
+
+def partitions(run):
+    """up to 4,096 partitions of four buckets with rows, in the table in use"""
+    width = 10**12  # so that the probe uses only the first partition
+
+    def point(count):
+        with Tidegate(run) as cluster:
+            ranges = f"FROM (0) TO ({count * width}) INTERVAL {width}"
+            create_probe(cluster, 4, f"PARTITION BY RANGE(orderkey) ({ranges})")
+            for first in range(1, count, 1000):
+                starts = range(first * width, min(first + 1000, count) * width, width)
+                cluster.load(PROBE, probe_rows(start + i for start in starts for i in range(20)))
+            point = Point(cluster)
+            point.probe()
+            return point.result(count)
+
+    run.seconds /= 2
+    return curve("partitions", map(point, (1, 16, 256, 4096)))
+
+
+def participants(run):
+    """3 to 12 participants"""
+    dataset = replace(datasets.lineorder(run, run.scaled(2_000_000)), name="bulk")
+
+    def point(count):
+        with Tidegate(run, count) as cluster:
+            create_probe(cluster)
+            point = Point(cluster)
+            point.idle()
+            point.probe()
+            cluster.create(dataset, buckets=12)
+            point.bulk_load("bulk load, µs/MB", dataset, dataset.path.stat().st_size / 1e6)
+            return point.result(count)
+
+    run.seconds /= 2
+    return curve("participants", map(point, (3, 6, 9, 12)))
+
+
+def wide_table(run, width, rows):
+    """A key, and then integers, decimals and short strings in turn."""
+    generator = random.Random(1)
+    kinds = ("INT", "{}"), ("DECIMAL(9,2)", "{}.25"), ("VARCHAR(12)", "s{}")
+    columns = {"id": "BIGINT"} | {f"c{i}": kinds[i % 3][0] for i in range(1, width)}
+    template = ",".join(kinds[i % 3][1] for i in range(1, width))
+    values = [template.format(*generator.choices(range(10_000), k=width)) for _ in range(1000)]
+    path = run.directory / "wide.csv"
+    with path.open("w") as file:
+        file.writelines(f"{key},{values[key % 1000]}\n" for key in range(rows))
+    return datasets.Dataset("wide", columns, ("id",), "id", rows=rows, path=path)
+
+
+def columns(run):
+    """10 to 500 columns, per value"""
+    values, loads = run.scaled(30_000_000), 200
+
+    def point(width):
+        dataset = wide_table(run, width, values // width)
+        with dataset.path.open("rb") as file:
+            small = b"".join(file.readline() for _ in range(100))
+        with Tidegate(run) as cluster:
+
+            def reads(span, clients):
+                return cluster.reads(dataset, span, clients)[0] * span * width
+
+            def small_loads():
+                for _ in range(loads):
+                    cluster.load(dataset, small)
+                return loads * 100 * width
+
+            cluster.create(dataset)
+            point = Point(cluster)
+            point.bulk_load("bulk load, ns", dataset, dataset.rows * width, unit=1e-9)
+            point.measure("scan, ns", lambda: reads(dataset.rows, 1), unit=1e-9)
+            point.measure("get, ns", lambda: reads(1, CLIENTS), unit=1e-9)
+            point.measure("load, ns", small_loads, unit=1e-9)
+            return point.result(width)
+
+    run.seconds /= 3
+    return curve("columns", map(point, (10, 50, 150, 500)))
+
+
+def load_size(run):
+    """one load of up to 20 GB, which needs about 15 GB of disk"""
+    dataset = datasets.lineorder(run, run.scaled(1_770_000))  # 200 MB, sent repeatedly
+
+    def point(times):
+        megabytes = times * dataset.path.stat().st_size / 1e6
+        with Tidegate(run) as cluster:
+            cluster.create(dataset)
+            point = Point(cluster)
+            point.bulk_load("bulk load, µs/MB", dataset, megabytes, times=times)
+            return point.result(round(document.rounded(megabytes)))
+
+    return curve("megabytes", map(point, (1, 10, 100)))
+
+
+def show(data):
+    first = data["points"][0]
+    return document.table(
+        [data["label"], *first["cpu"], *(f"{kind}, MB" for kind in first["memory"])],
+        [
+            [f"{p['x']:,}", *map(number, (*p["cpu"].values(), *p["memory"].values()))]
+            for p in data["points"]
+        ],
+        text_columns=0,
+    )
+
+
+def plot(curves):
+    """One row per curve: CPU time relative to the first point, and memory."""
+    script = [
+        f"set multiplot layout {len(curves)},2",
+        "set for [i=1:4] linetype i linewidth 2 pointtype 7 pointsize 0.5",
+        "set style data linespoints; set grid ytics; set key outside right; set logscale x",
+        "set lmargin 7; set rmargin 20; set autoscale xfix",
+    ]
+    for data in curves:
+        points = data["points"]
+        ticks = ", ".join(f'"{point["x"]:,}" {point["x"]}' for point in points)
+        script.append(f'set xlabel "{data["label"]}"; set xtics ({ticks}); unset mxtics')
+        for part, title, scale in (
+            ("cpu", "CPU time per operation, relative", "set logscale y; set yrange [*<0.5:2<*]"),
+            ("memory", "Peak memory of a node (MB)", "unset logscale y; set yrange [0:*]"),
+        ):
+            lines = ", ".join(f'"-" title "{name.partition(",")[0]}"' for name in points[0][part])
+            script.append(f'{scale}; set title "{title}"; plot {lines}')
+            for name, first in points[0][part].items():
+                unit = first if part == "cpu" else 1
+                script += [*(f"{p['x']} {p[part][name] / unit:.4g}" for p in points), "e"]
+    document.plot("performance-growth.svg", 900, 220 * len(curves), "\n".join(script))
+
+
+def sizing(curves):
+    """Yields (what, figure)."""
+    if "load_size" in curves:
+        cost = curves["load_size"]["points"][-1]["cpu"]["bulk load, µs/MB"]
+        yield "Bulk CSV per core, three replicas", f"{number(1e6 / cost)} MB/s"
+    if "clients" in curves:
+        points = {point["x"]: point for point in curves["clients"]["points"]}
+        for text, part, count in ("per core", "cpu", 16), ("that fill the leader", "leader", 256):
+            for name, cost in points[count][part].items():
+                what = f"{name.partition(',')[0].capitalize()}s {text}, {count} clients"
+                yield what, f"{number(1e6 / cost)}/s"
+    for name, unit in ("clients", "busy client"), ("tablets", "tablet"):
+        if name in curves:
+            first, *_, last = curves[name]["points"]
+            for kind, megabytes in last["memory"].items():
+                slope = (megabytes - first["memory"][kind]) / (last["x"] - first["x"])
+                yield f"Memory of a {kind} per {unit}", f"{number(slope * 1000)} kB"
+
+
+def write(results):
+    curves = {name: result["data"] for name, result in results.items()}
+    document.replace("growth", document.conditions(results))
+    for name, data in curves.items():
+        document.replace(name, show(data))
+    document.replace("sizing", document.table(["Resource", "Figure"], sizing(curves)))
+    plot(list(curves.values()))
+
+
+if __name__ == "__main__":
+    subjects = clients, tablets, partitions, participants, columns, load_size
+    harness.main("growth", __doc__, {s.__name__: s for s in subjects}, show, write)

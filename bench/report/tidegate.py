@@ -1,0 +1,171 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A local Tidegate cluster with the default options, and the database "bench"."""
+
+import http.client
+import json
+import re
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from harness import BIN, PORT_OFFSET, cpu_seconds, drive, expect, output, timed, wait_until
+
+AUTHORIZATION = {"Authorization": "Basic cm9vdDo="}
+BUCKETS = 4
+MAINTENANCE_WAIT_S = 600
+
+
+def port(node):
+    return int(node["http"].rpartition(":")[2])
+
+
+def connect(node):
+    return http.client.HTTPConnection("127.0.0.1", port(node), timeout=600)
+
+
+def request(node, method, path, body=None):
+    connection = connect(node)
+    connection.request(method, path, body, AUTHORIZATION | {"Connection": "close"})
+    response = connection.getresponse()
+    if response.status != 200:
+        sys.exit(f"bench: {method} {path}: status {response.status}: {response.read().decode()}")
+    return response
+
+
+class Tidegate:
+    def __init__(self, run, participants=3):
+        self.run, self.directory = run, run.directory / "tidegate"
+        run.callback(self.remove)
+        self.control("start", "--port-offset", PORT_OFFSET, "--participants", participants)
+        manifest = json.loads((self.directory / "cluster.json").read_text())
+        self.coordinators, self.participants = manifest["coordinators"], manifest["participants"]
+        self.nodes = self.coordinators + self.participants
+        run.pids.update(node["pid"] for node in self.nodes)
+        self.sql("CREATE DATABASE bench", db="")
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.remove()
+
+    def control(self, *command):
+        output(BIN / "tidegate", "cluster", *command, "--dir", self.directory)
+
+    def remove(self):
+        if self.directory.exists():
+            try:
+                self.control("stop")
+            except subprocess.CalledProcessError:
+                return  # it has printed why
+            shutil.rmtree(self.directory)
+
+    def api(self, method, path, body=None):
+        result = json.load(request(self.coordinators[0], method, f"/api/{path}", body))
+        if result["code"] != 0:
+            sys.exit(f"bench: {method} {path}: {result['data']}")
+        return result["data"]
+
+    def sql(self, statement, db="/bench"):
+        body = json.dumps({"stmt": statement})
+        return self.api("POST", f"query/default_cluster{db}", body).get("data")
+
+    def value(self, query):
+        return int(self.sql(query)[0][0])
+
+    def leader(self):
+        return next(node for node in self.coordinators if self.metric(node, "raft_is_leader"))
+
+    def metric(self, node, name):
+        text = request(node, "GET", "/metrics").read().decode()
+        return float(re.search(rf"^tidegate_{name} (\S+)", text, re.M)[1])
+
+    def create(self, dataset, replicas=3, buckets=BUCKETS, model="DUPLICATE", partitions=""):
+        self.sql(f"DROP TABLE IF EXISTS {dataset.name} FORCE")
+        self.sql(f"""CREATE TABLE {dataset.name} ({dataset.definitions()})
+            {model} KEY({", ".join(dataset.key)}) {partitions}
+            DISTRIBUTED BY HASH({dataset.distribution}) BUCKETS {buckets}
+            PROPERTIES ("replication_num" = "{replicas}")""")
+
+    def count(self, dataset):
+        return self.value(f"SELECT count(*) FROM {dataset.name}")
+
+    def load(self, dataset, rows=None, times=1):
+        """Loads the dataset's file, repeated, or the given CSV bytes. Returns once visible."""
+        headers = {"column_separator": ",", "strict_mode": "true", **AUTHORIZATION}
+        if not rows and dataset.path.suffix == ".json":
+            headers |= {"format": "json", "read_json_by_line": "true"}
+        headers["Content-Length"] = len(rows) if rows else times * dataset.path.stat().st_size
+        connection = connect(self.participants[0])
+        connection.request("PUT", f"/api/bench/{dataset.name}/_stream_load", rows, headers)
+        for _ in range(0 if rows else times):
+            with dataset.path.open("rb") as file:
+                connection.sock.sendfile(file)
+        result = json.load(connection.getresponse())
+        connection.close()
+        expect(f"load ({result['Message']})", result["Status"], "Success")
+
+    def bulk_load(self, dataset, replicas):
+        """Returns rows per second."""
+        self.create(dataset, replicas)
+        self.run.settle()
+        seconds = timed(self.load, dataset)
+        expect("rows in Tidegate", self.count(dataset), dataset.rows)
+        return dataset.rows / seconds
+
+    def drive(self, nodes, clients, *operation, seconds=None):
+        seconds = self.run.seconds if seconds is None else seconds
+        return drive("tidegate", map(port, nodes), clients, seconds, *operation)
+
+    def small_loads(self, dataset, clients):
+        """Adds 100-row loads to the table. Returns their number and rate."""
+        return self.drive(self.participants, clients, "load", dataset.name)
+
+    def transactions(self, clients):
+        """Returns their number and rate."""
+        return self.drive([self.leader()], clients, "transaction")
+
+    def reads(self, dataset, span, clients, times=(0,), seconds=None):
+        """Returns their number and rate."""
+        operation = "read", dataset.name, dataset.rows, span, ",".join(map(str, times))
+        return self.drive(self.participants, clients, *operation, seconds=seconds)
+
+    def scan(self, dataset, query):
+        return request(self.participants[0], "GET", f"/api/bench/{dataset.name}/_scan?{query}")
+
+    def version_time(self, dataset):
+        with self.scan(dataset, "limit=1") as response:
+            return int(response.headers["X-Tidegate-As-Of"])
+
+    def maintain(self, dataset, route):
+        def completed():
+            return self.api("POST", f"bench/{dataset.name}/{route}")["state"] == "COMPLETED"
+
+        wait_until(route, completed, MAINTENANCE_WAIT_S)
+
+    def stored_bytes(self):
+        """The pages in use in all participants' files, once that has stopped changing."""
+
+        def used():
+            files = self.directory.glob("participant-*/**/data.mdb")
+            free = sum(self.metric(node, "store_free_bytes") for node in self.participants)
+            return sum(file.stat().st_size for file in files) - free
+
+        def stable():
+            before = used()
+            time.sleep(3)  # several heartbeats, which update the metric
+            return before if abs(used() - before) < before / 200 else None
+
+        return wait_until("the stores to settle", stable, MAINTENANCE_WAIT_S)
+
+    def cpu_seconds(self, nodes=None):
+        return sum(cpu_seconds(node["pid"]) for node in nodes or self.nodes)
+
+    @staticmethod
+    def memory(nodes):
+        """The largest resident memory of the nodes in bytes, without the page cache."""
+        statuses = (Path(f"/proc/{node['pid']}/status").read_text() for node in nodes)
+        sizes = (re.findall(r"Rss(?:Anon|Shmem):\s*(\d+)", status) for status in statuses)
+        return 1024 * max(sum(map(int, kilobytes)) for kilobytes in sizes)
