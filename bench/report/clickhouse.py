@@ -23,13 +23,13 @@ class ClickHouse:
     def sql(self, statement):
         return self.session.query(statement, "TSV").bytes().decode().strip()
 
-    def load(self, dataset, codec="LZ4"):
+    def load(self, dataset, codec="LZ4", strings="{}"):
         """Replaces the table. Returns rows per second."""
 
         def column(name, type_):
             stored = "String" if "VARCHAR" in type_ else type_
             stored = f"Nullable({stored})" if name in dataset.nullable else stored
-            return f"{name} LowCardinality({stored})" if "VARCHAR" in type_ else f"{name} {stored}"
+            return f"{name} {strings.format(stored) if 'VARCHAR' in type_ else stored}"
 
         columns = ", ".join(column(*item) for item in dataset.columns.items())
         format_ = "JSONEachRow" if dataset.path.suffix == ".json" else "CSV"
@@ -50,7 +50,7 @@ class ClickHouse:
         expect("rows read by ClickHouse", self.session.query(query).rows_read(), dataset.rows)
 
     def stored_bytes(self, dataset, codec):
-        self.load(dataset, codec)
+        self.load(dataset, codec, "LowCardinality({})")  # smaller, but slower to load
         self.sql(f"OPTIMIZE TABLE {dataset.name} FINAL")
         parts = f"system.parts WHERE active AND table = '{dataset.name}'"
         return int(self.sql(f"SELECT sum(bytes_on_disk) FROM {parts}"))

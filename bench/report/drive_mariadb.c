@@ -27,7 +27,7 @@ struct connection *connection_open(uint16_t port, const struct workload *workloa
     snprintf(sql, sizeof sql,
              "SELECT * FROM %s FOR SYSTEM_TIME AS OF TIMESTAMP FROM_UNIXTIME(?) %s",
              workload->table,
-             c->span == 1               ? "WHERE id = ?"
+             c->span == 1               ? "WHERE id = ? LIMIT 1"
              : c->span < workload->keys ? "WHERE id BETWEEN ? AND ?"
                                         : "");
     MYSQL_BIND parameters[] = {{.buffer_type = MYSQL_TYPE_LONGLONG, .buffer = &c->time_s},

@@ -54,7 +54,7 @@ class Point:
             time.sleep(self.cluster.run.seconds)
             return self.cluster.run.seconds
 
-        self.cluster.run.settle()
+        self.cluster.wait_for_compaction()
         self.measure("idle, ms/s", wait, unit=1e-3)
 
     def probe(self, clients=CLIENTS):

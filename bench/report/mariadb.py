@@ -8,7 +8,7 @@ from harness import drive, expect, output, wait_until
 
 SERVER = "/usr/sbin/mariadbd"
 SETTINGS = (
-    "--no-defaults --bind-address=127.0.0.1 --skip-grant-tables --skip-name-resolve "
+    "--no-defaults --bind-address=127.0.0.1 --skip-name-resolve "
     "--default-time-zone=+00:00 --secure-file-priv=/dev/null "
     "--innodb-buffer-pool-size=4G --innodb-log-file-size=2G"
 )
@@ -22,6 +22,9 @@ class MariaDB:
         self.name = f"MariaDB {version.rpartition('.')[0]}"
         run.versions[self.name] = version
         directory = run.server_directory("mariadb")
+        # Without its system tables, the server would look for them in every query.
+        install = "mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal"
+        output(*install, "--skip-test-db", f"--datadir={directory}", **run.as_server())
         files = f"--datadir={directory}", "--socket=socket", "--pid-file=pid"
         run.serve(SERVER, *SETTINGS.split(), *files, f"--port={self.port}")
         wait_until(self.name, lambda: self.sql("SELECT 1", stderr=subprocess.DEVNULL))

@@ -100,7 +100,6 @@ def json_lines(run):
 def our_sizes(run, dataset, rows_per_load):
     """Returns the bytes per row after compaction, and after a clean."""
     ours = Tidegate(run)
-    empty = ours.stored_bytes()
     ours.create(dataset, replicas=1)
     with dataset.path.open("rb") as file:
         while rows := b"".join(itertools.islice(file, rows_per_load)):
@@ -108,7 +107,7 @@ def our_sizes(run, dataset, rows_per_load):
     sizes = []
     for route in ("_compact", "_clean?keep=1"):
         ours.maintain(dataset, route)
-        sizes.append((ours.stored_bytes() - empty) / dataset.rows)
+        sizes.append(ours.stored_bytes() / dataset.rows)
     expect("rows in Tidegate", ours.count(dataset), dataset.rows)
     ours.remove()
     return sizes
@@ -120,14 +119,15 @@ def size(run):
     for dataset in datasets.lineorder(run, run.scaled(BULK_ROWS)), datasets.flights(run):
         lz4, zstd = (peer.stored_bytes(dataset, c) / dataset.rows for c in ("LZ4", "ZSTD(3)"))
         retained, cleaned = our_sizes(run, dataset, dataset.rows // 10 + 1)
-        small_retained, _ = our_sizes(run, dataset, 1000)
+        small_retained, small_cleaned = our_sizes(run, dataset, 1000)
         rows += [
             row(f"store {dataset.name}, {state}", "bytes/row", [ours], peer.name + codec, [theirs])
             for state, ours, codec, theirs in (
-                ("cleaned", cleaned, "", lz4),
-                ("cleaned", cleaned, ", zstd", zstd),
-                ("10 loads retained", retained, "", lz4),
-                ("1,000-row loads retained", small_retained, "", lz4),
+                ("10 loads, cleaned", cleaned, "", lz4),
+                ("10 loads, cleaned", cleaned, ", zstd", zstd),
+                ("10 loads, retained", retained, "", lz4),
+                ("1,000-row loads, cleaned", small_cleaned, "", lz4),
+                ("1,000-row loads, retained", small_retained, "", lz4),
             )
         ]
     return rows
@@ -180,6 +180,7 @@ def history(run):
         times.append(ours.version_time(dataset))
         delta.overwrite(dataset)
     mariadb.load_history(dataset, REVISIONS)
+    ours.wait_for_compaction()
 
     def our_table(revision):
         query = f"format=arrow&as_of={times[revision]}"

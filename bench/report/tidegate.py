@@ -145,6 +145,12 @@ class Tidegate:
 
         wait_until(route, completed, MAINTENANCE_WAIT_S)
 
+    def wait_for_compaction(self):
+        def idle():
+            return not any(self.metric(node, "compaction_tablets") for node in self.participants)
+
+        wait_until("compaction", idle, MAINTENANCE_WAIT_S)
+
     def stored_bytes(self):
         """The pages in use in all participants' files, once that has stopped changing."""
 
@@ -155,7 +161,7 @@ class Tidegate:
 
         def stable():
             before = used()
-            time.sleep(3)  # several heartbeats, which update the metric
+            time.sleep(2)  # several heartbeats, which update the metric
             return before if abs(used() - before) < before / 200 else None
 
         return wait_until("the stores to settle", stable, MAINTENANCE_WAIT_S)
