@@ -107,7 +107,6 @@ def clients(run):
             point.measure("transaction, µs", lambda: cluster.transactions(count)[0])
             return point.result(count)
 
-    run.seconds /= 2
     return curve("clients", map(point, (1, 4, 16, 64, 256, 1024)))
 
 
@@ -150,7 +149,6 @@ def partitions(run):
             point.probe()
             return point.result(count)
 
-    run.seconds /= 2
     return curve("partitions", map(point, (1, 16, 256, 4096)))
 
 
@@ -168,7 +166,6 @@ def participants(run):
             point.bulk_load("bulk load, µs/MB", dataset, dataset.path.stat().st_size / 1e6)
             return point.result(count)
 
-    run.seconds /= 2
     return curve("participants", map(point, (3, 6, 9, 12)))
 
 
@@ -211,7 +208,7 @@ def columns(run):
             point.measure("load, ns", small_loads, unit=1e-9)
             return point.result(width)
 
-    run.seconds /= 3
+    run.seconds /= 2
     return curve("columns", map(point, (10, 50, 150, 500)))
 
 
@@ -248,14 +245,15 @@ def plot(curves):
         f"set multiplot layout {len(curves)},2",
         "set for [i=1:4] linetype i linewidth 2 pointtype 7 pointsize 0.5",
         "set style data linespoints; set grid ytics; set key outside right; set logscale x",
-        "set lmargin 7; set rmargin 20; set autoscale xfix",
+        "set lmargin 7; set rmargin 21",
     ]
     for data in curves:
         points = data["points"]
         ticks = ", ".join(f'"{point["x"]:,}" {point["x"]}' for point in points)
         script.append(f'set xlabel "{data["label"]}"; set xtics ({ticks}); unset mxtics')
+        script.append(f"set xrange [{points[0]['x'] / 1.1}:{points[-1]['x'] * 1.1}]")
         for part, title, scale in (
-            ("cpu", "CPU time per operation, relative", "set logscale y; set yrange [*<0.5:2<*]"),
+            ("cpu", "CPU time per operation, relative", "set logscale y; set yrange [*:*]"),
             ("memory", "Peak memory of a node (MB)", "unset logscale y; set yrange [0:*]"),
         ):
             lines = ", ".join(f'"-" title "{name.partition(",")[0]}"' for name in points[0][part])

@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import traceback
 from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
@@ -32,7 +33,7 @@ def output(*command, **options):
 
 def expect(what, actual, expected):
     if actual != expected:
-        sys.exit(f"bench: {what}: got {actual}, expected {expected}")
+        raise RuntimeError(f"{what}: got {actual}, expected {expected}")
 
 
 def timed(action, *arguments, **options):
@@ -50,7 +51,7 @@ def wait_until(what, condition, seconds=START_WAIT_S):
             if result := condition():
                 return result
         time.sleep(0.1)
-    sys.exit(f"bench: timed out waiting for {what}")
+    raise TimeoutError(f"timed out waiting for {what}")
 
 
 def cpu_seconds(pid):
@@ -139,11 +140,19 @@ class Run(contextlib.ExitStack):
         return samples
 
 
+def idle_seconds():
+    """Summed over all cores."""
+    return float(Path("/proc/uptime").read_text().split()[1])
+
+
 def describe_machine():
+    before = idle_seconds()
+    time.sleep(1)
+    busy = ", busy with other work" * (idle_seconds() - before < os.cpu_count() - 0.5)
     cpu = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
     memory = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     cores = len(os.sched_getaffinity(0))
-    return f"{cores} cores ({cpu[1] if cpu else os.uname().machine}), {memory:.0f} GiB"
+    return f"{cores} cores ({cpu[1] if cpu else os.uname().machine}), {memory:.0f} GiB{busy}"
 
 
 def parse_options(description, subjects):
@@ -156,7 +165,7 @@ def parse_options(description, subjects):
     add("subjects", nargs="*", help="default: all; the others keep their saved results")
     add("--scale", type=float, default=1, help="multiplies the data sizes (default: 1)")
     add("--rounds", type=int, default=3, help="samples of each comparison (default: 3)")
-    add("--seconds", type=float, default=3, help="duration of a sample of rates (default: 3)")
+    add("--seconds", type=float, default=2, help="duration of a sample of rates (default: 2)")
     add("--trial", action="store_true", help="only print the results")
     add("--render", action="store_true", help="only rewrite the document from saved results")
     options = parser.parse_args()
@@ -171,26 +180,32 @@ def main(part, description, subjects, show, write):
     show(data) formats one subject's data; write({name: result}) updates the document.
     """
     options = parse_options(description, subjects)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("bench: terminated"))
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     commit = subprocess.getoutput(f"git -C '{SOURCE}' rev-parse --short HEAD 2>/dev/null")
-    saved = json.loads(RESULTS.read_text())
+    saved, failed = json.loads(RESULTS.read_text()), []
 
     for name in [] if options.render else options.subjects or subjects:
-        began = time.monotonic()
-        with Run(options) as run:
-            data = subjects[name](run)
+        machine, began = describe_machine(), time.monotonic()
+        try:
+            with Run(options) as run:
+                data = subjects[name](run)
+        except Exception:
+            traceback.print_exc()
+            failed.append(name)
+            continue
         print(f"{name} ({time.monotonic() - began:.0f} s)\n\n{show(data)}\n", flush=True)
         if options.trial:
             continue
         saved[part][name] = {
             "conditions": f"{time.strftime('%Y-%m-%d')}, commit {commit or 'unknown'}, "
-            f"{describe_machine()}, scale {options.scale:g}",
+            f"{machine}, scale {options.scale:g}",
             "versions": run.versions,
             "data": data,
         }
-        # Saved after each subject, so that a failure loses only its own results.
         RESULTS.write_text(json.dumps(saved, indent=1) + "\n")
     if not options.trial:
         write({name: saved[part][name] for name in subjects if name in saved[part]})
+    if failed:
+        sys.exit(f"bench: {', '.join(failed)} failed; any earlier results of these were kept")

@@ -84,8 +84,8 @@ def bulk(run):
 
 def flights(run):
     """the same with real data"""
-    run.rounds *= 3  # the samples are short
-    run.seconds /= 3
+    run.rounds += 2  # the samples are short
+    run.seconds /= 2
     return load_and_scan(run, datasets.flights(run))
 
 

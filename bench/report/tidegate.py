@@ -6,7 +6,6 @@ import json
 import re
 import shutil
 import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -30,7 +29,7 @@ def request(node, method, path, body=None):
     connection.request(method, path, body, AUTHORIZATION | {"Connection": "close"})
     response = connection.getresponse()
     if response.status != 200:
-        sys.exit(f"bench: {method} {path}: status {response.status}: {response.read().decode()}")
+        raise RuntimeError(f"{method} {path}: status {response.status}: {response.read().decode()}")
     return response
 
 
@@ -65,7 +64,7 @@ class Tidegate:
     def api(self, method, path, body=None):
         result = json.load(request(self.coordinators[0], method, f"/api/{path}", body))
         if result["code"] != 0:
-            sys.exit(f"bench: {method} {path}: {result['data']}")
+            raise RuntimeError(f"{method} {path}: {result['data']}")
         return result["data"]
 
     def sql(self, statement, db="/bench"):
