@@ -16,7 +16,7 @@ class Dataset:
     name: str
     columns: dict  # name -> type
     key: tuple  # the leading columns
-    distribution: str  # the column that selects a bucket
+    distribution: str  # the columns that select a bucket
     nullable: tuple = ()
     rows: int = 0
     path: Path = None  # CSV without quotes or header, or JSON lines

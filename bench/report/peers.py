@@ -228,7 +228,7 @@ def history(run):
 
 def buckets(run):
     """CPU time of a 100-row load into many buckets (Tidegate with one)"""
-    ours, dataset = Tidegate(run), datasets.LINEORDER
+    ours, dataset = Tidegate(run), replace(datasets.LINEORDER, distribution="orderkey, linenumber")
 
     def cpu_us(count):
         ours.create(dataset, buckets=count)
@@ -267,7 +267,7 @@ def show(rows):
         return f"**{text}**" if advantage(row) < 1 else text
 
     return document.table(
-        ["Work", "Peer", "Unit", "Tidegate", "Peer", "Advantage"],
+        ["Work", "Peer", "Unit", "Ours", "Theirs", "Advantage"],
         [
             [r["work"], r["peer"], r["unit"], cell(r["ours"]), cell(r["theirs"]), ratio(r)]
             for r in rows
