@@ -75,10 +75,11 @@ static void load_tables(struct client *http)
         bench_rows(0, rows, &body);
         load(http, "reads", &body);
     }
-    snprintf(text, sizeof text,
-             "CREATE TABLE IF NOT EXISTS history (k BIGINT NOT NULL, v INT, n BIGINT, s VARCHAR(16)) "
-             "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 4 PROPERTIES ('replication_num' = '%u')",
-             replicas);
+    snprintf(
+        text, sizeof text,
+        "CREATE TABLE IF NOT EXISTS history (k BIGINT NOT NULL, v INT, n BIGINT, s VARCHAR(16)) "
+        "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 4 PROPERTIES ('replication_num' = '%u')",
+        replicas);
     bench_sql(coordinator, "bench", text);
     for (unsigned version = 1; version <= VERSIONS; version++)
         while ((version_us[version] = time_of(http, "history", version)) == 0) {
@@ -228,10 +229,10 @@ static void repeat(const char *name, const char *what, void (*read_one)(struct w
     }
     double rate = (double)all.count / (bench_now_s() - usage.at_s);
     bench_usage_print(&cluster, &usage, (double)all.count, costs, sizeof costs);
-    bench_print(name,
-                "\"what\":\"%s\",\"clients\":%u,\"%ss_per_s\":%.0f,\"p50_ms\":%.3f,\"p99_ms\":%.3f%s",
-                what, clients, name, rate, bench_samples_percentile(&all, 0.5) * 1e3,
-                bench_samples_percentile(&all, 0.99) * 1e3, costs);
+    bench_print(
+        name, "\"what\":\"%s\",\"clients\":%u,\"%ss_per_s\":%.0f,\"p50_ms\":%.3f,\"p99_ms\":%.3f%s",
+        what, clients, name, rate, bench_samples_percentile(&all, 0.5) * 1e3,
+        bench_samples_percentile(&all, 0.99) * 1e3, costs);
     bench_samples_close(&all);
 }
 
@@ -278,8 +279,9 @@ static void scan(struct client *http, const char *what, const char *query, unsig
     bench_usage_print(&cluster, &usage, (double)tally.lines, costs, sizeof costs);
     if (tally.lines != count * rows)
         bench_die("%u scans returned %lu rows, expected %lu each", count, tally.lines, rows);
-    bench_print("scan", "\"what\":\"%s\",\"rows\":%lu,\"rows_per_s\":%.0f,\"mb_per_s\":%.1f%s", what,
-                rows, (double)tally.lines / seconds, (double)tally.bytes / 1e6 / seconds, costs);
+    bench_print("scan", "\"what\":\"%s\",\"rows\":%lu,\"rows_per_s\":%.0f,\"mb_per_s\":%.1f%s",
+                what, rows, (double)tally.lines / seconds, (double)tally.bytes / 1e6 / seconds,
+                costs);
 }
 
 static bool is_listed(const char *list, const char *part)

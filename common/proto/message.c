@@ -193,6 +193,7 @@ void msg_read_point_reply_init(struct msg_read_point_reply *reply)
 
 PART_DEFINE(read_bound, READ_BOUND_FIELDS);
 MESSAGE_DEFINE(msg_read_point, MSG_READ_POINT_FIELDS);
+PART_DEFINE(read_lease, READ_LEASE_FIELDS);
 PART_DEFINE(read_condition, READ_CONDITION_FIELDS);
 PART_DEFINE(read_stats, READ_STATS_FIELDS);
 PART_DEFINE(read_point_tablet, READ_POINT_TABLET_FIELDS, .validate = validate_read_point_tablet);

@@ -51,8 +51,16 @@ enum read_listing {
     F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */     \
     /* The newest read epoch the sender has seen; the reply has this one or a later one. */ \
     F(ADDED(UINT(uint64_t)), read_epoch)                                                    \
-    F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)
+    F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)                          \
+    F(ADDED(BOOL), wants_lease) /* only for the rows at a version or time */
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
+
+/* The leader's promise that the read points of past versions and times stay valid for `us`
+ * microseconds. It covers all points that came with the same id. Zero if there is none. */
+#define READ_LEASE_FIELDS(F) \
+    F(UINT(uint64_t), id)    \
+    F(UINT(uint32_t), us)
+RECORD_DECLARE(read_lease, READ_LEASE_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
     F(UINT(tablet_id), tablet)                                                              \
@@ -110,7 +118,10 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(BOOL), more) /* `versions` is truncated */                                            \
     F(ADDED(RECORD(index_list)), indexes)                                                         \
     F(ADDED(UINT(uint64_t)), ttl_us) /* the time at which a row TTL is evaluated */               \
-    F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */
+    F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */       \
+    F(ADDED(RECORD(read_lease)), lease)                                                           \
+    /* With a lease: all times from time_us to this one resolve to the version. */                \
+    F(ADDED(UINT(uint64_t)), last_us)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -147,6 +147,30 @@ bool command_is_new_work(const struct command *command)
     return info_of(command)->new_work;
 }
 
+/* Exempts the frequent commands. Waiting for the lease is always safe. */
+bool command_changes_past_reads(const struct command *command)
+{
+    switch (command->type) {
+    case COMMAND_TXN_BEGIN:
+    case COMMAND_LOAD_START:
+    case COMMAND_LOAD_DONE:
+    case COMMAND_LOAD_FAILED:
+    case COMMAND_TXN_PRECOMMIT:
+    case COMMAND_TXN_COMMIT:
+    case COMMAND_TXN_ABORT:
+    case COMMAND_TXN_VISIBLE:
+    case COMMAND_TXN_CONFIRM:
+    case COMMAND_TXN_EVICT:
+    case COMMAND_TIMELINE_EVICT:
+    case COMMAND_TIMELINE_SUMMARIZE:
+    case COMMAND_HOLD_SET:
+    case COMMAND_LOAD_JOB_ADVANCE:
+        return false;
+    default:
+        return true;
+    }
+}
+
 const struct request_key *command_statement_key(const struct command *command)
 {
     size_t offset = info_of(command)->key_offset;

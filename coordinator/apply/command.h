@@ -533,6 +533,9 @@ uint32_t command_level(const struct command *command);
 /* An upper bound on the timestamps that applying it consumes; the leader reserves that many. */
 uint32_t command_timestamps(const struct command *command);
 bool command_is_new_work(const struct command *command);
+/* Whether it may change how a visible version or a closed time is read, and so must wait for the read
+ * lease to end. */
+bool command_changes_past_reads(const struct command *command);
 /* The request key of a STATEMENT, or NULL if it has none. */
 const struct request_key *command_statement_key(const struct command *command);
 

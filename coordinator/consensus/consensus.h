@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "common/model/ids.h"
+#include "common/proto/msg_read.h"
 #include "coordinator/apply/apply.h"
 #include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
@@ -26,6 +27,7 @@ struct consensus_request {
     uint32_t encoded_bytes;
     uint32_t timestamps; /* that the command may consume */
     int err;
+    bool changes_past_reads;
     uint64_t min_timestamp_us;
     uint64_t due_us;
 };
@@ -72,6 +74,9 @@ struct consensus_ops {
      * timestamp is applied. Concurrent barriers share a log entry. result is NULL. */
     void (*barrier)(struct consensus *consensus, uint64_t min_timestamp_us,
                     struct consensus_request *request);
+    /* Delays the commands that change past reads for the returned lease. Grants none while one is
+     * pending, or on a follower. */
+    struct read_lease (*grant_read_lease)(struct consensus *consensus);
     /* True if this node is the leader and has applied an entry of its current term. */
     bool (*is_leader)(const struct consensus *consensus);
     /* Id of the last known leader, or 0. */

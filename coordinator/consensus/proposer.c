@@ -111,6 +111,9 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
                           struct consensus_request *request)
 {
     TG_CHECK(request->done != NULL);
+    request->changes_past_reads = command_changes_past_reads(command);
+    proposer->changes_pending += request->changes_past_reads;
+    proposer->changes_total += request->changes_past_reads;
     int err = proposer_admit(proposer, command);
     if (err != 0) {
         proposer_finish(proposer, request, err);
@@ -132,6 +135,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
     }
     request->encoded_bytes = (uint32_t)size;
     request->timestamps = command_timestamps(command);
+    request->due_us = request->changes_past_reads ? proposer->lease_end_us : 0;
     request_list_add(&proposer->waiting, request);
 }
 
@@ -140,6 +144,7 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
 {
     TG_CHECK(request->done != NULL);
     uint64_t now_us = proposer_now_us(proposer, 0, now);
+    request->changes_past_reads = false;
     if (!proposer->leading) {
         proposer_finish(proposer, request, TG_NOT_LEADER);
         return;
@@ -158,6 +163,21 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
     if (min_timestamp_us > now_us)
         request->due_us += min_timestamp_us - now_us;
     request_list_add(&proposer->barriers, request);
+}
+
+struct read_lease proposer_grant_read_lease(struct proposer *proposer, uint64_t term,
+                                            struct proposer_time now)
+{
+    if (!proposer->leading || proposer->changes_pending > 0)
+        return (struct read_lease){0};
+    proposer->lease_end_us = now.monotonic_us + PROPOSER_READ_LEASE_US;
+    return (struct read_lease){term << 32 | proposer->changes_total, PROPOSER_READ_LEASE_US};
+}
+
+/* Commands stay in order, so all wait behind one that waits for the read lease. */
+static bool proposer_command_ready(const struct proposer *proposer, struct proposer_time now)
+{
+    return proposer->waiting.first != NULL && proposer->waiting.first->due_us <= now.monotonic_us;
 }
 
 /* True if the barrier can join a batch with this timestamp. Raises the timestamp if a due barrier
@@ -187,11 +207,11 @@ static void proposer_take_barriers(struct proposer *proposer, struct proposer_ba
 
 /* Moves the waiting commands that fit into the batch; returns their encoded length. */
 static size_t proposer_take_commands(struct proposer *proposer, struct proposer_batch *batch,
-                                     uint64_t *times)
+                                     struct proposer_time now, uint64_t *times)
 {
     size_t bytes = 0;
     size_t bytes_max = proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
-    while (proposer->waiting.first != NULL &&
+    while (proposer_command_ready(proposer, now) &&
            batch->commands.count < proposer->batch_commands_max &&
            bytes + proposer->waiting.first->encoded_bytes <= bytes_max) {
         struct consensus_request *request = request_list_take(&proposer->waiting);
@@ -203,11 +223,11 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     return bytes;
 }
 
-/* True if a command is queued or a barrier is due. */
+/* True if a command or a barrier is due. */
 static bool proposer_has_work(const struct proposer *proposer, struct proposer_time now,
                               uint64_t timestamp)
 {
-    if (proposer->waiting.first != NULL)
+    if (proposer_command_ready(proposer, now))
         return true;
     for (const struct consensus_request *r = proposer->barriers.first; r != NULL; r = r->next)
         if (r->min_timestamp_us <= timestamp || r->due_us <= now.monotonic_us)
@@ -252,7 +272,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
 
     uint64_t times = PROPOSER_TIMESTAMPS_MIN;
     TG_CHECK(out->len == 0 && batch->commands.count == 0 && batch->barriers.count == 0);
-    size_t bytes = proposer_take_commands(proposer, batch, &times);
+    size_t bytes = proposer_take_commands(proposer, batch, now, &times);
     proposer_take_barriers(proposer, batch, now, &timestamp);
     batch->timestamp_us = timestamp;
     batch->elapsed_delta_ms = proposer_elapsed_ms(proposer, now);
@@ -287,7 +307,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
 
 uint64_t proposer_due_us(const struct proposer *proposer)
 {
-    uint64_t due = 0;
+    uint64_t due = proposer->waiting.first != NULL ? proposer->waiting.first->due_us : 0;
     for (const struct consensus_request *r = proposer->barriers.first; r != NULL; r = r->next)
         if (due == 0 || r->due_us < due)
             due = r->due_us;
@@ -336,13 +356,21 @@ static struct proposer_batch *proposer_ended_batch(struct proposer *proposer)
     return oldest;
 }
 
-static void proposer_deliver_batch(struct proposer_batch *batch)
+static void proposer_complete(struct proposer *proposer, struct consensus_request *request, int err,
+                              const struct apply_result *result)
+{
+    proposer->changes_pending -= request->changes_past_reads;
+    request->done(request, err, result);
+}
+
+static void proposer_deliver_batch(struct proposer *proposer, struct proposer_batch *batch)
 {
     struct consensus_request *request;
     for (uint32_t i = 0; (request = request_list_take(&batch->commands)) != NULL; i++)
-        request->done(request, batch->err, batch->err == 0 ? &batch->results[i] : NULL);
+        proposer_complete(proposer, request, batch->err,
+                          batch->err == 0 ? &batch->results[i] : NULL);
     while ((request = request_list_take(&batch->barriers)) != NULL)
-        request->done(request, batch->err, NULL);
+        proposer_complete(proposer, request, batch->err, NULL);
     batch->state = BATCH_FREE;
 }
 
@@ -351,7 +379,7 @@ bool proposer_deliver(struct proposer *proposer)
     bool any = false;
     struct proposer_batch *batch;
     while ((batch = proposer_ended_batch(proposer)) != NULL) {
-        proposer_deliver_batch(batch);
+        proposer_deliver_batch(proposer, batch);
         any = true;
     }
     /* Requests rejected during these callbacks wait for the next call, which bounds the loop. */
@@ -359,7 +387,7 @@ bool proposer_deliver(struct proposer *proposer)
     proposer->finished = (struct request_list){0};
     struct consensus_request *request;
     while ((request = request_list_take(&finished)) != NULL) {
-        request->done(request, request->err, NULL);
+        proposer_complete(proposer, request, request->err, NULL);
         any = true;
     }
     return any;

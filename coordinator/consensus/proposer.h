@@ -22,7 +22,9 @@ enum {
     PROPOSER_WAITING_MAX = 64 * 1024, /* queued requests */
     PROPOSER_WAITING_BYTES_MAX = 16 * 1024 * 1024,
     /* How far in the future a barrier's min_timestamp_us may be. */
-    PROPOSER_BARRIER_AHEAD_US_MAX = 10 * 1000000
+    PROPOSER_BARRIER_AHEAD_US_MAX = 10 * 1000000,
+    /* Short enough to wait for, so that it never has to be revoked. */
+    PROPOSER_READ_LEASE_US = 10000
 };
 
 struct proposer_time {
@@ -71,6 +73,9 @@ struct proposer {
     struct request_list barriers;
     struct request_list finished;
     struct proposer_batch batches[PROPOSER_WINDOW_MAX];
+    uint64_t lease_end_us;    /* monotonic */
+    uint32_t changes_pending; /* commands that change past reads, until they are delivered */
+    uint32_t changes_total;   /* may wrap */
     uint64_t commands_proposed, batches_proposed, bytes_proposed; /* totals since startup */
 };
 
@@ -97,11 +102,15 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
 void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
                           struct proposer_time now, struct consensus_request *request);
 
+/* See consensus_ops.grant_read_lease. */
+struct read_lease proposer_grant_read_lease(struct proposer *proposer, uint64_t term,
+                                            struct proposer_time now);
+
 /* Encodes the next batch into out, which must be empty. Returns NULL if nothing is ready or the
  * window is full. The proposer owns the batch. */
 struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_time now,
                                      struct buf *out);
-/* Monotonic time at which the earliest queued barrier is due, or 0 if there is none. */
+/* Monotonic time at which the next delayed request is due, or 0 if there is none. */
 uint64_t proposer_due_us(const struct proposer *proposer);
 
 /* The batch was committed and applied, and its results are filled in. */

@@ -57,6 +57,12 @@ static void core_add_barrier(struct consensus *consensus, uint64_t min_timestamp
     core_wake(core);
 }
 
+static struct read_lease core_grant_read_lease(struct consensus *consensus)
+{
+    struct raft_core *core = core_of(consensus);
+    return proposer_grant_read_lease(&core->proposer, core->lead_term, core_time(core));
+}
+
 static bool core_is_leader(const struct consensus *consensus)
 {
     return core_of(consensus)->role == CORE_LEADER;
@@ -103,6 +109,7 @@ static uint64_t core_elapsed_ms(const struct consensus *consensus)
 static const struct consensus_ops core_ops = {
     .propose = core_propose,
     .barrier = core_add_barrier,
+    .grant_read_lease = core_grant_read_lease,
     .is_leader = core_is_leader,
     .leader = core_leader,
     .term = core_term,
@@ -256,6 +263,8 @@ static void core_become_leader(struct raft_core *core)
     core->role = CORE_LEADER;
     core->times_led++;
     proposer_become_leader(&core->proposer, core->state.timestamp_us, core_time(core));
+    /* After a transfer, the previous leader's read lease may still be running. */
+    core->proposer.lease_end_us = core->elected_us + PROPOSER_READ_LEASE_US;
     log_info("raft", "became leader id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
              (unsigned long)core->lead_term, (unsigned long)raft_last_applied(&core->raft));
 }

@@ -27,9 +27,32 @@ static void fill_nodes(const struct state *state, struct msg_read_point_reply *r
     }
 }
 
+static const struct table *find_table(const struct state *state,
+                                      const struct msg_read_point *message)
+{
+    const struct database *db = catalog_database(&state->catalog, message->db);
+
+    return db != NULL ? catalog_table(db, message->table) : NULL;
+}
+
+static void grant_lease(struct dispatch_request *request, struct msg_read_point_reply *reply)
+{
+    struct consensus *consensus = request->dispatch->consensus;
+    const struct table *table = find_table(request->state, request->message);
+
+    /* Below the horizon, the time of the next version is not known. */
+    if (table == NULL || reply->version < table->retention.horizon)
+        return;
+    reply->lease = consensus->ops->grant_read_lease(consensus);
+    reply->last_us = reply->version < table->visible
+                         ? table_version_time(table, reply->version + 1) - 1
+                         : request->state->timestamp_us;
+}
+
 static void resolve(struct dispatch_request *request)
 {
     const struct consensus *consensus = request->dispatch->consensus;
+    const struct msg_read_point *message = request->message;
     struct tg_errmsg msg = {{0}};
 
     msg_read_point_reply_init(request->reply);
@@ -40,6 +63,8 @@ static void resolve(struct dispatch_request *request)
         return;
     }
     fill_nodes(request->state, request->reply);
+    if (message->wants_lease)
+        grant_lease(request, request->reply);
     dispatch_reply(request);
 }
 
@@ -87,8 +112,7 @@ static bool is_immutable(const struct state *state, const struct table *table,
 
 static bool reads_history(const struct state *state, const struct msg_read_point *message)
 {
-    const struct database *db = catalog_database(&state->catalog, message->db);
-    const struct table *table = db != NULL ? catalog_table(db, message->table) : NULL;
+    const struct table *table = find_table(state, message);
 
     return table != NULL && is_immutable(state, table, &message->bound) &&
            (!message->with_changes || is_immutable(state, table, &message->after));

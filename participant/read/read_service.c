@@ -17,6 +17,7 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "participant/read/feed.h"
+#include "participant/read/point_cache.h"
 
 enum {
     RESOLVE_TIMEOUT_MS = 10000,
@@ -39,7 +40,8 @@ struct read_service {
     atomic_bool express_queued;
     atomic_uint refs; /* the owner, and turn_end while it is armed */
     struct loop_turn_hook turn_end;
-    struct read_job *gets; /* resolved in this turn; loop only */
+    struct read_job *resolved; /* in this turn; loop only */
+    struct point_cache points; /* loop only */
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -49,6 +51,8 @@ struct read_job {
     struct read_sink sink;
     read_done *done;
     struct msg_read_point_reply point;
+    struct cached_point *cached; /* if set, owns the point's memory */
+    uint64_t asked_us;
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
@@ -81,6 +85,17 @@ static void discard_database(struct read_job *job)
     msg_read_database_reply_close(&job->database);
 }
 
+static void discard_point(struct read_job *job)
+{
+    discard_database(job);
+    if (job->cached != NULL)
+        point_cache_release(job->cached);
+    else
+        msg_read_point_reply_close(&job->point);
+    job->cached = NULL;
+    msg_read_point_reply_init(&job->point);
+}
+
 static void finish(struct read_job *job, int err, const char *message)
 {
     TG_CHECK(job->poll_timer == NULL && !job->blocked);
@@ -88,7 +103,7 @@ static void finish(struct read_job *job, int err, const char *message)
     discard_database(job);
     job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
     buf_close(&job->rest);
-    msg_read_point_reply_close(&job->point);
+    discard_point(job);
     free(job);
 }
 
@@ -161,10 +176,13 @@ static void schedule(struct read_job *job)
 {
     struct read_service *service = job->service;
 
-    if (thread_pool_try_run(service->main_pool, &job->work) == 0)
-        return;
-    enqueue(job, execute_stealable);
-    wake_express(service);
+    /* A stopped read must not use the pools, which may be closed. */
+    if (atomic_load(job->sink.stop)) {
+        finish(job, TG_CANCELED, "");
+    } else if (thread_pool_try_run(service->main_pool, &job->work) != 0) {
+        enqueue(job, execute_stealable);
+        wake_express(service);
+    }
 }
 
 bool read_job_set_blocked(struct read_job *job, bool blocked)
@@ -187,7 +205,6 @@ static struct read_job *pop(struct read_job **jobs)
     return job;
 }
 
-/* A stopped read must not use the pools, which may be closed. */
 static void end_batch(struct loop_call *post)
 {
     struct batch *batch = post->data;
@@ -195,8 +212,6 @@ static void end_batch(struct loop_call *post)
     for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
         if (job->succeeded)
             finish(job, 0, "");
-        else if (atomic_load(job->sink.stop))
-            finish(job, TG_CANCELED, "");
         else
             schedule(job);
     }
@@ -230,7 +245,13 @@ static void start_batch(struct read_service *service)
 
     *batch = (struct batch){.work = {.run = run_batch, .data = batch},
                             .post = {.run = end_batch, .data = batch}};
-    for (struct read_job *job; active < BATCH_GETS_MAX && (job = pop(&service->gets)) != NULL;) {
+    for (struct read_job *job;
+         active < BATCH_GETS_MAX && (job = pop(&service->resolved)) != NULL;) {
+        /* A condition may be slow, and must not delay a batch of gets. */
+        if (job->request->kind != READ_GET || job->request->where.root != NULL) {
+            schedule(job);
+            continue;
+        }
         DL_APPEND(batch->jobs, job);
         active += !atomic_load(job->sink.stop);
     }
@@ -240,24 +261,26 @@ static void start_batch(struct read_service *service)
 
 static void release(struct read_service *service)
 {
-    if (atomic_fetch_sub(&service->refs, 1) == 1)
-        free(service);
+    if (atomic_fetch_sub(&service->refs, 1) != 1)
+        return;
+    point_cache_clear(&service->points);
+    free(service);
 }
 
 static void on_turn_end(struct loop_turn_hook *hook)
 {
     struct read_service *service = hook->data;
 
-    while (service->gets != NULL)
+    while (service->resolved != NULL)
         start_batch(service);
     release(service);
 }
 
-static void schedule_get(struct read_job *job)
+static void schedule_after_turn(struct read_job *job)
 {
     struct read_service *service = job->service;
 
-    DL_APPEND(service->gets, job);
+    DL_APPEND(service->resolved, job);
     if (!service->turn_end.armed)
         atomic_fetch_add(&service->refs, 1);
     loop_turn_hook_arm(service->loop, &service->turn_end);
@@ -284,13 +307,6 @@ static bool should_poll(const struct read_job *job)
     return job->request->kind == READ_CHANGES && job->request->bound.at == READ_LATEST &&
            job->point.version <= job->point.after && job->database.table_count == 0 &&
            loop_now_ms(job->service->loop) < job->poll_deadline_ms;
-}
-
-static void discard_point(struct read_job *job)
-{
-    discard_database(job);
-    msg_read_point_reply_close(&job->point);
-    msg_read_point_reply_init(&job->point);
 }
 
 static void poll_later(struct read_job *job)
@@ -330,11 +346,7 @@ static void pin_and_schedule(struct read_job *job)
             finish(job, 0, "");
             return;
         }
-        /* A condition may be slow, and must not delay a batch of gets. */
-        if (job->request->kind == READ_GET && job->request->where.root == NULL)
-            schedule_get(job);
-        else
-            schedule(job);
+        schedule_after_turn(job);
     } else if (++job->stale_points < STALE_POINTS_MAX) {
         discard_point(job);
         resolve(job);
@@ -342,6 +354,24 @@ static void pin_and_schedule(struct read_job *job)
         finish(job, TG_STALE,
                "could not pin the version: the coordinator's responses are stale; retry later");
     }
+}
+
+static void describe(const struct read_job *job, struct msg_read_point *message)
+{
+    read_request_point(job->request, message);
+    message->read_epoch = read_pins_epoch(job->service->pins);
+    message->wants_lease = job->snapshot == NULL && !message->with_changes &&
+                           (message->bound.at == READ_VERSION || message->bound.at == READ_TIME);
+}
+
+static void cache_point(struct read_job *job, size_t bytes)
+{
+    struct msg_read_point message;
+
+    describe(job, &message);
+    if (message.wants_lease)
+        job->cached =
+            point_cache_add(&job->service->points, &message, &job->point, bytes, job->asked_us);
 }
 
 static void on_resolved(void *data, const struct rpc_reply *reply)
@@ -372,8 +402,10 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
             "the token belongs to another database or a dropped one; restart with after=earliest");
     else if (should_poll(job))
         poll_later(job);
-    else
+    else {
+        cache_point(job, reply->header.len);
         pin_and_schedule(job);
+    }
 }
 
 static void resolve(struct read_job *job)
@@ -384,8 +416,15 @@ static void resolve(struct read_job *job)
     struct buf head = BUF_INIT;
 
     TG_CHECK(loop_is_current_thread(job->service->loop));
-    read_request_point(job->request, &message);
-    message.read_epoch = read_pins_epoch(job->service->pins);
+    describe(job, &message);
+    job->asked_us = clock_monotonic_us(clock_system());
+    if (message.wants_lease)
+        job->cached = point_cache_find(&job->service->points, &message, job->asked_us, &job->point);
+    if (job->cached != NULL && pin(job)) {
+        schedule_after_turn(job);
+        return;
+    }
+    discard_point(job);
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
     if (message.local || message.bound.at != READ_LATEST)
@@ -394,8 +433,9 @@ static void resolve(struct read_job *job)
         leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
 }
 
-struct read_job *read_start(struct read_service *service, const struct read_request *request,
-                            const struct read_sink *sink, read_done *done)
+static struct read_job *start(struct read_service *service, const struct read_request *request,
+                              const struct read_sink *sink, struct read_snapshot *snapshot,
+                              read_done *done)
 {
     struct read_job *job = tg_must_malloc(sizeof *job);
 
@@ -403,6 +443,7 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
                              .request = request,
                              .sink = *sink,
                              .done = done,
+                             .snapshot = snapshot,
                              .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
                              .work = {.run = execute, .data = job}};
     msg_read_point_reply_init(&job->point);
@@ -410,11 +451,17 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
     return job;
 }
 
+struct read_job *read_start(struct read_service *service, const struct read_request *request,
+                            const struct read_sink *sink, read_done *done)
+{
+    return start(service, request, sink, NULL, done);
+}
+
 void read_pin_snapshot(struct read_service *service, const struct read_request *request,
                        const struct read_sink *sink, struct read_snapshot *snapshot,
                        read_done *done)
 {
-    read_start(service, request, sink, done)->snapshot = snapshot;
+    start(service, request, sink, snapshot, done);
 }
 
 void read_snapshot_close(struct read_snapshot *snapshot)

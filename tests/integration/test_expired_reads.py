@@ -83,6 +83,27 @@ def stalled_read(node, route):
         yield response
 
 
+def test_reads_of_the_past_follow_each_statement(cluster):
+    """Each statement comes between two reads, within the lease on the first one's read point."""
+    c = start(cluster)
+    for value in range(5):
+        write(c, value)
+        write(c, "later")
+        times = [int(get(c, f"_get?key=0&version={v}").headers["x-tidegate-as-of"]) for v in (1, 2)]
+        for at in (times[0], times[1] - 1, times[1], times[1] - 1):
+            expected = "later" if at == times[1] else str(value)
+            assert get(c, f"_get?key=0&as_of={at}").json()["v"] == expected
+        for statement, status in (
+            ("ALTER TABLE d.t RENAME u", 404),
+            ("ALTER TABLE d.u RENAME t", 200),
+            ("DROP TABLE d.t", 404),
+        ):
+            get(c, "_get?key=0&version=1")
+            c.sql(statement)
+            assert get(c, "_get?key=0&version=1").status == status
+        c.create_table("t", "k INT, v STRING", "UNIQUE", 2)
+
+
 def test_every_route_at_the_horizon(cluster):
     c = start(cluster)
     times, tokens = {}, {}

@@ -47,6 +47,12 @@ static void fake_barrier(struct consensus *consensus, uint64_t min_timestamp_us,
     proposer_add_barrier(&fake->proposer, min_timestamp_us, fake_time(fake), request);
 }
 
+static struct read_lease fake_grant_read_lease(struct consensus *consensus)
+{
+    struct fake_consensus *fake = fake_of(consensus);
+    return proposer_grant_read_lease(&fake->proposer, fake->term, fake_time(fake));
+}
+
 static bool fake_is_leader(const struct consensus *consensus)
 {
     return fake_of(consensus)->proposer.leading;
@@ -88,6 +94,7 @@ static uint64_t fake_elapsed_ms(const struct consensus *consensus)
 static const struct consensus_ops fake_ops = {
     .propose = fake_propose,
     .barrier = fake_barrier,
+    .grant_read_lease = fake_grant_read_lease,
     .is_leader = fake_is_leader,
     .leader = fake_leader,
     .term = fake_term,

@@ -44,6 +44,10 @@ static int handle_read_point(struct read_api *api, const struct msg_read_point *
     read_table_point(&api->table, version, message->with_changes ? after : version, &reply);
     reply.after = after;
     reply.read_epoch = message->read_epoch;
+    if (message->wants_lease) {
+        reply.lease = api->lease;
+        reply.last_us = read_table_time(version + 1) - 1;
+    }
     if (api->stale_points > 0) {
         api->stale_points--;
         reply.read_epoch--;

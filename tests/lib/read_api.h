@@ -27,8 +27,9 @@ struct read_api {
     bool hold;     /* withhold read point responses */
     struct rpc_request *held[READ_API_HELD_MAX];
     unsigned held_count;
-    unsigned stale_points; /* how many more get a response from an earlier epoch */
-    unsigned points;       /* read point requests received */
+    unsigned stale_points;   /* how many more get a response from an earlier epoch */
+    struct read_lease lease; /* granted to those who ask */
+    unsigned points;         /* read point requests received */
 };
 
 /* Database "db", table "t". */

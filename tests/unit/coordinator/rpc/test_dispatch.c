@@ -309,6 +309,59 @@ static void test_historical_read_skips_barrier(void **state)
     assert_int_equal(f->err, TG_NOT_YET);
 }
 
+static struct read_lease lease_at(struct fixture *f, uint64_t us, uint64_t *last_us)
+{
+    struct msg_read_point message = {
+        .db = "d", .table = "t", .bound = {.at = READ_TIME, .value = us}, .wants_lease = true};
+    struct msg_read_point_reply reply;
+    struct buf header = BUF_INIT;
+
+    msg_read_point_encode(&message, &header);
+    call(f, MSG_READ_POINT, &header);
+    assert_int_equal(msg_read_point_reply_decode(reply_header(f), &reply), 0);
+    struct read_lease lease = reply.lease;
+    *last_us = reply.last_us;
+    msg_read_point_reply_close(&reply);
+    return lease;
+}
+
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    (void)result;
+    *(bool *)request->data = err == 0;
+}
+
+static void test_read_lease_delays_ddl_but_not_loads(void **state)
+{
+    struct fixture *f = *state;
+    const uint64_t closed = coordinator_scene_state(&f->scene)->timestamp_us;
+    const struct command ddl = {.type = COMMAND_CREATE_DB, .name.db = "other"};
+    bool applied = false;
+    struct consensus_request request = {.done = on_applied, .data = &applied};
+    uint64_t last_us;
+    struct read_lease lease = lease_at(f, closed, &last_us);
+
+    assert_true(lease.us > 0);
+    assert_int_equal(last_us, closed);
+    coordinator_scene_load(&f->scene, 1, "label", LOAD_FINISH_COMMIT);
+    assert_int_equal(lease_at(f, closed, &last_us).id, lease.id);
+
+    consensus_propose(f->scene.consensus, &ddl, &request);
+    fake_clock_advance_ms(&f->scene.clock, lease.us / 1000 - 1);
+    fake_consensus_step(f->scene.fake);
+    assert_false(applied);
+    assert_int_equal(lease_at(f, closed, &last_us).us, 0);
+    fake_clock_advance_ms(&f->scene.clock, 1);
+    fake_consensus_run(f->scene.fake);
+    assert_true(applied);
+    assert_int_equal(lease_at(f, closed, &last_us).us, lease.us);
+    assert_int_not_equal(lease_at(f, closed, &last_us).id, lease.id);
+
+    fake_consensus_set_leader(f->scene.fake, false);
+    assert_int_equal(lease_at(f, closed, &last_us).us, 0);
+}
+
 static void test_read_closes_timestamp(void **state)
 {
     struct fixture *f = *state;
@@ -372,6 +425,7 @@ int main(void)
         TEST(test_local_read_skips_barrier),
         TEST(test_follower_behind_read_epoch),
         TEST(test_historical_read_skips_barrier),
+        TEST(test_read_lease_delays_ddl_but_not_loads),
         TEST(test_read_closes_timestamp),
         TEST(test_near_future_read_waits),
         TEST(test_far_future_read_fails),

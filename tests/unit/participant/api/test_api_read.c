@@ -120,6 +120,41 @@ static void test_stale_point_is_resolved_again(void **state)
     assert_int_equal(read_pins_count(&f->pins), 0);
 }
 
+/* Returns the number of read points that were requested so far. */
+static unsigned grant_lease(struct read_api *f, struct read_lease lease)
+{
+    pthread_mutex_lock(&f->lock);
+    f->lease = lease;
+    unsigned points = f->points;
+    pthread_mutex_unlock(&f->lock);
+    return points;
+}
+
+static void test_cached_points_give_the_same_responses(void **state)
+{
+    static const char *const routes[] = {"_get?key=1", "_get?key=2", "_range?from=2",
+                                         "_scan?order=key"};
+    enum { READS = 120 };
+    struct read_api *f = *state;
+    struct test_response resolved[READS];
+    char targets[READS][64];
+
+    load_three(f);
+    for (unsigned i = 0; i < READS; i++) {
+        snprintf(targets[i], sizeof targets[i], "/api/db/t/%s&%s=%u", routes[i % 4],
+                 i % 5 == 0 ? "version" : "as_of",
+                 i % 5 == 0 ? 1 + i % 3 : 1000 * (1 + i % 3) + i % 7 / 4 * 999);
+        get(f, targets[i], &resolved[i]);
+    }
+    assert_int_equal(grant_lease(f, (struct read_lease){1, 60000000}), READS);
+    for (unsigned i = 0; i < READS; i++) {
+        expect(f, targets[i], 200, resolved[i].body);
+        test_response_close(&resolved[i]);
+    }
+    assert_true(grant_lease(f, (struct read_lease){0}) < 2 * READS);
+    assert_int_equal(read_pins_count(&f->pins), 0);
+}
+
 static void expire_below(struct read_node *node, version_t horizon)
 {
     struct retention retention = {.seq = 1, .horizon = horizon};
@@ -566,7 +601,7 @@ struct burst {
         struct read_request request;
         struct buf text;
         int err;
-        atomic_bool done;
+        atomic_bool started, done;
     } gets[40];
 };
 
@@ -627,6 +662,51 @@ static void test_burst_of_gets(void **state)
     assert_int_equal(read_pins_count(&f->pins), 0);
 }
 
+static void block_until_next_is_done(void *data, const struct msg_read_point_reply *point,
+                                     const char *token)
+{
+    struct burst_get *read = data;
+
+    (void)point, (void)token;
+    atomic_store(&read->started, true);
+    while (!atomic_load(&read[1].done))
+        usleep(1000);
+}
+
+static void start_next_get(void *data)
+{
+    struct burst *burst = data;
+    struct burst_get *read = &burst->gets[atomic_load(&burst->gets[0].started)];
+    struct read_sink sink = {.describe =
+                                 read == burst->gets ? block_until_next_is_done : ignore_point,
+                             .stop = &burst->stop,
+                             .data = read};
+
+    read->request =
+        (struct read_request){.kind = READ_GET, .db = "db", .table = "t", .from_count = 1};
+    buf_append_str(&read->request.from[0], "2");
+    read_start(burst->api->api, &read->request, &sink, on_burst_done);
+}
+
+static void test_get_overtakes_slow_batch(void **state)
+{
+    static struct burst burst;
+    struct read_api *f = burst.api = *state;
+
+    load_three(f);
+    loop_thread_call(&f->thread, start_next_get, &burst);
+    while (!atomic_load(&burst.gets[0].started))
+        usleep(1000);
+    loop_thread_call(&f->thread, start_next_get, &burst);
+    while (!atomic_load(&burst.gets[0].done))
+        usleep(1000);
+    for (struct burst_get *read = burst.gets; read < burst.gets + 2; read++) {
+        assert_string_equal(buf_cstr(&read->text), "{\"k\":2,\"v\":\"B\"}\n");
+        buf_close(&read->text);
+        read_request_close(&read->request);
+    }
+}
+
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
@@ -663,7 +743,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_small_response),
         TEST(test_burst_of_gets),
+        TEST(test_get_overtakes_slow_batch),
         TEST(test_stale_point_is_resolved_again),
+        TEST(test_cached_points_give_the_same_responses),
         TEST(test_version_expired_on_replicas),
         TEST(test_read_at_version_or_time),
         TEST(test_error_before_first_row),
