@@ -194,10 +194,14 @@ static void post_chunk(struct read_stream *s, enum chunk_kind kind, int status, 
     chunk->text = *text;
     buf_init(text);
     pthread_mutex_lock(&s->lock);
+    bool is_next = s->unsent == 0;
     s->unsent += chunk->text.len;
     pthread_mutex_unlock(&s->lock);
     chunk->post = (struct loop_call){.run = on_chunk, .data = chunk};
-    loop_post(s->loop, &chunk->post);
+    if (is_next && loop_is_current_thread(s->loop)) /* a get that ran in a batch */
+        on_chunk(&chunk->post);
+    else
+        loop_post(s->loop, &chunk->post);
 }
 
 void read_stream_on_blocked(struct read_stream *stream,

@@ -5,9 +5,10 @@
  * express pool steals reads from the main pool's queue. Its threads never wait for a client: if the
  * output exceeds one chunk, it is discarded and the read queues again, for the main pool only.
  *
- * Waking a thread costs about as much as a get, so the gets that are resolved in one turn of the loop
- * go to one thread as a batch. A batch never waits for a client or a peer. A get that would, or that
- * the batch has no time for, is scheduled like any other read. */
+ * Waking a thread costs about as much as a get, so gets go to a thread in batches. Those that arrive
+ * while one is running form the next, unless they are many or it is slow. A batch never waits for a
+ * client or a peer. A get that would, or that the batch has no time for, is scheduled like any other
+ * read. */
 #include "participant/read/read_service.h"
 
 #include <utlist.h>
@@ -25,6 +26,7 @@ enum {
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
+    BATCH_WAIT_MS = 2,
     BATCH_US = 1000, /* gets that wait for the disk are better run in parallel */
     STACK_BYTES = 1024 * 1024
 };
@@ -38,9 +40,12 @@ struct read_service {
     struct thread_pool *express_pool;
     struct thread_pool_job express_work; /* steals one read */
     atomic_bool express_queued;
-    atomic_uint refs; /* the owner, and turn_end while it is armed */
+    atomic_uint refs; /* the owner, each batch, and turn_end while it is armed */
     struct loop_turn_hook turn_end;
     struct read_job *resolved; /* in this turn; loop only */
+    struct read_job *gets;     /* that wait for a batch; loop only */
+    unsigned get_count;
+    struct batch *running;     /* the batch that they wait for, or NULL */
     struct point_cache points; /* loop only */
 };
 
@@ -69,6 +74,8 @@ struct read_job {
 };
 
 struct batch {
+    struct read_service *service;
+    struct loop_timer *timer; /* ends the wait for it; created when the first get waits */
     struct read_job *jobs;
     struct thread_pool_job work;
     struct loop_call post;
@@ -205,23 +212,51 @@ static struct read_job *pop(struct read_job **jobs)
     return job;
 }
 
+static void release(struct read_service *service)
+{
+    if (atomic_fetch_sub(&service->refs, 1) != 1)
+        return;
+    point_cache_clear(&service->points);
+    free(service);
+}
+
+static void arm_turn_end(struct read_service *service)
+{
+    if (!service->turn_end.armed)
+        atomic_fetch_add(&service->refs, 1);
+    loop_turn_hook_arm(service->loop, &service->turn_end);
+}
+
+static void stop_waiting(void *data)
+{
+    struct batch *batch = data;
+
+    if (batch->service->running != batch)
+        return;
+    batch->service->running = NULL;
+    arm_turn_end(batch->service);
+}
+
 static void end_batch(struct loop_call *post)
 {
     struct batch *batch = post->data;
 
+    stop_waiting(batch);
     for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
         if (job->succeeded)
             finish(job, 0, "");
         else
             schedule(job);
     }
+    loop_timer_close(batch->timer);
+    release(batch->service);
     free(batch);
 }
 
 static void run_batch(void *data)
 {
     struct batch *batch = data;
-    const struct read_service *service = batch->jobs->service;
+    const struct read_service *service = batch->service;
     struct table_reader_context local = service->context;
     uint64_t deadline_us = clock_monotonic_us(clock_system()) + BATCH_US;
 
@@ -241,49 +276,56 @@ static void run_batch(void *data)
 static void start_batch(struct read_service *service)
 {
     struct batch *batch = tg_must_malloc(sizeof *batch);
-    unsigned active = 0;
+    bool active = false;
 
-    *batch = (struct batch){.work = {.run = run_batch, .data = batch},
+    *batch = (struct batch){.service = service,
+                            .jobs = service->gets,
+                            .work = {.run = run_batch, .data = batch},
                             .post = {.run = end_batch, .data = batch}};
-    for (struct read_job *job;
-         active < BATCH_GETS_MAX && (job = pop(&service->resolved)) != NULL;) {
-        /* A condition may be slow, and must not delay a batch of gets. */
-        if (job->request->kind != READ_GET || job->request->where.root != NULL) {
-            schedule(job);
-            continue;
-        }
-        DL_APPEND(batch->jobs, job);
-        active += !atomic_load(job->sink.stop);
-    }
-    if (active < 2 || thread_pool_try_run(service->main_pool, &batch->work) != 0)
+    atomic_fetch_add(&service->refs, 1);
+    service->gets = NULL;
+    service->get_count = 0;
+    for (const struct read_job *job = batch->jobs; job != NULL; job = job->next)
+        active = active || !atomic_load(job->sink.stop);
+    if (active && (thread_pool_try_run(service->express_pool, &batch->work) == 0 ||
+                   thread_pool_try_run(service->main_pool, &batch->work) == 0))
+        service->running = batch;
+    else
         end_batch(&batch->post);
 }
 
-static void release(struct read_service *service)
+/* Returns false if gets cannot wait for the batch. */
+static bool wait_for(struct batch *batch)
 {
-    if (atomic_fetch_sub(&service->refs, 1) != 1)
-        return;
-    point_cache_clear(&service->points);
-    free(service);
+    if (batch != NULL && batch->timer == NULL &&
+        (batch->timer = loop_timer_open(batch->service->loop, stop_waiting, batch)) != NULL)
+        loop_timer_start(batch->timer, BATCH_WAIT_MS, 0);
+    return batch != NULL && batch->timer != NULL;
 }
 
 static void on_turn_end(struct loop_turn_hook *hook)
 {
     struct read_service *service = hook->data;
 
-    while (service->resolved != NULL)
+    for (struct read_job *job; (job = pop(&service->resolved)) != NULL;) {
+        /* A condition may be slow, and must not delay a batch of gets. */
+        if (job->request->kind != READ_GET || job->request->where.root != NULL) {
+            schedule(job);
+            continue;
+        }
+        DL_APPEND(service->gets, job);
+        if (++service->get_count == BATCH_GETS_MAX)
+            start_batch(service);
+    }
+    if (service->gets != NULL && !wait_for(service->running))
         start_batch(service);
     release(service);
 }
 
 static void schedule_after_turn(struct read_job *job)
 {
-    struct read_service *service = job->service;
-
-    DL_APPEND(service->resolved, job);
-    if (!service->turn_end.armed)
-        atomic_fetch_add(&service->refs, 1);
-    loop_turn_hook_arm(service->loop, &service->turn_end);
+    DL_APPEND(job->service->resolved, job);
+    arm_turn_end(job->service);
 }
 
 /* ---- Resolution ---- */
@@ -364,7 +406,7 @@ static void describe(const struct read_job *job, struct msg_read_point *message)
                            (message->bound.at == READ_VERSION || message->bound.at == READ_TIME);
 }
 
-static void cache_point(struct read_job *job, size_t bytes)
+static void accept_point(struct read_job *job, size_t bytes)
 {
     struct msg_read_point message;
 
@@ -372,6 +414,7 @@ static void cache_point(struct read_job *job, size_t bytes)
     if (message.wants_lease)
         job->cached =
             point_cache_add(&job->service->points, &message, &job->point, bytes, job->asked_us);
+    pin_and_schedule(job);
 }
 
 static void on_resolved(void *data, const struct rpc_reply *reply)
@@ -402,10 +445,8 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
             "the token belongs to another database or a dropped one; restart with after=earliest");
     else if (should_poll(job))
         poll_later(job);
-    else {
-        cache_point(job, reply->header.len);
-        pin_and_schedule(job);
-    }
+    else
+        accept_point(job, reply->header.len);
 }
 
 static void resolve(struct read_job *job)
