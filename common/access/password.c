@@ -2,6 +2,8 @@
 /* mysql_native_password. */
 #include "common/access/password.h"
 
+/* Every request hashes a password, and SHA1() looks up its provider and allocates on each call. */
+#define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
 #include <string.h>
@@ -11,8 +13,10 @@
 static struct password_hash sha1(const void *bytes, size_t len)
 {
     struct password_hash hash;
+    SHA_CTX state;
 
-    TG_CHECK_MEMORY(SHA1(bytes, len, hash.bytes) != NULL);
+    TG_CHECK(SHA1_Init(&state) && SHA1_Update(&state, bytes, len) &&
+             SHA1_Final(hash.bytes, &state));
     return hash;
 }
 

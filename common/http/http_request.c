@@ -142,10 +142,11 @@ int http_request_query(const struct http_request *request, const char *name, uns
 {
     const char *at = request->query;
     while (*at != '\0') {
-        size_t len = strcspn(at, "&");
-        size_t name_len = strcspn(at, "=&");
+        size_t len = (size_t)(strchrnul(at, '&') - at);
+        /* Most lookups are for absent parameters, and end at the first byte. */
+        size_t name_len = *at == *name || *at == '%' ? strcspn(at, "=&") : 0;
         char found[HTTP_QUERY_NAME_BYTES];
-        if (http_decode(slice_of(at, name_len), true, found, sizeof found) == 0 &&
+        if (name_len > 0 && http_decode(slice_of(at, name_len), true, found, sizeof found) == 0 &&
             strcmp(found, name) == 0 && nth-- == 0) {
             const char *value = at + name_len + (name_len < len ? 1 : 0);
             return http_decode(slice_of(value, (size_t)(at + len - value)), true, out, cap);

@@ -18,8 +18,10 @@ static enum http_match match_path(const char *pattern, const char *path, struct 
     params->pattern = pattern;
     params->user[0] = '\0';
     for (;;) {
-        size_t pattern_len = strcspn(pattern, "/");
-        size_t path_len = strcspn(path, "/");
+        if (*pattern != '{' && *pattern != *path)
+            return HTTP_MATCH_NO;
+        size_t pattern_len = (size_t)(strchrnul(pattern, '/') - pattern);
+        size_t path_len = (size_t)(strchrnul(path, '/') - path);
         if (pattern[0] == '{') {
             if (path_len == 0 || params->count == HTTP_PARAMS_MAX)
                 return HTTP_MATCH_NO;
