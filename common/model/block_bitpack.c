@@ -3,6 +3,7 @@
 #include "common/model/block_bitpack.h"
 
 #include <assert.h>
+#include <stdbool.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -162,6 +163,37 @@ void block_bitpack_decode(const uint8_t *in, uint32_t count, unsigned bits, uint
         in += (size_t)BITPACK_GROUP / 8 * bits;
     }
     decode_tail(in, count - at, bits, values + at);
+}
+
+static uint32_t value_in_group(const uint8_t *in, unsigned bits, uint32_t index)
+{
+    uint32_t bit = index / 8 * bits;
+    const uint8_t *word = in + bit / 32 * 32 + index % 8 * 4;
+    uint64_t next = load_u32le(word + (bit % 32 + bits > 32 ? 32 : 0));
+
+    return (uint32_t)((next << 32 | load_u32le(word)) >> bit % 32) & MASK(bits);
+}
+
+void block_bitpack_select(const uint8_t *in, uint32_t count, unsigned bits, const uint32_t *rows,
+                          uint32_t selected, uint32_t *values)
+{
+    enum { SPARSE_MAX = 16 }; /* for more, decoding the whole group is faster */
+    uint32_t all[BITPACK_GROUP];
+
+    TG_CHECK(bits > 0 && bits <= 32);
+    for (uint32_t i = 0; i < selected;) {
+        uint32_t begin = rows[i] / BITPACK_GROUP * BITPACK_GROUP;
+        const uint8_t *group = in + (size_t)begin / 8 * bits;
+        uint32_t n = count - begin < BITPACK_GROUP ? count - begin : BITPACK_GROUP;
+        bool dense =
+            n < BITPACK_GROUP || (selected - i > SPARSE_MAX && rows[i + SPARSE_MAX] < begin + n);
+
+        TG_CHECK(rows[i] < count);
+        if (dense)
+            block_bitpack_decode(group, n, bits, all);
+        for (; i < selected && rows[i] - begin < n; i++)
+            values[i] = dense ? all[rows[i] - begin] : value_in_group(group, bits, rows[i] - begin);
+    }
 }
 
 void block_bitpack_encode64(const uint64_t *values, uint32_t count, unsigned bits, uint8_t *out)

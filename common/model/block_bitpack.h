@@ -26,7 +26,11 @@ void block_bitpack_decode_group(const uint8_t *in, unsigned bits, uint32_t *valu
 void block_bitpack_encode(const uint32_t *values, uint32_t count, unsigned bits, uint8_t *out);
 void block_bitpack_decode(const uint8_t *in, uint32_t count, unsigned bits, uint32_t *values);
 
-/* The same for bits 0..64: above 32 the low halves of all numbers come first, then the rest. */
+/* Decodes the numbers at the ascending positions rows[0..selected). */
+void block_bitpack_select(const uint8_t *in, uint32_t count, unsigned bits, const uint32_t *rows,
+                          uint32_t selected, uint32_t *values);
+
+/* For bits 0..64: above 32 the low halves of all numbers come first, then the rest. */
 void block_bitpack_encode64(const uint64_t *values, uint32_t count, unsigned bits, uint8_t *out);
 void block_bitpack_decode64(const uint8_t *in, uint32_t count, unsigned bits, uint64_t *values);
 

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/buf.h"
 #include "common/base/check.h"
@@ -25,11 +26,12 @@ struct block_decoder {
     uint32_t entry_len[BLOCK_DICTIONARY_MAX];
 };
 
-/* The rows to decode, aligned to bit-packing groups. */
+/* The rows to decode: a range that is aligned to bit-packing groups, or a selection. */
 struct block_window {
     uint32_t rows; /* of the block */
     uint32_t begin;
     uint32_t count;
+    const uint32_t *selected; /* if not NULL, `count` ascending rows; `begin` is 0 */
 };
 
 struct block_decoder *block_decoder_open(void)
@@ -106,6 +108,19 @@ static uint32_t block_decode_runs(struct block_decoder *decoder, struct cursor *
     return cursor->err != 0 ? 0 : runs;
 }
 
+/* Sets decoder->small to the index of the run that each selected row is in. */
+static void select_runs(const struct block_decoder *decoder, struct block_window window)
+{
+    uint32_t run = 0;
+    uint32_t end = decoder->run_lengths[0];
+
+    for (uint32_t i = 0; i < window.count; i++) {
+        while (window.selected[i] >= end)
+            end += decoder->run_lengths[++run];
+        decoder->small[i] = run;
+    }
+}
+
 /* ---- fixed-width columns ---- */
 
 /* Defines the decoders for one width. 128-bit columns use FOR, RLE or DELTA only if all values fit
@@ -114,6 +129,11 @@ static uint32_t block_decode_runs(struct block_decoder *decoder, struct cursor *
     static void add_group##bytes(const uint32_t *restrict rest, uint64_t base, type *restrict to)  \
     {                                                                                              \
         for (int i = 0; i < BITPACK_GROUP; i++)                                                    \
+            to[i] = (type)(int64_t)(base + rest[i]);                                               \
+    }                                                                                              \
+    static void add_base##bytes(const uint32_t *rest, uint32_t rows, uint64_t base, type *to)      \
+    {                                                                                              \
+        for (size_t i = 0; i < rows; i++)                                                          \
             to[i] = (type)(int64_t)(base + rest[i]);                                               \
     }                                                                                              \
     static void add_packed##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t base,  \
@@ -126,8 +146,13 @@ static uint32_t block_decode_runs(struct block_decoder *decoder, struct cursor *
             in += block_bitpack_size(BITPACK_GROUP, bits);                                         \
         }                                                                                          \
         block_bitpack_decode(in, rows, bits, rest);                                                \
-        for (uint32_t i = 0; i < rows; i++)                                                        \
-            to[i] = (type)(int64_t)(base + rest[i]);                                               \
+        add_base##bytes(rest, rows, base, to);                                                     \
+    }                                                                                              \
+    static void add_indexed##bytes(const uint64_t *values, const uint32_t *indexes, uint32_t rows, \
+                                   uint64_t base, type *to)                                        \
+    {                                                                                              \
+        for (size_t i = 0; i < rows; i++)                                                          \
+            to[i] = (type)(int64_t)(base + values[indexes[i]]);                                    \
     }                                                                                              \
     static void repeat##bytes(const uint64_t *values, const uint32_t *lengths, uint32_t rows,      \
                               uint64_t base, type *to)                                             \
@@ -240,7 +265,9 @@ static void decode_for_wide(struct block_decoder *decoder, const uint8_t *in,
 {
     block_bitpack_decode64(in, window.rows, bits, decoder->run_values);
     const uint64_t *values = decoder->run_values + window.begin;
-    if (width == 8) {
+    if (window.selected != NULL) {
+        BY_WIDTH(width, add_indexed, to, values, window.selected, window.count, base);
+    } else if (width == 8) {
         any_i64 *out = (any_i64 *)(void *)to;
         for (uint32_t i = 0; i < window.count; i++)
             out[i] = (int64_t)(base + values[i]);
@@ -261,12 +288,18 @@ static void decode_runs(struct block_decoder *decoder, struct block_window windo
     (void)block_decode_runs(decoder, cursor, window.rows, value_bits);
     if (cursor->err != 0)
         return;
+    if (window.selected != NULL) {
+        select_runs(decoder, window);
+        BY_WIDTH(width, add_indexed, to, decoder->run_values, decoder->small, window.count, base);
+        return;
+    }
     skip_runs(decoder, window.begin, &values, &lengths);
     BY_WIDTH(width, repeat, to, values, lengths, window.count, base);
 }
 
-static void decode_delta(struct block_window window, unsigned width, const uint8_t *no_deltas,
-                         struct cursor *cursor, uint8_t *to)
+static void decode_delta(const struct block_decoder *decoder, struct block_window window,
+                         unsigned width, const uint8_t *no_deltas, struct cursor *cursor,
+                         uint8_t *to)
 {
     uint64_t before = cursor_u64le(cursor);
     uint64_t min_delta = cursor_u64le(cursor);
@@ -281,6 +314,14 @@ static void decode_delta(struct block_window window, unsigned width, const uint8
     if (cursor->err != 0)
         return;
     const uint8_t *in = bits == 0 ? no_deltas : deltas.data;
+    if (window.selected != NULL) {
+        uint32_t rows = MIN((window.selected[window.count - 1] / BITPACK_GROUP + 1) * BITPACK_GROUP,
+                            window.rows);
+
+        add_deltas8(in, rows, bits, before, min_delta, (any_i64 *)decoder->run_values);
+        BY_WIDTH(width, add_indexed, to, decoder->run_values, window.selected, window.count, 0);
+        return;
+    }
     before = skip_deltas(in, window.begin, bits, before, min_delta);
     in += block_bitpack_size(window.begin, bits);
     BY_WIDTH(width, add_deltas, to, in, window.count, bits, before, min_delta);
@@ -304,8 +345,10 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
     switch (column->encoding) {
     case BLOCK_PLAIN: {
         struct slice plain = cursor_bytes(cursor, (size_t)window.rows * width);
-        if (cursor->err == 0)
+        if (cursor->err == 0 && window.selected == NULL)
             memcpy(to, plain.data + (size_t)window.begin * width, (size_t)window.count * width);
+        for (size_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
+            memcpy(to + i * width, plain.data + (size_t)window.selected[i] * width, width);
         return;
     }
     case BLOCK_CONSTANT:
@@ -320,16 +363,20 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
             return;
         if (bits > 32) {
             decode_for_wide(decoder, packed, window, bits, base, width, to);
-            return;
+        } else if (window.selected != NULL) {
+            block_bitpack_select(packed, window.rows, bits, window.selected, window.count,
+                                 decoder->small);
+            BY_WIDTH(width, add_base, to, decoder->small, window.count, base);
+        } else {
+            packed += block_bitpack_size(window.begin, bits);
+            BY_WIDTH(width, add_packed, to, packed, window.count, bits, base);
         }
-        packed += block_bitpack_size(window.begin, bits);
-        BY_WIDTH(width, add_packed, to, packed, window.count, bits, base);
         return;
     case BLOCK_RLE:
         decode_runs(decoder, window, value_bits, base, width, cursor, to);
         return;
     case BLOCK_DELTA:
-        decode_delta(window, width, min.data, cursor, to);
+        decode_delta(decoder, window, width, min.data, cursor, to);
         return;
     default:
         cursor_fail(cursor, TG_CORRUPT);
@@ -358,11 +405,10 @@ static uint64_t decode_lengths(struct cursor *cursor, uint32_t count, uint32_t *
     if (cursor->err != 0)
         return 0;
     block_bitpack_decode(packed.data, count, bits, lengths);
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        uint64_t length = (uint64_t)min + lengths[i];
-        lengths[i] = (uint32_t)length; /* on overflow the sum check below fails */
-        sum += length;
+    uint64_t sum = (uint64_t)min * count;
+    for (size_t i = 0; i < count; i++) {
+        sum += lengths[i];
+        lengths[i] += min; /* on overflow the sum check below fails */
     }
     if (sum > BLOCK_BYTES_MAX)
         cursor_fail(cursor, TG_CORRUPT);
@@ -411,6 +457,21 @@ static bool unpack(struct slice stored, uint64_t sum, uint8_t *to)
     return got >= 0 && (uint64_t)got == sum;
 }
 
+/* Decompresses at least the first `needed` of `sum` bytes into the decoder, and points *stored there. */
+static int unpack_prefix(struct block_decoder *decoder, struct slice *stored, uint64_t sum,
+                         uint64_t needed, struct cursor *cursor)
+{
+    buf_clear(&decoder->dictionary);
+    uint8_t *all = buf_extend(&decoder->dictionary, sum);
+    if (all == NULL)
+        return TG_NOMEM;
+    if (LZ4_decompress_safe_partial((const char *)stored->data, (char *)all, (int)stored->len,
+                                    (int)needed, (int)sum) < (int)needed)
+        cursor_fail(cursor, TG_CORRUPT);
+    *stored = slice_of(all, sum);
+    return 0;
+}
+
 /* Appends `len` bytes from offset `skip` of the column into space reserved in `out`. */
 static int append_bytes(struct block_decoder *decoder, struct slice stored, bool is_lz4,
                         uint64_t sum, uint64_t skip, uint64_t len, struct cursor *cursor,
@@ -422,21 +483,44 @@ static int append_bytes(struct block_decoder *decoder, struct slice stored, bool
             cursor_fail(cursor, TG_CORRUPT);
         return 0;
     }
-    if (is_lz4) {
-        buf_clear(&decoder->dictionary);
-        uint8_t *all = buf_extend(&decoder->dictionary, sum);
-        if (all == NULL)
-            return TG_NOMEM;
-        int needed = (int)(skip + len);
-        if (LZ4_decompress_safe_partial((const char *)stored.data, (char *)all, (int)stored.len,
-                                        needed, (int)sum) < needed) {
-            cursor_fail(cursor, TG_CORRUPT);
-            return 0;
-        }
-        stored.data = all;
-    }
-    if (len > 0)
+    int err = is_lz4 ? unpack_prefix(decoder, &stored, sum, skip + len, cursor) : 0;
+    if (err == 0 && cursor->err == 0 && len > 0)
         memcpy(to, stored.data + skip, len);
+    return err;
+}
+
+/* For lengths that decode_lengths has accepted, so it cannot overflow. */
+static uint32_t sum_of(const uint32_t *lengths, size_t count)
+{
+    uint32_t sum = 0;
+    for (size_t i = 0; i < count; i++)
+        sum += lengths[i];
+    return sum;
+}
+
+/* The lengths of all rows are in decoder->small. */
+static int select_plain(struct block_decoder *decoder, struct slice stored, bool is_lz4,
+                        uint64_t sum, struct block_window window, struct cursor *cursor,
+                        struct vector *out)
+{
+    const uint32_t *lengths = decoder->small;
+    uint32_t *offsets = decoder->run_lengths;
+    uint32_t wanted = 0, row = 0, offset = 0;
+    for (uint32_t i = 0; i < window.count; i++) {
+        offsets[i] = offset += sum_of(lengths + row, window.selected[i] - row);
+        row = window.selected[i];
+        wanted += lengths[row];
+    }
+    int err = vector_reserve(out, window.count, wanted);
+    if (err == 0 && is_lz4)
+        err = unpack_prefix(decoder, &stored, sum, offset + lengths[row], cursor);
+    if (err != 0 || cursor->err != 0)
+        return err;
+    for (uint32_t i = 0; i < window.count; i++) {
+        memcpy(out->bytes + out->bytes_len, stored.data + offsets[i], lengths[window.selected[i]]);
+        out->bytes_len += lengths[window.selected[i]];
+        out->ends[out->rows + i] = (uint32_t)out->bytes_len;
+    }
     return 0;
 }
 
@@ -452,16 +536,16 @@ static int decode_plain(struct block_decoder *decoder, bool is_lz4, struct block
                : sum != stored.len)
         cursor_fail(cursor, TG_CORRUPT);
     for (uint32_t i = 0; nulls != NULL && cursor->err == 0 && i < window.count; i++)
-        if (nulls[i] != 0 && lengths[window.begin + i] != 0)
+        if (nulls[i] != 0 &&
+            lengths[window.selected != NULL ? window.selected[i] : window.begin + i] != 0)
             cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0)
         return 0;
-    uint64_t skip = 0;
-    uint64_t wanted = 0;
-    for (uint32_t i = 0; i < window.begin; i++)
-        skip += lengths[i];
-    for (uint32_t i = window.begin; i < window.begin + window.count; i++)
-        wanted += lengths[i];
+    if (window.selected != NULL)
+        return select_plain(decoder, stored, is_lz4, sum, window, cursor, out);
+    uint64_t skip = sum_of(lengths, window.begin);
+    uint64_t wanted =
+        window.count == window.rows ? sum : sum_of(lengths + window.begin, window.count);
     int err = vector_reserve(out, window.count, wanted);
     if (err == 0)
         err = append_bytes(decoder, stored, is_lz4, sum, skip, wanted, cursor, out);
@@ -528,12 +612,23 @@ static void decode_codes(struct block_decoder *decoder, struct block_window wind
         if (packed == NULL)
             return;
         packed += block_bitpack_size(window.begin, bits);
-        block_bitpack_decode(packed, window.count, bits, codes);
+        if (window.selected != NULL)
+            block_bitpack_select(packed, window.rows, bits, window.selected, window.count, codes);
+        else
+            block_bitpack_decode(packed, window.count, bits, codes);
         uint32_t row = 0;
         for (; window.count - row >= BITPACK_GROUP; row += BITPACK_GROUP)
             bad |= any_code_invalid(codes + row, count);
         for (; row < window.count; row++)
             bad |= codes[row] >= count;
+    } else if (encoding == CODES_RUNS && window.selected != NULL) {
+        if (block_decode_runs(decoder, cursor, window.rows, BLOCK_DICTIONARY_BITS) == 0)
+            return;
+        select_runs(decoder, window);
+        for (uint32_t i = 0; i < window.count; i++) {
+            codes[i] = (uint32_t)decoder->run_values[codes[i]];
+            bad |= codes[i] >= count;
+        }
     } else if (encoding == CODES_RUNS) {
         uint32_t runs = block_decode_runs(decoder, cursor, window.rows, BLOCK_DICTIONARY_BITS);
         uint32_t end = window.begin + window.count;
@@ -650,7 +745,10 @@ static int decode_nulls(const struct block_column *column, struct block_window w
     uint8_t *to = out->nulls + out->rows;
     if ((column->flags & BLOCK_HAS_NULLS) != 0) {
         struct slice bitmap = cursor_bytes(cursor, (window.rows + 7) / 8);
-        if (cursor->err == 0 && !expand_bitmap(bitmap.data + window.begin / 8, window.count, to))
+        for (uint32_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
+            to[i] = bitmap.data[window.selected[i] / 8] >> window.selected[i] % 8 & 1;
+        if (cursor->err == 0 && window.selected == NULL &&
+            !expand_bitmap(bitmap.data + window.begin / 8, window.count, to))
             cursor_fail(cursor, TG_CORRUPT);
         *nulls = to;
     } else {
@@ -669,17 +767,14 @@ static void append_all_null(struct vector *out, uint32_t rows)
         out->ends[out->rows + i] = (uint32_t)out->bytes_len;
 }
 
-int block_decode_rows(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                      uint32_t begin, uint32_t end, struct vector *out, struct tg_errmsg *msg)
+static int decode_window(struct block_decoder *decoder, const struct block *block, uint32_t index,
+                         struct block_window window, struct vector *out, struct tg_errmsg *msg)
 {
     struct block_column column;
-    TG_CHECK(begin < end && end <= block->rows && begin % BLOCK_WINDOW_ROWS == 0 &&
-             (end == block->rows || end % BLOCK_WINDOW_ROWS == 0));
     block_column_at(block, index, &column);
     if (!type_same_layout(column.type, out->type))
         return tg_fail(msg, TG_INVALID, "block: column %u is of type kind %u, not %u", column.id,
                        column.type.kind, out->type.kind);
-    struct block_window window = {.rows = block->rows, .begin = begin, .count = end - begin};
     int err = reserve_rows(decoder, window.rows);
     if (err == 0)
         err = vector_reserve(out, window.count, 0);
@@ -712,6 +807,26 @@ int block_decode_rows(struct block_decoder *decoder, const struct block *block, 
     }
     out->rows += window.count;
     return 0;
+}
+
+int block_decode_rows(struct block_decoder *decoder, const struct block *block, uint32_t index,
+                      uint32_t begin, uint32_t end, struct vector *out, struct tg_errmsg *msg)
+{
+    struct block_window window = {.rows = block->rows, .begin = begin, .count = end - begin};
+
+    TG_CHECK(begin < end && end <= block->rows && begin % BLOCK_WINDOW_ROWS == 0 &&
+             (end == block->rows || end % BLOCK_WINDOW_ROWS == 0));
+    return decode_window(decoder, block, index, window, out, msg);
+}
+
+int block_decode_selected(struct block_decoder *decoder, const struct block *block, uint32_t index,
+                          const uint32_t *rows, uint32_t count, struct vector *out,
+                          struct tg_errmsg *msg)
+{
+    struct block_window window = {.rows = block->rows, .count = count, .selected = rows};
+
+    TG_CHECK(count > 0 && count <= block->rows && rows[count - 1] < block->rows);
+    return decode_window(decoder, block, index, window, out, msg);
 }
 
 int block_decode_column(struct block_decoder *decoder, const struct block *block, uint32_t index,

@@ -83,5 +83,9 @@ int block_decode_column(struct block_decoder *decoder, const struct block *block
  * count. Malformed data outside the range may go unnoticed. */
 int block_decode_rows(struct block_decoder *decoder, const struct block *block, uint32_t index,
                       uint32_t begin, uint32_t end, struct vector *out, struct tg_errmsg *msg);
+/* The same for rows[0..count), which ascend; count is not 0. */
+int block_decode_selected(struct block_decoder *decoder, const struct block *block, uint32_t index,
+                          const uint32_t *rows, uint32_t count, struct vector *out,
+                          struct tg_errmsg *msg);
 
 #endif

@@ -96,6 +96,8 @@ static uint32_t skip_below(const struct run_cursor *run, struct slice from)
     uint32_t begin = run->block;
     uint32_t end = run->block_end;
 
+    if (begin < end && !is_below(&blocks[begin], from))
+        return begin;
     while (begin < end) {
         uint32_t middle = begin + (end - begin) / 2;
 
@@ -135,10 +137,11 @@ static int clip_to_range(struct run_cursor *run, uint32_t rows)
     struct buf key = BUF_INIT;
     uint32_t begin = run->row < rows ? run->row : rows;
     uint32_t end = rows;
+    const struct rowset_block_ref *ref = &run->reader->meta->blocks[run->block];
 
-    if (run->plan->to.len > 0)
+    if (run->plan->to.len > 0 && !is_below(ref, run->plan->to))
         end = lower_bound(run, begin, rows, run->plan->to, &key);
-    if (run->from.len > 0)
+    if (run->from.len > 0 && !is_above(ref, run->from))
         begin = lower_bound(run, begin, end, run->from, &key);
     run->row = begin;
     run->rows = end;
@@ -263,8 +266,22 @@ static uint32_t windows_end(const struct run_cursor *run)
     return end < run->bytes.rows ? end : run->bytes.rows;
 }
 
-/* Decodes rows [begin, end) of a column, aligned to BLOCK_WINDOW_ROWS. */
-static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin, uint32_t end,
+/* `count` rows of a block: those listed, or else whole windows from `begin` on. */
+struct row_set {
+    uint32_t begin, count;
+    const uint32_t *list;
+};
+
+static int decode_rows(const struct run_cursor *run, int column, struct row_set rows,
+                       struct block_decoder *decoder, struct vector *out, struct tg_errmsg *msg)
+{
+    return rows.list != NULL ? block_decode_selected(decoder, &run->bytes, (uint32_t)column,
+                                                     rows.list, rows.count, out, msg)
+                             : block_decode_rows(decoder, &run->bytes, (uint32_t)column, rows.begin,
+                                                 rows.begin + rows.count, out, msg);
+}
+
+static int decode_column(struct run_cursor *run, uint32_t index, struct row_set rows,
                          struct block_decoder *decoder, struct tg_errmsg *msg)
 {
     const struct run_column *wanted = &run->plan->columns[index];
@@ -275,18 +292,18 @@ static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin,
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
     if (wanted->id == COLUMN_ID_RULES && run->rules.len > 0)
-        return fill_constant(vector, &run->reader->meta->rules, end - begin);
+        return fill_constant(vector, &run->reader->meta->rules, rows.count);
     if (column < 0)
-        return fill_constant(vector, wanted->initial, end - begin);
+        return fill_constant(vector, wanted->initial, rows.count);
     struct block_column stored;
     block_column_at(&run->bytes, (uint32_t)column, &stored);
     run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
     if (type_same_layout(stored.type, wanted->type))
-        return block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, vector, msg);
+        return decode_rows(run, column, rows, decoder, vector, msg);
 
     struct vector values;
     vector_init(&values, stored.type);
-    int err = block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, &values, msg);
+    int err = decode_rows(run, column, rows, decoder, &values, msg);
     if (err == 0 && (err = vector_append_resized(vector, &values)) != 0)
         tg_fail(msg, err, "could not read column %u of type %s as %s", stored.id,
                 type_schema_name(stored.type), type_schema_name(wanted->type));
@@ -294,14 +311,14 @@ static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin,
     return err;
 }
 
-static int decode(struct run_cursor *run, bool first, uint32_t begin, uint32_t end,
+static int decode(struct run_cursor *run, bool first, struct row_set rows,
                   struct block_decoder *decoder, struct tg_errmsg *msg)
 {
     int err = 0;
 
     for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++)
         if (run_cursor_loads_first(run->plan, i) == first)
-            err = decode_column(run, i, begin, end, decoder, msg);
+            err = decode_column(run, i, rows, decoder, msg);
     return err;
 }
 
@@ -329,6 +346,22 @@ static int make_vectors(struct run_cursor *run)
     for (uint32_t i = run->plan->column_count; i < vector_count(run); i++)
         vector_init(&run->vectors[i], (struct column_type){.kind = TYPE_BIGINT});
     return 0;
+}
+
+static int fill(struct run_cursor *run, struct row_set rows, struct block_decoder *decoder,
+                struct tg_errmsg *msg)
+{
+    uint64_t bytes = 0;
+    int err = decode(run, false, rows, decoder, msg);
+
+    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
+        const struct vector *v = &run->vectors[i];
+        bytes += v->rows > 0 ? v->width + v->bytes_len / v->rows : 0;
+    }
+    run->row_bytes = (uint32_t)bytes;
+    run->filled_from = rows.begin;
+    run->filled = err == 0;
+    return wrap_error(run, err, msg);
 }
 
 /* ---- versions within a part ---- */
@@ -372,27 +405,47 @@ static int skip_returned(struct run_cursor *run)
     return err;
 }
 
-/* Reduces the vectors of the filled block to rows[0..count). `rows` has room for twice as many. */
+/* Reduces the vectors that run_cursor_load decoded to rows[0..count). `rows` has room for twice as
+ * many. */
 static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
 {
-    uint32_t *filled_rows = rows + count;
+    uint32_t *hidden_rows = rows + count;
     int err = 0;
 
-    TG_CHECK(run->filled_from == run->hidden_from);
     for (uint32_t i = 0; i < count; i++)
-        filled_rows[i] = rows[i] - run->filled_from;
+        hidden_rows[i] = rows[i] - run->hidden_from;
     for (uint32_t i = 0; i < vector_count(run) && err == 0; i++) {
-        bool whole = i < run->plan->column_count && run_cursor_loads_first(run->plan, i);
-        struct vector all = run->vectors[i];
+        bool is_hidden = i >= run->plan->column_count;
+        struct vector *all = &run->vectors[i];
+        struct vector kept;
 
-        vector_init(&run->vectors[i], all.type);
-        if (all.rows > 0)
-            err = vector_gather(&run->vectors[i], &all, whole ? rows : filled_rows, count);
-        vector_close(&all);
+        if (all->rows == 0 || !(is_hidden || run_cursor_loads_first(run->plan, i)))
+            continue;
+        vector_init(&kept, all->type);
+        err = vector_gather(&kept, all, is_hidden ? hidden_rows : rows, count);
+        vector_clear(all); /* the next block needs its memory */
+        if (err == 0)
+            err = vector_append_range(all, &kept, 0, count);
+        vector_close(&kept);
     }
-    run->row = run->filled_from = run->hidden_from = 0;
+    run->row = run->hidden_from = 0;
     run->rows = count;
     return err;
+}
+
+static uint32_t select_visible(const struct run_cursor *run, uint32_t *restrict rows)
+{
+    const version_t version = run->version;
+    const bool history = run->hidden[RUN_SUPERSEDED].rows > 0;
+    uint32_t count = 0;
+
+    for (uint32_t row = run->row; row < run->rows; row++) {
+        bool current = !history || version < run_cursor_hidden(run, RUN_SUPERSEDED, row);
+
+        rows[count] = row;
+        count += current & (run_cursor_hidden(run, RUN_VERSIONS, row) <= version);
+    }
+    return count;
 }
 
 /* Removes the images that run->version does not see. A UNIQUE key is left with at most one. */
@@ -408,20 +461,15 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
         (version_t)newest.i64 <= version)
         return 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
-    uint32_t count = 0;
     int err = 0;
 
     if (rows == NULL)
         return TG_NOMEM;
-    for (uint32_t row = run->row; row < run->rows; row++) {
-        rows[count] = row;
-        count += run_cursor_hidden(run, RUN_VERSIONS, row) <= version &&
-                 (!history || version < run_cursor_hidden(run, RUN_SUPERSEDED, row));
-    }
+    uint32_t count = select_visible(run, rows);
     run->row = count > 0 ? rows[0] : run->rows;
     run->rows = count > 0 ? rows[count - 1] + 1 : run->rows;
     if (count < run->rows - run->row) {
-        err = run_cursor_fill(run, decoder, msg);
+        err = fill(run, (struct row_set){.count = count, .list = rows}, decoder, msg);
         if (err == 0)
             err = keep_rows(run, rows, count);
     }
@@ -452,7 +500,7 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
         err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
                       run->bytes.rows, meta->blocks[run->block].rows);
     if (err == 0)
-        err = decode(run, true, 0, run->bytes.rows, decoder, msg);
+        err = decode(run, true, (struct row_set){.count = run->bytes.rows}, decoder, msg);
     if (err == 0)
         err = clip_to_range(run, run->bytes.rows);
     if (err == 0 && run->is_part && run->row < run->rows)
@@ -468,21 +516,13 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
 
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
-    uint64_t bytes = 0;
-
     if (run->filled)
         return 0;
     TG_CHECK(run->loaded && run->row < run->rows);
-    uint32_t begin = run->is_part ? run->hidden_from : windows_begin(run);
-    int err = decode(run, false, begin, windows_end(run), decoder, msg);
-    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
-        const struct vector *v = &run->vectors[i];
-        bytes += v->rows > 0 ? v->width + v->bytes_len / v->rows : 0;
-    }
-    run->row_bytes = (uint32_t)bytes;
-    run->filled_from = begin;
-    run->filled = err == 0;
-    return wrap_error(run, err, msg);
+    if (run->rows - run->row == 1)
+        return fill(run, (struct row_set){run->row, 1, &run->row}, decoder, msg);
+    uint32_t begin = windows_begin(run);
+    return fill(run, (struct row_set){begin, windows_end(run) - begin, NULL}, decoder, msg);
 }
 
 /* ---- point lookups ---- */

@@ -216,36 +216,37 @@ static int missing_extent_error(struct rowset_reader *reader, uint64_t offset)
     return TG_CORRUPT;
 }
 
+/* Appends the bytes from *offset to `end` that follow each other in one class of extents. */
+static int gather_class(struct rowset_reader *reader, int class, uint64_t *offset, uint64_t end,
+                        struct buf *out)
+{
+    struct lmdb_txn txn;
+    struct slice bytes;
+    if (lmdb_txn_read(&reader->store->blocks[class], &txn) != 0)
+        return txn.err;
+    while (*offset < end &&
+           find_extent(reader, &txn, reader->store->db_block[class], *offset, &bytes)) {
+        uint64_t take = bytes.len < end - *offset ? bytes.len : end - *offset;
+        buf_append(out, bytes.data, take);
+        *offset += take;
+    }
+    lmdb_txn_abort(&txn);
+    return txn.err;
+}
+
 /* Appends [offset, offset + len) to `out`. Holds read transactions only during the call. */
 static int gather(struct rowset_reader *reader, uint64_t offset, uint64_t len, struct buf *out)
 {
-    struct store *store = reader->store;
-    struct lmdb_txn txns[BLOCK_CLASSES];
     uint64_t end = offset + len;
-    bool gap = false;
-    if (buf_reserve(out, len) != 0)
-        return out->err;
-    int err = lmdb_txn_read(&store->blocks[BLOCKS_64K], &txns[BLOCKS_64K]);
-    if (err != 0)
-        return err;
-    err = lmdb_txn_read(&store->blocks[BLOCKS_256K], &txns[BLOCKS_256K]);
-    while (err == 0 && !gap && offset < end) {
-        struct slice bytes = {0};
-        gap = true;
-        for (int i = BLOCK_CLASSES - 1; i >= 0 && gap && err == 0; i--) {
-            gap = !find_extent(reader, &txns[i], store->db_block[i], offset, &bytes);
-            err = txns[i].err;
-        }
-        if (gap || err != 0)
-            break;
-        uint64_t take = bytes.len < end - offset ? bytes.len : end - offset;
-        buf_append(out, bytes.data, take);
-        offset += take;
+    int class = is_run_part(reader->meta->rowset) ? BLOCKS_64K : BLOCKS_256K; /* the likely one */
+    int err = buf_reserve(out, len);
+    for (int misses = 0; err == 0 && offset < end; class = (class + 1) % BLOCK_CLASSES) {
+        uint64_t before = offset;
+        if (misses == BLOCK_CLASSES)
+            return missing_extent_error(reader, offset);
+        err = gather_class(reader, class, &offset, end, out);
+        misses = offset == before ? misses + 1 : 1;
     }
-    lmdb_txn_abort(&txns[BLOCKS_256K]);
-    lmdb_txn_abort(&txns[BLOCKS_64K]);
-    if (err == 0 && gap)
-        err = missing_extent_error(reader, offset);
     return err != 0 ? err : out->err;
 }
 

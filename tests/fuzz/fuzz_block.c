@@ -26,26 +26,36 @@ static void put_frame(uint8_t *bytes, size_t size)
     store_u64le(bytes + sum_at, checksum64(bytes, sum_at));
 }
 
-/* A window must match the same rows of the full decode. */
-static void decode_window(struct block_decoder *decoder, const struct block *block, uint32_t index,
-                          const struct vector *whole)
+/* Row i of a partial decode must be row begin + i * step of the full one, if that succeeded. */
+static void check_part(int err, struct vector *part, const struct vector *whole, uint32_t begin,
+                       uint32_t step)
+{
+    TG_CHECK(whole->rows == 0 || err == 0);
+    for (uint32_t i = 0, row = begin; whole->rows > 0 && i < part->rows; i++, row += step) {
+        TG_CHECK(vector_is_null(part, i) == vector_is_null(whole, row));
+        if (part->width > 0)
+            TG_CHECK(memcmp(vector_fixed(part, i), vector_fixed(whole, row), part->width) == 0);
+        else
+            TG_CHECK(slice_equal(vector_bytes(part, i), vector_bytes(whole, row)));
+    }
+    vector_close(part);
+}
+
+static void decode_parts(struct block_decoder *decoder, const struct block *block, uint32_t index,
+                         const struct vector *whole)
 {
     uint32_t begin = block->rows / 2 / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
     uint32_t end =
         block->rows - begin > BLOCK_WINDOW_ROWS ? begin + BLOCK_WINDOW_ROWS : block->rows;
+    uint32_t rows[64], count = 0, step = 1 + block->len % 32;
     struct vector out;
     vector_init(&out, whole->type);
-    int err = block_decode_rows(decoder, block, index, begin, end, &out, NULL);
-    TG_CHECK(whole->rows == 0 || err == 0);
-    for (uint32_t row = 0; whole->rows > 0 && row < out.rows; row++) {
-        TG_CHECK(vector_is_null(&out, row) == vector_is_null(whole, begin + row));
-        if (out.width > 0)
-            TG_CHECK(memcmp(vector_fixed(&out, row), vector_fixed(whole, begin + row), out.width) ==
-                     0);
-        else
-            TG_CHECK(slice_equal(vector_bytes(&out, row), vector_bytes(whole, begin + row)));
-    }
-    vector_close(&out);
+    check_part(block_decode_rows(decoder, block, index, begin, end, &out, NULL), &out, whole, begin,
+               1);
+    for (uint32_t row = begin; row < block->rows && count < 64; row += step)
+        rows[count++] = row;
+    check_part(block_decode_selected(decoder, block, index, rows, count, &out, NULL), &out, whole,
+               begin, step);
 }
 
 static void decode_columns(struct block_decoder *decoder, const struct block *block)
@@ -66,7 +76,7 @@ static void decode_columns(struct block_decoder *decoder, const struct block *bl
                 TG_CHECK(out.ends[row - 1] <= out.ends[row]);
             TG_CHECK(out.ends[out.rows - 1] == out.bytes_len);
         }
-        decode_window(decoder, block, i, &out);
+        decode_parts(decoder, block, i, &out);
         decoded += vector_memory(&out);
         vector_close(&out);
         if (decoded > DECODED_MAX)

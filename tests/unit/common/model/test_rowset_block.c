@@ -91,6 +91,28 @@ static void windows_come_back(struct fixture *f, const struct block *block,
     vector_close(&back);
 }
 
+/* So do selections: nearly all rows, sparse ones, and only the last. */
+static void selections_come_back(struct fixture *f, const struct block *block,
+                                 const struct vector *vector, uint32_t begin)
+{
+    const uint32_t gaps[] = {2, 37, 1};
+    uint32_t *rows = malloc(block->rows * sizeof *rows);
+    struct vector back;
+    vector_init(&back, vector->type);
+    for (uint32_t g = 0; g < 3; g++) {
+        uint32_t count = 0, before = back.rows;
+        for (uint32_t row = g == 2 ? block->rows - 1 : 0; row < block->rows;
+             row += 1 + count % gaps[g])
+            rows[count++] = row;
+        assert_int_equal(block_decode_selected(f->decoder, block, 0, rows, count, &back, NULL), 0);
+        assert_int_equal(back.rows, before + count);
+        for (uint32_t i = 0; i < count; i++)
+            assert_rows_equal(vector, begin + rows[i], &back, before + i, 1);
+    }
+    vector_close(&back);
+    free(rows);
+}
+
 static struct block_column round_trip(struct fixture *f, const struct vector *vector,
                                       uint32_t begin, uint32_t count)
 {
@@ -106,6 +128,7 @@ static struct block_column round_trip(struct fixture *f, const struct vector *ve
     assert_rows_equal(vector, begin, &back, 0, count);
     vector_close(&back);
     windows_come_back(f, &block, vector, begin);
+    selections_come_back(f, &block, vector, begin);
     free(bytes);
     return column;
 }
