@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/model/row_key.h"
 #include "common/model/rowset_block.h"
 #include "participant/read/tablet_source.h"
@@ -62,13 +63,21 @@ static int columns_open(struct columns *columns, const struct table_read *read)
 }
 
 enum { OPEN_INPUTS_MAX = BUCKETS_MAX /* that keep their cursors between batches */ };
+enum { PICKS_MAX = 256 };
 
 /* A tablet and its current batch of rows. */
 struct input {
     struct tablet_source source;
     struct vector *vectors; /* columns.count, and one for versions */
     uint32_t rows, row;
+    int64_t lead; /* in a merge: orders the current row, unless it is equal */
     bool open;
+};
+
+/* A row that a merge has selected, but not yet copied. */
+struct pick {
+    const struct vector *vectors;
+    uint32_t row;
 };
 
 struct reader {
@@ -177,10 +186,28 @@ static int compare_rows(const struct reader *r, const struct input *a, const str
     return order;
 }
 
+/* The first column that compare_rows uses, if it is stored as an integer of up to 64 bits. */
+static int64_t lead_of(const struct reader *r, const struct input *input)
+{
+    const struct vector *first =
+        &input->vectors[r->read->mode == READ_TABLET_CHANGES ? r->columns.count
+                                                             : r->columns.keys[0]];
+
+    if (vector_is_null(first, input->row))
+        return INT64_MIN;
+    if (first->width == sizeof(int64_t))
+        return (int64_t)load_u64le(vector_fixed(first, input->row));
+    if (first->width == sizeof(int32_t))
+        return (int32_t)load_u32le(vector_fixed(first, input->row));
+    return 0;
+}
+
 /* Ties go to the tablet with the lower id. Feed tokens count rows in this order, which does not depend
  * on which other partitions exist. */
-static bool precedes(const struct reader *r, const struct input *a, const struct input *b)
+static inline bool precedes(const struct reader *r, const struct input *a, const struct input *b)
 {
+    if (a->lead != b->lead)
+        return a->lead < b->lead;
     int order = compare_rows(r, a, b);
 
     return order < 0 || (order == 0 && a < b);
@@ -191,8 +218,8 @@ static void sift_down(struct reader *r, uint32_t at)
     struct input *input = r->heap[at];
 
     for (uint32_t child; (child = 2 * at + 1) < r->heap_count; at = child) {
-        if (child + 1 < r->heap_count && precedes(r, r->heap[child + 1], r->heap[child]))
-            child++;
+        if (child + 1 < r->heap_count)
+            child += precedes(r, r->heap[child + 1], r->heap[child]);
         if (!precedes(r, r->heap[child], input))
             break;
         r->heap[at] = r->heap[child];
@@ -228,8 +255,10 @@ static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
             return err;
         if (skip > 0)
             skip = rows_left_to_skip(r, &r->inputs[i]);
-        if (r->inputs[i].rows > 0)
-            r->heap[r->heap_count++] = &r->inputs[i];
+        if (r->inputs[i].rows == 0)
+            continue;
+        r->inputs[i].lead = lead_of(r, &r->inputs[i]);
+        r->heap[r->heap_count++] = &r->inputs[i];
     }
     for (uint32_t i = r->heap_count / 2; i-- > 0;)
         sift_down(r, i);
@@ -245,24 +274,62 @@ static int advance_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg
         return err;
     if (input->rows == 0)
         r->heap[0] = r->heap[--r->heap_count];
+    else
+        input->lead = lead_of(r, input);
     sift_down(r, 0);
     return 0;
 }
 
-static bool is_large(const struct vector *vectors, uint32_t count)
+static size_t string_bytes(const struct reader *r, const struct input *input)
 {
     size_t bytes = 0;
 
-    for (uint32_t i = 0; i < count; i++)
-        bytes += vectors[i].bytes_len;
-    return bytes >= TABLE_READER_ORDERED_BYTES;
+    for (uint32_t c = 0; c < r->columns.count; c++)
+        if (input->vectors[c].width == 0)
+            bytes += vector_bytes(&input->vectors[c], input->row).len;
+    return bytes;
+}
+
+static int copy_column(struct vector *out, uint32_t column, const struct pick *picks,
+                       uint32_t count)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; out->width == 0 && i < count; i++)
+        bytes += vector_bytes(&picks[i].vectors[column], picks[i].row).len;
+    int err = vector_reserve(out, count, bytes);
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        const struct vector *from = &picks[i].vectors[column];
+
+        if (vector_is_null(from, picks[i].row)) {
+            err = vector_push_null(out);
+        } else if (out->width > 0) {
+            vector_push_fixed(out, vector_fixed(from, picks[i].row));
+        } else {
+            struct slice value = vector_bytes(from, picks[i].row);
+            vector_push_bytes(out, value.data, value.len);
+        }
+    }
+    return err;
+}
+
+static int copy_picks(struct reader *r, const struct pick *picks, uint32_t count)
+{
+    uint32_t columns = r->columns.count + (r->read->mode == READ_TABLET_CHANGES);
+    int err = 0;
+
+    for (uint32_t c = 0; c < columns && count > 0 && err == 0; c++)
+        err = copy_column(&r->merged[c], c, picks, count);
+    return err;
 }
 
 /* Replaces r->merged with the next rows. The caller subtracts them from r->left. */
 static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg_errmsg *msg)
 {
     uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->input_count + 1) + 64;
-    uint32_t count = 0;
+    struct pick picks[PICKS_MAX];
+    uint32_t count = 0, pick_count = 0;
+    size_t bytes = 0;
 
     max = (uint32_t)MIN(max, r->left);
     batch = MIN(batch, max);
@@ -270,19 +337,23 @@ static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg
     struct vector *out = r->merged;
     for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
         vector_clear(&out[c]);
-    while (err == 0 && count < max && r->heap_count > 0 && !is_large(out, r->columns.count)) {
+    while (err == 0 && count < max && r->heap_count > 0 && bytes < TABLE_READER_ORDERED_BYTES) {
         const struct input *input = r->heap[0];
 
         TG_CHECK(input->row < input->rows);
-        for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
-            if (input->vectors[c].rows > 0)
-                err = vector_append_row(&out[c], &input->vectors[c], input->row);
+        picks[pick_count++] = (struct pick){input->vectors, input->row};
+        bytes += string_bytes(r, input);
         count++;
+        /* A refill overwrites the input's rows. */
+        if (pick_count == PICKS_MAX || input->row + 1 == input->rows) {
+            err = copy_picks(r, picks, pick_count);
+            pick_count = 0;
+        }
         if (err == 0 && r->left > count)
             err = advance_merge(r, batch, msg);
     }
     *rows = count;
-    return err;
+    return err != 0 ? err : copy_picks(r, picks, pick_count);
 }
 
 static int run_in_order(struct reader *r, struct tg_errmsg *msg)
