@@ -138,8 +138,8 @@ static void write_text(const struct row_batch *batch, enum result_format format,
     check(result_writer_open(&writer, format, named, COLUMNS), "writer");
     double begin = thread_s();
     buf_clear(out);
-    for (uint32_t r = 0; r < batch->rows; r++)
-        result_writer_row(&writer, batch->columns, r, NULL, out);
+    for (uint32_t r = 0; r < batch->rows;)
+        r += result_writer_rows(&writer, batch->columns, r, batch->rows, NULL, out);
     (void)lap(seconds, begin);
     result_writer_close(&writer);
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Formats fixed-width values as text that type_parse reads back. Scans spend most of their time
- * here, so digits are written in pairs from a table and each type has its own function. */
+ * here, so each type has its own function, and no branch depends on the length of a short number. */
+#include "common/model/type_print.h"
+
 #include <arpa/inet.h>
 #include <math.h>
 #include <stdio.h>
@@ -8,39 +10,52 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/model/type_fast.h"
-#include "common/model/types.h"
-
-static const char PAIRS[201] =
-    "00010203040506070809101112131415161718192021222324252627282930313233343536373839"
-    "40414243444546474849505152535455565758596061626364656667686970717273747576777879"
-    "8081828384858687888990919293949596979899";
 
 /* ---- digits ---- */
 
+/* The four digits of each number below 10,000, the first in the lowest byte. */
+/* clang-format off */
+#define ONES(x) (x), (x) + 0x1000000, (x) + 0x2000000, (x) + 0x3000000, (x) + 0x4000000, \
+    (x) + 0x5000000, (x) + 0x6000000, (x) + 0x7000000, (x) + 0x8000000, (x) + 0x9000000
+#define TENS(x) ONES(x), ONES((x) + 0x10000), ONES((x) + 0x20000), ONES((x) + 0x30000), \
+    ONES((x) + 0x40000), ONES((x) + 0x50000), ONES((x) + 0x60000), ONES((x) + 0x70000), \
+    ONES((x) + 0x80000), ONES((x) + 0x90000)
+#define HUNDREDS(x) TENS(x), TENS((x) + 0x100), TENS((x) + 0x200), TENS((x) + 0x300), \
+    TENS((x) + 0x400), TENS((x) + 0x500), TENS((x) + 0x600), TENS((x) + 0x700), \
+    TENS((x) + 0x800), TENS((x) + 0x900)
+static const uint32_t DIGITS[10000] = {
+    HUNDREDS(0x30303030), HUNDREDS(0x30303031), HUNDREDS(0x30303032), HUNDREDS(0x30303033),
+    HUNDREDS(0x30303034), HUNDREDS(0x30303035), HUNDREDS(0x30303036), HUNDREDS(0x30303037),
+    HUNDREDS(0x30303038), HUNDREDS(0x30303039)};
+/* clang-format on */
+
 static inline void put_pair(char *to, uint32_t value)
 {
-    memcpy(to, PAIRS + (size_t)value * 2, 2);
+    store_u16le(to, (uint16_t)(DIGITS[value] >> 16));
 }
 
-/* Returns the number of decimal digits; 1 for 0. */
-static inline unsigned count_digits(uint64_t value)
+static inline uint64_t eight_digits(uint32_t value)
 {
-    /* 1233 / 4096 approximates log10(2); the estimate is exact or one too low. */
-    unsigned bits = 64 - (unsigned)__builtin_clzll(value | 1);
-    unsigned guess = bits * 1233 >> 12;
-    return guess + (value >= TYPE_POW10[guess]) + (value == 0);
+    return DIGITS[value / 10000] | (uint64_t)DIGITS[value % 10000] << 32;
 }
 
-/* The last eight digits, with leading zeros. */
+/* A number below 10^8, with leading zeros. */
 static inline void put_eight(char *to, uint32_t value)
 {
-    uint32_t high = value / 10000;
-    uint32_t low = value % 10000;
-    put_pair(to, high / 100);
-    put_pair(to + 2, high % 100);
-    put_pair(to + 4, low / 100);
-    put_pair(to + 6, low % 100);
+    store_u64le(to, eight_digits(value));
+}
+
+/* The same without them. Overwrites eight bytes. */
+static inline char *put_short(char *to, uint32_t value)
+{
+    uint64_t digits = eight_digits(value);
+    /* The last digit always differs from the NUL that it is compared with. */
+    unsigned zeros = (unsigned)__builtin_ctzll(digits ^ UINT64_C(0x30303030303030)) / 8;
+
+    store_u64le(to, digits >> 8 * zeros);
+    return to + 8 - zeros;
 }
 
 /* A number below 10^digits, with leading zeros. */
@@ -59,11 +74,18 @@ static inline void put_digits(char *to, uint64_t value, unsigned digits)
         *to = (char)('0' + rest % 10);
 }
 
+static char *put_long(char *to, uint64_t value)
+{
+    uint64_t high = value / 100000000;
+
+    to = high < 100000000 ? put_short(to, (uint32_t)high) : put_long(to, high);
+    put_eight(to, (uint32_t)(value % 100000000));
+    return to + 8;
+}
+
 static inline char *put_u64(char *to, uint64_t value)
 {
-    unsigned digits = count_digits(value);
-    put_digits(to, value, digits);
-    return to + digits;
+    return value < 100000000 ? put_short(to, (uint32_t)value) : put_long(to, value);
 }
 
 static char *put_u128(char *to, unsigned __int128 value)
@@ -79,6 +101,8 @@ static char *put_u128(char *to, unsigned __int128 value)
 
 static inline char *put_integer(char *to, int64_t value)
 {
+    if ((uint64_t)value < 100000000)
+        return put_short(to, (uint32_t)value);
     *to = '-';
     to += value < 0;
     return put_u64(to, value < 0 ? 0 - (uint64_t)value : (uint64_t)value);
@@ -99,15 +123,17 @@ static inline char *put_decimal(char *to, int64_t value, unsigned scale)
     return to + scale;
 }
 
-/* Scale 2 is common for money, and dividing by a constant is four times faster. */
+/* Scale 2 is common for money. Usually the digits are computed once, and the last two moved. */
 static inline char *put_decimal_2(char *to, int64_t value)
 {
-    *to = '-';
-    to += value < 0;
-    uint64_t magnitude = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
-    to = put_u64(to, magnitude / 100);
-    *to = '.';
-    put_pair(to + 1, (uint32_t)(magnitude % 100));
+    if ((uint64_t)value >= 100000000)
+        return put_decimal(to, value, 2);
+    uint64_t digits = eight_digits((uint32_t)value);
+    unsigned zeros = (unsigned)__builtin_ctzll(digits ^ UINT64_C(0x3030303030)) / 8;
+
+    store_u64le(to, digits >> 8 * zeros);
+    to += 6 - zeros;
+    store_u32le(to, '.' | (uint32_t)(digits >> 48) << 8);
     return to + 3;
 }
 
@@ -143,13 +169,13 @@ static char *print_boolean(const void *value, unsigned scale, char *to)
     return to + 1;
 }
 
-#define PRINT_INTEGER(name, c_type)                                \
-    static char *name(const void *value, unsigned scale, char *to) \
-    {                                                              \
-        c_type v;                                                  \
-        (void)scale;                                               \
-        memcpy(&v, value, sizeof v);                               \
-        return put_integer(to, v);                                 \
+#define PRINT_INTEGER(name, c_type)                                       \
+    static inline char *name(const void *value, unsigned scale, char *to) \
+    {                                                                     \
+        c_type v;                                                         \
+        (void)scale;                                                      \
+        memcpy(&v, value, sizeof v);                                      \
+        return put_integer(to, v);                                        \
     }
 
 PRINT_INTEGER(print_tinyint, int8_t)
@@ -165,7 +191,7 @@ static char *print_largeint(const void *value, unsigned scale, char *to)
     return put_decimal_wide(to, v, 0);
 }
 
-static char *print_decimal64(const void *value, unsigned scale, char *to)
+static inline char *print_decimal64(const void *value, unsigned scale, char *to)
 {
     int64_t v;
     memcpy(&v, value, sizeof v);
@@ -238,9 +264,7 @@ static char *print_float(const void *value, unsigned scale, char *to)
 
 static inline char *put_date(char *to, uint32_t date)
 {
-    uint32_t year = (date >> 9) % 10000;
-    put_pair(to, year / 100);
-    put_pair(to + 2, year % 100);
+    store_u32le(to, DIGITS[(date >> 9) % 10000]);
     to[4] = '-';
     put_pair(to + 5, date >> 5 & 15);
     to[7] = '-';
@@ -248,7 +272,7 @@ static inline char *put_date(char *to, uint32_t date)
     return to + 10;
 }
 
-static char *print_date(const void *value, unsigned scale, char *to)
+static inline char *print_date(const void *value, unsigned scale, char *to)
 {
     uint32_t date;
     (void)scale;
@@ -301,35 +325,62 @@ static char *print_ipv6(const void *value, unsigned scale, char *to)
     return put_address(to, value, 16);
 }
 
-type_printer *type_printer_of(struct column_type type)
+/* A loop for each type, into which its printer is inlined. */
+#define PRINT_ALL(print, width)                                                                 \
+    for (size_t i = 0; i < count; i++) {                                                        \
+        uint8_t *end =                                                                          \
+            (uint8_t *)print((const uint8_t *)values + i * (width), type.scale, (char *)to[i]); \
+        *end = after;                                                                           \
+        to[i] = end + 1;                                                                        \
+    }
+
+void type_print_column(struct column_type type, const void *values, uint32_t count, uint8_t after,
+                       uint8_t **to)
 {
     switch (type.kind) {
     case TYPE_BOOLEAN:
-        return print_boolean;
+        PRINT_ALL(print_boolean, 1);
+        break;
     case TYPE_TINYINT:
-        return print_tinyint;
+        PRINT_ALL(print_tinyint, 1);
+        break;
     case TYPE_SMALLINT:
-        return print_smallint;
+        PRINT_ALL(print_smallint, 2);
+        break;
     case TYPE_INT:
-        return print_int;
+        PRINT_ALL(print_int, 4);
+        break;
     case TYPE_BIGINT:
-        return print_bigint;
+        PRINT_ALL(print_bigint, 8);
+        break;
     case TYPE_LARGEINT:
-        return print_largeint;
+        PRINT_ALL(print_largeint, 16);
+        break;
     case TYPE_FLOAT:
-        return print_float;
+        PRINT_ALL(print_float, 4);
+        break;
     case TYPE_DOUBLE:
-        return print_double;
-    case TYPE_DECIMAL:
-        return type_width(type) == 8 ? print_decimal64 : print_decimal128;
+        PRINT_ALL(print_double, 8);
+        break;
     case TYPE_DATE:
-        return print_date;
+        PRINT_ALL(print_date, 4);
+        break;
     case TYPE_DATETIME:
-        return print_datetime;
+        PRINT_ALL(print_datetime, 8);
+        break;
     case TYPE_IPV4:
-        return print_ipv4;
+        PRINT_ALL(print_ipv4, 4);
+        break;
     case TYPE_IPV6:
-        return print_ipv6;
+        PRINT_ALL(print_ipv6, 16);
+        break;
+    case TYPE_DECIMAL:
+        if (type_width(type) == 8) {
+            PRINT_ALL(print_decimal64, 8);
+        } else {
+            PRINT_ALL(print_decimal128, 16);
+        }
+        break;
     default:
         TG_UNREACHABLE();
     }
@@ -337,7 +388,8 @@ type_printer *type_printer_of(struct column_type type)
 
 size_t type_print(struct column_type type, const void *value, char out[TYPE_TEXT_MAX])
 {
-    char *end = type_printer_of(type)(value, type.scale, out);
-    *end = '\0';
-    return (size_t)(end - out);
+    uint8_t *end = (uint8_t *)out;
+
+    type_print_column(type, value, 1, '\0', &end);
+    return (size_t)((char *)end - out) - 1;
 }

@@ -143,11 +143,6 @@ size_t type_truncated_len(struct column_type type, const char *text, size_t len)
 
 /* Formats a value as reads return it; type_parse is the inverse. Returns the length. */
 size_t type_print(struct column_type type, const void *value, char out[TYPE_TEXT_MAX]);
-/* For bulk output: writes no NUL and returns the end. May overwrite TYPE_TEXT_MAX bytes at `to`.
- * `scale` is the type's scale. */
-typedef char *type_printer(const void *value, unsigned scale, char *to);
-/* For fixed-width types; never NULL. */
-type_printer *type_printer_of(struct column_type type);
 /* Whether JSON output is unquoted: true for all numbers and for booleans (1 or 0). The caller must
  * still quote inf and nan. */
 bool type_json_is_bare(struct column_type type);

@@ -33,7 +33,9 @@ static int flush(struct output *out)
         *out->overflow = true;
         return TG_LIMIT;
     }
-    return out->sink->write(out->sink->data, &out->text);
+    int err = out->sink->write(out->sink->data, &out->text);
+    /* Growing the next chunk step by step would copy it. */
+    return err != 0 ? err : buf_reserve(&out->text, 2 * READ_CHUNK_BYTES - out->text.len);
 }
 
 static int write_rows(void *data, const struct vector *columns, const struct vector *versions,
@@ -51,16 +53,18 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
         return flush(out);
     }
     out->rows_written += rows;
-    for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain; row++) {
+    for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain;) {
         struct result_prefix prefix = {"", ""};
+        uint32_t end = rows;
 
         if (sign >= 0 && out->request->include_deleted) {
             bool deleted = *(const int8_t *)vector_fixed(&columns[sign], row) != 0;
 
             prefix.json = deleted ? "\"_deleted\":true," : "\"_deleted\":false,";
             prefix.csv = deleted ? "1," : "0,";
+            end = row + 1;
         }
-        result_writer_row(&out->writer, columns, row, &prefix, &out->text);
+        row += result_writer_rows(&out->writer, columns, row, end, &prefix, &out->text);
         err = flush(out);
     }
     return err;

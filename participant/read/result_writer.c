@@ -1,38 +1,41 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Space for a row's worst case is reserved up front, so values are written without bounds
- * checks. */
+/* Formats a few rows at a time, column by column, so that the type is examined once for all of them.
+ * Each row is written without bounds checks into space for its worst case; the rows are then moved
+ * together. Every value is followed by a comma, and the last comma is replaced. */
 #include "participant/read/result_writer.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/model/type_print.h"
 
 enum {
-    COPY_BYTES = 16,     /* copies may overrun source and destination by this much */
-    JSON_GROWTH_MAX = 6, /* a byte as \u00XX */
-    CSV_GROWTH_MAX = 2   /* a quote doubled */
+    TILE_ROWS = 32,
+    TILE_BYTES = 128 * 1024, /* reserved for them, unless one row needs more */
+    COPY_BYTES = 16,         /* copies may overrun source and destination by this much */
+    JSON_GROWTH_MAX = 6,     /* a byte as \u00XX */
+    CSV_GROWTH_MAX = 2       /* a quote doubled */
 };
 
 struct result_slot {
-    type_printer *print; /* NULL for variable-length types */
-    unsigned scale;
+    struct column_type type;
     bool is_real;  /* may be inf or nan */
     bool is_bare;  /* JSON: without quotes */
     bool is_json;  /* the value is JSON text */
-    uint8_t *lead; /* JSON: comma, key and colon, padded by COPY_BYTES */
+    uint8_t *lead; /* JSON: key and colon, padded by COPY_BYTES */
     size_t before;
 };
 
 /* ---- Lifecycle ---- */
 
-static int make_lead(struct result_slot *slot, const char *name, bool is_first)
+static int make_lead(struct result_slot *slot, const char *name)
 {
     static const uint8_t padding[COPY_BYTES];
     struct buf lead = BUF_INIT;
 
-    if (!is_first)
-        buf_append_u8(&lead, ',');
     json_append_cstr(&lead, name);
     buf_append_u8(&lead, ':');
     slot->before = lead.len;
@@ -60,13 +63,11 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
         struct result_slot *slot = &writer->slots[i];
         struct column_type type = columns[i].type;
 
-        if (!type_is_bytes(type))
-            slot->print = type_printer_of(type);
-        slot->scale = type.scale;
+        slot->type = type;
         slot->is_real = type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE;
         slot->is_bare = type_json_is_bare(type);
         slot->is_json = type_is_document(type);
-        if (format == RESULT_JSON && make_lead(slot, columns[i].name, i == 0) != 0) {
+        if (format == RESULT_JSON && make_lead(slot, columns[i].name) != 0) {
             result_writer_close(writer);
             return TG_NOMEM;
         }
@@ -85,55 +86,37 @@ void result_writer_close(struct result_writer *writer)
 
 /* ---- Strings ---- */
 
-#define ONES UINT64_C(0x0101010101010101)
-#define TOPS UINT64_C(0x8080808080808080)
+typedef int8_t byte_lanes __attribute__((vector_size(COPY_BYTES)));
 
-/* Sets the top bit of each byte equal to c. Bytes after the first match may be false positives. */
-static inline uint64_t mark_equal(uint64_t word, uint8_t c)
+/* These set the lanes whose bytes may need escaping. */
+static inline byte_lanes mark_csv(byte_lanes bytes)
 {
-    uint64_t x = word ^ (ONES * c);
-
-    return (x - ONES) & ~x & TOPS;
+    return (bytes == ',') | (bytes == '"') | (bytes == '\n') | (bytes == '\r');
 }
 
-static inline uint64_t mark_csv(uint64_t word)
+static inline byte_lanes mark_json(byte_lanes bytes)
 {
-    return mark_equal(word, ',') | mark_equal(word, '"') | mark_equal(word, '\n') |
-           mark_equal(word, '\r');
-}
-
-/* Marks non-ASCII bytes and those that JSON escapes. */
-static inline uint64_t mark_json(uint64_t word)
-{
-    return ((word | ((word - ONES * ' ') & ~word)) & TOPS) | mark_equal(word, '"') |
-           mark_equal(word, '\\');
-}
-
-/* Keeps the first len bytes of a word and fills the rest with bytes that need no escaping. */
-static inline uint64_t first_bytes(uint64_t word, size_t len)
-{
-    if (len >= sizeof word)
-        return word;
-    uint64_t past_end = ~UINT64_C(0) << (8 * len);
-    return (word & ~past_end) | (ONES * 'a' & past_end);
+    return (bytes < ' ') | (bytes == '"') | (bytes == '\\'); /* non-ASCII bytes are negative */
 }
 
 /* Fast path: copies a value and reports whether it needs no escaping. May overrun by COPY_BYTES. */
-#define COPY_PLAIN(name, mark)                                         \
-    static inline bool name(uint8_t *to, const uint8_t *p, size_t len) \
-    {                                                                  \
-        uint64_t marks = 0;                                            \
-        for (size_t at = 0; at < len; at += sizeof(uint64_t)) {        \
-            uint64_t word;                                             \
-            memcpy(&word, p + at, sizeof word);                        \
-            memcpy(to + at, &word, sizeof word);                       \
-            marks |= mark(first_bytes(word, len - at));                \
-        }                                                              \
-        return marks == 0;                                             \
-    }
+static inline bool copy_plain(uint8_t *to, struct slice value, byte_lanes (*mark)(byte_lanes))
+{
+    const byte_lanes indexes = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+    byte_lanes marks = {0};
+    uint64_t halves[2];
 
-COPY_PLAIN(copy_plain_csv, mark_csv)
-COPY_PLAIN(copy_plain_json, mark_json)
+    for (size_t at = 0; at < value.len; at += COPY_BYTES) {
+        int8_t left = (int8_t)MIN(value.len - at, COPY_BYTES);
+        byte_lanes bytes;
+
+        memcpy(&bytes, value.data + at, COPY_BYTES);
+        memcpy(to + at, &bytes, COPY_BYTES);
+        marks |= mark(bytes) & (indexes < left);
+    }
+    memcpy(halves, &marks, sizeof halves);
+    return (halves[0] | halves[1]) == 0;
+}
 
 static inline uint8_t *put_bytes(uint8_t *to, const uint8_t *from, size_t len)
 {
@@ -162,8 +145,11 @@ static uint8_t *put_document(uint8_t *to, struct slice bytes)
 /* Slow path for strings that need escaping. The space is already reserved. */
 static uint8_t *put_escaped(uint8_t *to, struct slice bytes, struct buf *out)
 {
+    const uint8_t *reserved = out->data;
+
     out->len = (size_t)(to - out->data);
     json_append_string(out, bytes);
+    TG_CHECK(out->data == reserved);
     return out->data + out->len;
 }
 
@@ -173,7 +159,7 @@ static inline uint8_t *json_bytes(uint8_t *to, const struct result_slot *slot, s
     if (slot->is_json && bytes.len > 0)
         return put_document(to, bytes);
     *to = '"';
-    if (!copy_plain_json(to + 1, bytes.data, bytes.len))
+    if (!copy_plain(to + 1, bytes, mark_json))
         return put_escaped(to, bytes, out);
     to += 1 + bytes.len;
     *to = '"';
@@ -200,7 +186,7 @@ static inline bool starts_with_bom(struct slice bytes)
 
 static inline uint8_t *csv_bytes(uint8_t *to, struct slice bytes)
 {
-    if (!copy_plain_csv(to, bytes.data, bytes.len) || bytes.len == 0 || starts_with_bom(bytes) ||
+    if (!copy_plain(to, bytes, mark_csv) || bytes.len == 0 || starts_with_bom(bytes) ||
         (bytes.len == 2 && memcmp(bytes.data, "\\N", 2) == 0))
         return put_quoted(to, bytes);
     return to + bytes.len;
@@ -208,74 +194,89 @@ static inline uint8_t *csv_bytes(uint8_t *to, struct slice bytes)
 
 /* ---- Rows ---- */
 
-static inline uint8_t *put_fixed(uint8_t *to, const struct result_slot *slot, const void *value)
+/* Rows [begin, begin + count), and where each continues. */
+struct tile {
+    uint32_t begin, count;
+    uint8_t *to[TILE_ROWS];
+};
+
+static inline uint8_t *put_comma(uint8_t *to)
 {
-    return (uint8_t *)slot->print(value, slot->scale, (char *)to);
+    *to = ',';
+    return to + 1;
 }
 
-/* Quotes everything except finite numbers; inf and nan do not end in a digit. */
-static inline uint8_t *json_fixed(uint8_t *to, const struct result_slot *slot, const void *value)
+static void csv_column(const struct result_slot *slot, const struct vector *shared,
+                       struct tile *restrict tile)
 {
-    *to = '"';
-    uint8_t *end = put_fixed(to + !slot->is_bare, slot, value);
-    if (slot->is_bare && (!slot->is_real || (end[-1] >= '0' && end[-1] <= '9')))
+    const struct vector vector = *shared; /* the output could alias it */
+    uint8_t *starts[TILE_ROWS];
+
+    if (vector.has_nulls)
+        memcpy(starts, tile->to, tile->count * sizeof *starts);
+    if (vector.width > 0)
+        type_print_column(slot->type, vector_fixed(&vector, tile->begin), tile->count, ',',
+                          tile->to);
+    for (uint32_t i = 0; vector.width == 0 && i < tile->count; i++)
+        tile->to[i] = put_comma(csv_bytes(tile->to[i], vector_bytes(&vector, tile->begin + i)));
+    for (uint32_t i = 0; vector.has_nulls && i < tile->count; i++)
+        if (vector_is_null(&vector, tile->begin + i))
+            tile->to[i] = put_bytes(starts[i], (const uint8_t *)"\\N,", 3);
+}
+
+/* Quotes inf and nan, which do not end in a digit. The value is followed by a comma. */
+static uint8_t *quote_special(uint8_t *start, uint8_t *end)
+{
+    if (end[-2] >= '0' && end[-2] <= '9')
         return end;
-    if (slot->is_bare) {
-        memmove(to + 1, to, (size_t)(end - to));
-        *to = '"';
-        end++;
-    }
-    *end = '"';
-    return end + 1;
+    memmove(start + 1, start, (size_t)(end - start));
+    *start = *end = '"';
+    return put_comma(end + 1);
 }
 
-static uint8_t *json_row(const struct result_writer *writer, const struct vector *vectors,
-                         uint32_t row, uint8_t *to, struct buf *out)
+static void json_column(const struct result_slot *slot, const struct vector *vector,
+                        struct tile *restrict tile, struct buf *out)
 {
-    for (uint32_t i = 0; i < writer->column_count; i++) {
-        const struct result_slot *slot = &writer->slots[i];
-        const struct vector *vector = &vectors[i];
+    const bool quoted = vector->width > 0 && !slot->is_bare;
+    uint8_t *starts[TILE_ROWS];
 
-        to = put_lead(to, slot);
-        if (vector_is_null(vector, row))
-            to = put_bytes(to, (const uint8_t *)"null", 4);
-        else if (slot->print == NULL)
-            to = json_bytes(to, slot, vector_bytes(vector, row), out);
-        else
-            to = json_fixed(to, slot, vector_fixed(vector, row));
+    for (uint32_t i = 0; i < tile->count; i++) {
+        starts[i] = put_lead(tile->to[i], slot);
+        *starts[i] = '"';
+        tile->to[i] = starts[i] + quoted;
     }
-    *to++ = '}';
-    return to;
+    if (vector->width > 0)
+        type_print_column(slot->type, vector_fixed(vector, tile->begin), tile->count,
+                          quoted ? '"' : ',', tile->to);
+    if (slot->is_bare && !slot->is_real && !vector->has_nulls && vector->width > 0)
+        return;
+    for (uint32_t i = 0; i < tile->count; i++) {
+        if (vector_is_null(vector, tile->begin + i))
+            tile->to[i] = put_bytes(starts[i], (const uint8_t *)"null,", 5);
+        else if (vector->width == 0)
+            tile->to[i] =
+                put_comma(json_bytes(starts[i], slot, vector_bytes(vector, tile->begin + i), out));
+        else if (quoted)
+            tile->to[i] = put_comma(tile->to[i]);
+        else if (slot->is_real)
+            tile->to[i] = quote_special(starts[i], tile->to[i]);
+    }
 }
 
-static uint8_t *csv_row(const struct result_writer *writer, const struct vector *vectors,
-                        uint32_t row, uint8_t *to)
-{
-    for (uint32_t i = 0; i < writer->column_count; i++) {
-        const struct result_slot *slot = &writer->slots[i];
-        const struct vector *vector = &vectors[i];
-
-        if (vector_is_null(vector, row))
-            to = put_bytes(to, (const uint8_t *)"\\N", 2);
-        else if (slot->print == NULL)
-            to = csv_bytes(to, vector_bytes(vector, row));
-        else
-            to = put_fixed(to, slot, vector_fixed(vector, row));
-        *to++ = ',';
-    }
-    return to - (writer->column_count > 0); /* drop the trailing comma */
-}
-
-/* Returns an upper bound on the formatted size of a row. */
+/* Returns an upper bound on the formatted size of each row of the tile. */
 static size_t max_row_bytes(const struct result_writer *writer, const struct vector *vectors,
-                            uint32_t row, size_t prefix)
+                            const struct tile *tile)
 {
     size_t growth = writer->format == RESULT_JSON ? JSON_GROWTH_MAX : CSV_GROWTH_MAX;
-    size_t needed = writer->row_bytes + prefix;
+    size_t needed = writer->row_bytes;
 
-    for (uint32_t i = 0; i < writer->column_count; i++)
-        if (writer->slots[i].print == NULL && !vector_is_null(&vectors[i], row))
-            needed += vector_bytes(&vectors[i], row).len * growth;
+    for (uint32_t c = 0; c < writer->column_count; c++) {
+        size_t longest = 0;
+
+        for (uint32_t i = 0; vectors[c].width == 0 && i < tile->count; i++)
+            longest = MAX(longest, vector_bytes(&vectors[c], tile->begin + i).len);
+        needed += longest * growth;
+    }
     return needed;
 }
 
@@ -294,20 +295,45 @@ void result_writer_header(const struct result_writer *writer, const char *prefix
     }
 }
 
+uint32_t result_writer_rows(struct result_writer *writer, const struct vector *vectors,
+                            uint32_t begin, uint32_t end, const struct result_prefix *prefix,
+                            struct buf *out)
+{
+    const bool json = writer->format == RESULT_JSON;
+    const char *text = prefix == NULL ? "" : json ? prefix->json : prefix->csv;
+    const size_t len = strlen(text);
+    struct tile tile = {.begin = begin, .count = MIN(end - begin, TILE_ROWS)};
+    const size_t stride = len + max_row_bytes(writer, vectors, &tile);
+
+    if (tile.count * stride > TILE_BYTES)
+        tile.count = (uint32_t)MAX(TILE_BYTES / stride, 1);
+    if (buf_reserve(out, tile.count * stride) != 0)
+        return tile.count;
+    uint8_t *const first = out->data + out->len;
+    for (uint32_t i = 0; i < tile.count; i++) {
+        first[i * stride] = '{';
+        tile.to[i] = put_bytes(first + i * stride + json, (const uint8_t *)text, len);
+    }
+    for (uint32_t c = 0; c < writer->column_count; c++)
+        if (json)
+            json_column(&writer->slots[c], &vectors[c], &tile, out);
+        else
+            csv_column(&writer->slots[c], &vectors[c], &tile);
+    uint8_t *to = first;
+    for (uint32_t i = 0; i < tile.count; i++) {
+        size_t bytes = (size_t)(tile.to[i] - (first + i * stride)) - (writer->column_count > 0);
+
+        to = (uint8_t *)memmove(to, first + i * stride, bytes) + bytes;
+        *to = '}';
+        to += json;
+        *to++ = '\n';
+    }
+    out->len = (size_t)(to - out->data);
+    return tile.count;
+}
+
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,
                        const struct result_prefix *prefix, struct buf *out)
 {
-    bool json = writer->format == RESULT_JSON;
-    const char *text = prefix == NULL ? "" : json ? prefix->json : prefix->csv;
-    size_t len = prefix == NULL ? 0 : strlen(text);
-
-    if (buf_reserve(out, max_row_bytes(writer, vectors, row, len)) != 0)
-        return;
-    uint8_t *to = out->data + out->len;
-    if (json)
-        *to++ = '{';
-    to = put_bytes(to, (const uint8_t *)text, len);
-    to = json ? json_row(writer, vectors, row, to, out) : csv_row(writer, vectors, row, to);
-    *to++ = '\n';
-    out->len = (size_t)(to - out->data);
+    result_writer_rows(writer, vectors, row, row + 1, prefix, out);
 }

@@ -42,5 +42,10 @@ void result_writer_header(const struct result_writer *writer, const char *prefix
  * that vector.h guarantees. */
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,
                        const struct result_prefix *prefix, struct buf *out);
+/* The same, faster, for the first few of rows [begin, end). Returns how many: at least one, and no
+ * more than fit in 128 KiB. */
+uint32_t result_writer_rows(struct result_writer *writer, const struct vector *vectors,
+                            uint32_t begin, uint32_t end, const struct result_prefix *prefix,
+                            struct buf *out);
 
 #endif

@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 #include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/json.h"
@@ -173,6 +175,61 @@ static void test_all_types_yield_valid_json(void **state)
     }
 }
 
+/* Also with a value so long that fewer rows are formatted at a time. */
+static void test_many_rows_equal_single_rows(void **state)
+{
+    static char long_text[20000];
+    const struct result_prefix prefix = {"\"p\":1,", "1,"};
+    struct result_column columns[SAMPLE_TYPES];
+    struct vector vectors[SAMPLE_TYPES];
+
+    (void)state;
+    memset(long_text, '"', sizeof long_text - 1);
+    for (unsigned t = 0; t < SAMPLE_TYPES; t++) {
+        columns[t] = (struct result_column){.name = "c", .type = sample_types[t]};
+        vector_init(&vectors[t], sample_types[t]);
+        sample_column(&vectors[t], type_is_bytes(sample_types[t]) ? SAMPLE_WIDE : SAMPLE_SMALL,
+                      t % 2 ? SAMPLE_SOME_NULLS : SAMPLE_NO_NULLS, 100, t);
+        for (unsigned i = 0; i < 5; i++)
+            append_text(&vectors[t], vectors[t].width == 0 ? long_text : NULL);
+    }
+    for (enum result_format format = RESULT_JSON; format <= RESULT_CSV; format++) {
+        struct buf many = BUF_INIT, single = BUF_INIT;
+        struct result_writer writer;
+
+        assert_int_equal(result_writer_open(&writer, format, columns, SAMPLE_TYPES), 0);
+        for (uint32_t row = 0; row < 105;)
+            row += result_writer_rows(&writer, vectors, row, 105, &prefix, &many);
+        for (uint32_t row = 0; row < 105; row++)
+            result_writer_row(&writer, vectors, row, &prefix, &single);
+        assert_true(slice_equal(buf_slice(&many), buf_slice(&single)));
+        result_writer_close(&writer);
+        buf_close(&many);
+        buf_close(&single);
+    }
+    for (unsigned t = 0; t < SAMPLE_TYPES; t++)
+        vector_close(&vectors[t]);
+}
+
+static void test_numbers_of_every_length(void **state)
+{
+    (void)state;
+    for (int64_t power = 1, digits = 1; digits < 15; power *= 10, digits++)
+        for (int64_t i = -10000; i <= 10000; i += power == 1 ? 1 : 100) {
+            int64_t value = i * power / 2 - (i % 200 != 0);
+            char text[TYPE_TEXT_MAX], expected[TYPE_TEXT_MAX];
+
+            snprintf(expected, sizeof expected, "%ld", value);
+            type_print((struct column_type){.kind = TYPE_BIGINT}, &value, text);
+            assert_string_equal(text, expected);
+            snprintf(expected, sizeof expected, "%s%ld.%02ld", value < 0 ? "-" : "",
+                     labs(value) / 100, labs(value) % 100);
+            type_print((struct column_type){.kind = TYPE_DECIMAL, .precision = 18, .scale = 2},
+                       &value, text);
+            assert_string_equal(text, expected);
+        }
+}
+
 /* Tries a special character at every position, for lengths around the copy width. The same
  * character in the padding after the string must be ignored. */
 static void test_escaping_at_every_position(void **state)
@@ -231,6 +288,8 @@ int main(void)
         cmocka_unit_test(test_values_as_csv),
         cmocka_unit_test(test_row_prefix),
         cmocka_unit_test(test_all_types_yield_valid_json),
+        cmocka_unit_test(test_many_rows_equal_single_rows),
+        cmocka_unit_test(test_numbers_of_every_length),
         cmocka_unit_test(test_escaping_at_every_position),
     };
 
