@@ -15,6 +15,7 @@
 #include "client/import/detect.h"
 #include "client/import/upload.h"
 #include "common/base/check.h"
+#include "common/proto/txn_2pc_response.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 
@@ -25,6 +26,7 @@ struct job {
     struct upload *uploads;
     size_t count; /* of open files */
     char label[LABEL_BYTES];
+    char table_zone[NAME_BYTES]; /* "" if it has none, or the user chose a zone */
 };
 
 static atomic_bool interrupted;
@@ -86,10 +88,12 @@ static int create_table(struct job *job)
 }
 
 /* Covers the name of each file, because two days' files may be equal, but not its directory or its
- * position, because the order of a shell pattern depends on the locale. */
+ * position, because the order of a shell pattern depends on the locale. It starts with the first of the
+ * names, so that people can find the load in a timeline. */
 static int derive_label(struct job *job)
 {
     uint64_t created_us, files = 0;
+    const char *first = "";
     int err = destination_created_us(&job->destination, &created_us);
 
     for (size_t i = 0; i < job->count; i++) {
@@ -97,9 +101,15 @@ static int derive_label(struct job *job)
         const char *name = file->spool >= 0 ? "" : basename(file->path);
 
         files += checksum64_named(name, strlen(name), &file->digest, sizeof file->digest);
+        if (i == 0 || strcmp(name, first) < 0)
+            first = name;
     }
-    snprintf(job->label, sizeof job->label, "load-%08" PRIx32 "%016" PRIx64,
-             (uint32_t)(job->options->identity ^ created_us), files);
+    snprintf(job->label, sizeof job->label, "%.64s-%08" PRIx32 "%016" PRIx64,
+             first[0] != '\0' ? first : "load", (uint32_t)(job->options->identity ^ created_us),
+             files);
+    for (char *c = job->label; *c != '\0'; c++)
+        if (!txn_label_is_valid((char[]){*c, '\0'}))
+            *c = '_';
     job->destination.label = job->label;
     return err;
 }
@@ -113,12 +123,16 @@ static bool on_progress(void *data, uint64_t sent)
 static bool send_files(struct job *job)
 {
     const struct load_files_options *options = job->options;
+    const char *zone = options->zone != NULL        ? options->zone
+                       : job->table_zone[0] != '\0' ? job->table_zone
+                                                    : "UTC";
     struct buf target = BUF_INIT;
     struct progress_bar bar;
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < job->count; i++) {
         bytes += job->uploads[i].file.size;
+        cli_header(&job->uploads[i].headers, "timezone", zone);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -174,7 +188,7 @@ static int run_transaction(struct job *job)
                                      .sa_flags = (int)SA_RESETHAND | SA_RESTART};
     const struct load_files_options *options = job->options;
     struct destination *d = &job->destination;
-    uint64_t rows = 0;
+    uint64_t rows = 0, bad_rows = 0;
     bool changed = false;
 
     sigaction(SIGINT, &action, NULL);
@@ -187,11 +201,16 @@ static int run_transaction(struct job *job)
 
         changed |= report(upload, response);
         rows += client_json_uint(response, "NumberLoadedRows");
+        bad_rows += upload->err != 0 ? client_json_uint(response, "NumberFilteredRows") : 0;
     }
     if (!sent || (changed && options->strict)) {
         destination_end(d, "abort"); /* otherwise the timeout or the next run does it */
-        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s",
-                       sent ? ", because --strict allows no changed values" : "");
+        return tg_fail(&d->msg, TG_CANCELED, "nothing was loaded%s%s",
+                       sent ? ", because --strict allows no changed values"
+                       : bad_rows > 0
+                           ? "; correct the bad rows, or skip them with --max-filter-ratio"
+                           : "",
+                       job->columns.inferred ? "; the new table remains" : "");
     }
     int err = destination_end(d, options->two_phase ? "precommit" : "commit");
     if (err != 0) {
@@ -225,6 +244,10 @@ static int run_job(struct job *job, const char *const *paths, size_t count)
         err = examine(job, paths[i]);
     if (err == 0 && job->columns.inferred)
         err = create_table(job);
+    else if (err == 0 && options->zone == NULL) /* in another zone, rows could expire early */
+        err = destination_time_zone(d, job->table_zone);
+    if (job->table_zone[0] != '\0' && !options->quiet)
+        printf("Using the table's time zone, %s.\n", job->table_zone);
     fflush(stdout);
     if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
         return err;

@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
@@ -37,8 +38,8 @@ static void widen(size_t widths[TABLE_COLUMNS_MAX], size_t i, struct slice text)
 static void print_cell(struct slice text, size_t width, bool last, FILE *out)
 {
     fwrite(text.data, 1, text.len, out);
-    for (size_t i = width_of(text); !last && i < width + 2; i++)
-        fputc(' ', out);
+    if (!last) /* a cell may be wider than its column */
+        fprintf(out, "%*s", (int)(width - MIN(width, width_of(text))) + 2, "");
 }
 
 bool table_print(const struct json_value *value, FILE *out)
@@ -74,6 +75,30 @@ bool table_print(const struct json_value *value, FILE *out)
         for (size_t i = 0; i < columns && json_iter_element(&cells, &cell); i++)
             print_cell(cell_text(cell), widths[i], i + 1 == columns, out);
         fputc('\n', out);
+    }
+    return true;
+}
+
+bool table_print_vertical(const struct json_value *value, FILE *out)
+{
+    const struct json_value *meta = json_value_get(value, "meta");
+    const struct json_value *rows = json_value_get(value, "data");
+    const struct json_value *row, *column, *cell;
+    struct json_iter iter, columns, cells;
+
+    if (json_value_kind(meta) != JSON_ARRAY || json_value_kind(rows) != JSON_ARRAY)
+        return false;
+    const int width = table_column_width(meta, "name", 0);
+    json_iter_init(&iter, rows);
+    for (const char *gap = ""; json_iter_element(&iter, &row); gap = "\n") {
+        fputs(gap, out);
+        json_iter_init(&columns, meta);
+        json_iter_init(&cells, row);
+        while (json_iter_element(&columns, &column) && json_iter_element(&cells, &cell)) {
+            fprintf(out, "%*.*s: ", width, MEMBER(column, "name"));
+            print_cell(cell_text(cell), 0, true, out);
+            fputc('\n', out);
+        }
     }
     return true;
 }

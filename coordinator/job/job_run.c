@@ -170,6 +170,8 @@ static void finish_task(const struct job_view *view, struct job_run *run, struct
         run->loads += reply->loads;
         job_counts_add(&run->counts, &reply->batch.counts);
     } else if (reply->outcome == TASK_NO_ROWS && advances) {
+        if (reply->error[0] != '\0')
+            memcpy(run->bad_row, reply->error, sizeof run->bad_row);
         propose(view, run, COMMAND_LOAD_JOB_ADVANCE,
                 (struct command_job_step){.batch = reply->batch});
     }
@@ -209,7 +211,8 @@ void job_run_applied(const struct job_view *view, struct job_run *run,
 {
     run->proposals--;
     if (result != NULL && result->err == TG_DATA_QUALITY)
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s", result->msg.text);
+        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
+                run->bad_row[0] != '\0' ? "; first error: " : "", run->bad_row);
     else if (result != NULL && result->err != 0)
         memcpy(run->error, result->msg.text, sizeof run->error);
 }
@@ -307,6 +310,9 @@ static void plan_routine(const struct job_view *view, struct job_run *run,
                                      .cursors = job->cursors,
                                      .start = start,
                                      .fixed_partitions = job->fixed_partitions});
+    /* Under OCC, a task that keeps committing would make every batch of the others conflict. */
+    if (catalog_table_by_id(&view->state->catalog, job->targets[0].table)->occ)
+        tasks = 1;
     tasks = load_job_is_positioned(job) ? MIN(tasks, job->cursor_count) : 0;
     for (uint32_t slot = 0; slot < tasks; slot++) {
         struct job_cursor cursors[JOB_CURSORS_MAX];

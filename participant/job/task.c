@@ -49,8 +49,13 @@ static int attach(void *data, const struct load_result *result, struct job_batch
     struct task_call *call = data;
 
     count_rows(call, result);
-    if (call->task->reply.batch.counts.loaded == 0) /* a commit would create a version */
-        return tg_fail(msg, TG_CANCELED, "the batch has no rows to load");
+    if (call->task->reply.batch.counts.loaded == 0) { /* a commit would create a version */
+        snprintf(call->task->reply.error, sizeof call->task->reply.error, "%s",
+                 result->first_error);
+        return tg_fail(msg, TG_CANCELED, "the batch has %s",
+                       result->filtered_rows > 0 ? "bad rows, and no others to load"
+                                                 : "no rows to load");
+    }
     call->task->has_rows = true;
     record_copy(job_batch_record, &call->task->reply.batch, batch);
     return 0;
@@ -181,6 +186,8 @@ void task_run(struct task *task, const struct task_source *source)
 
     if (err == 0 && source->load == NULL)
         err = tg_fail(&msg, TG_UNSUPPORTED, "this participant cannot read the job's source");
+    else if (err == 0 && atomic_load(&task->stop)) /* while it waited for a thread */
+        err = TG_CANCELED;
     else if (err == 0)
         err = (is_probe ? source->probe : source->load)(source->ctx, task, &msg);
     load_options_close(&task->options);

@@ -213,6 +213,7 @@ def test_failures_are_explained(c, s3):
         "cut": "truncated",
         f"{s3.url}/b/x?signature={SECRET}": '/b/x": not found',
         f"{s3.url}/b/cut?signature={SECRET}": "truncated",
+        f"{s3.url}/b/a".replace("http", "https"): "does not use TLS; start the URL with http://",
         "http://127.0.0.2:1/": "job_denied_hosts",
         "http://0.0.0.0:1/": "link-local or reserved",
     }.items():
@@ -295,7 +296,6 @@ def test_documented_example(c, s3):
     s3.objects["orders/day=2026-03-01/part-0.csv.gz"] = gzip.compress(b"id,cents\n7,1250\n")
     script = (tide.SOURCE / "docs/broker-load.md").read_text().split("```")[1].removeprefix("sql")
     script = re.sub(r"(?s)WITH S3 \(.*?\)", with_s3(s3.url), script).replace("//shop", "//b")
-    for statement in script.split(";")[:-1]:
-        c.sql(statement, "d")
+    assert " Label: march\n" in tide.run("tidegate", "sql", "--url", c.address(), "-Dd", script)
     wait_load(c, "march")
     assert c.scan("orders") == [["7", "2026-03-01", "12.50"]]

@@ -10,6 +10,7 @@ import re
 import select
 import signal
 import subprocess
+from datetime import UTC, datetime, timedelta
 
 import pyarrow as pa
 import pytest
@@ -158,6 +159,43 @@ def test_nothing_is_lost_silently(tool):
     assert "skipped 1 bad row" in tool.load("t", "5,a,1\n6\n", "--max-filter-ratio", "0.5")
 
 
+def test_columns_without_a_field_are_named(tool):
+    tool.load("t", "k,a,b,c,d,e,f,g\n1,1,1,1,1,1,1,1\n", "--create", "--key", "k")
+    assert "; no field for b, g\n" in tool.load("t", "k,A,c,d,e,f\n1,2,2,2,2,2\n")
+    assert "; no field for a, b, c, d, e and 2 more\n" in tool.load("t", '{"k":1}')
+    assert "no field" not in tool.load("t", "1,3,3,3,3,3,3,3\n")
+
+
+def test_times_are_in_the_zone_that_expires_them(tool):
+    ttl = "'row_ttl.column'='seen', 'row_ttl.seconds'='3600'"
+    dynamic = """'dynamic_partition.time_unit'='DAY', 'dynamic_partition.end'='2',
+        'dynamic_partition.start'='-2', 'dynamic_partition.create_history_partition'='true'"""
+    now = datetime.now(UTC).replace(microsecond=0, tzinfo=None)
+    tool.c.sql("CREATE DATABASE d")
+    for i, (properties, flags, hours) in enumerate(
+        [
+            ("'retention_versions'='2'", [], 0),
+            (ttl, [], 8),
+            (ttl + ", 'row_ttl.time_zone'='-03:30'", [], -3.5),
+            (ttl, ["--timezone", "+09:00"], 9),
+            (dynamic, [], 8),
+            (dynamic + ", 'dynamic_partition.time_zone'='+02:00'", [], 2),
+        ]
+    ):
+        partitions = "PARTITION BY RANGE(seen) ()" if "dynamic" in properties else ""
+        tool.c.sql(f"""CREATE TABLE d.t{i} (seen DATETIME) {partitions}
+            DISTRIBUTED BY RANDOM BUCKETS 1 PROPERTIES ({properties})""")
+        tool.load(f"t{i}", f"seen\n{now.isoformat()}Z\n", *flags)
+        assert tool.rows(f"t{i}") == [[str(now + timedelta(hours=hours))]], properties
+
+
+def test_ignored_fields_may_have_any_name(tool):
+    tool.load("t", "k,v\n1,1\n", "--create")
+    tool.load("t", f'x,x,{"y" * 65},"a\nb",v,k\n0,0,0,0,3,2\n', "--ignore-unknown")
+    assert "same column" in tool.load("t", "k,v,v\n4,4,4\n", "--ignore-unknown", status=1)
+    assert sorted(tool.rows("t")) == [[1, 1], [2, 3]]
+
+
 def test_later_file_wins(tool):
     files = ["v,k\n" + f"{i},{i // 2}\n" * (1 if i % 2 else 20000) for i in range(12)]
     tool.load("t", files, "--create", "--key", "k")
@@ -179,6 +217,29 @@ def test_running_again(tool):
     for expected in "Loaded", "Already":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
+
+
+def test_label_names_the_first_file(tool):
+    paths = [tool.directory / name for name in ("z.csv", "März 1" + "x" * 200)]
+    for path in paths:
+        path.write_text("k\n1\n")
+    output = tide.run("tidegate", "load", "d.t", *paths, "--create")
+    label = re.search(r"label (M__rz_1x{57}-[0-9a-f]{24})\)", output)[1]
+    assert f"Already loaded (label {label})" in tide.run("tidegate", "load", "d.t", *paths[::-1])
+    assert f" label={label} " in tool.c.participants[0].log()
+
+
+def test_bad_rows_in_a_new_table(tool):
+    start = 'k,v\n1,"two\nlines"\n\n' + f"1,{'x' * 1000}\n" * 2200  # three windows
+    assert "line 2205 has 1 field instead of 2" in tool.load(
+        "t", start + "1.5\n", "--create", status=1
+    )
+    assert "line 3 has 3 fields" in tool.load("t", "k,v\n1,a\n2,b,c\n3,d\n", "--create", status=1)
+    assert "`k` DECIMAL" in tool.load("t", "k,v\n1,a\n1.5,b\n", "--create")
+    assert "skipped 1" in tool.load("u", "k,v\n1,a\n2\n", "--create", "--max-filter-ratio=0.5")
+    assert "--max-filter-ratio; the new table remains" in tool.load(
+        "v", b"k,v\n1,\xfc\n", "--create", status=1
+    )
 
 
 def test_file_that_changes(tool):
@@ -215,8 +276,16 @@ def test_script(tool):
         DROP TABLE t""")
     assert "script.sql:4" in tide.run("tidegate", "sql", "-f", script, status=1)
     assert tool.rows("t") == [["a';"], ["b--"], ["c'\\"]]
+    wide = r"SELECT `k;`, '\\G' AS name FROM d.t ORDER BY 1 LIMIT 2\G; /* \G */ SELECT 1 n"
+    assert tide.run("tidegate", "sql", wide) == (
+        "  k;: a';\nname: \\G\n\n  k;: b--\nname: \\G\nn\n1\n"
+    )
     tide.run("tidegate", "sql", "SELECT 1; /* SELECT 2", status=1)
     tide.run("tidegate", "sql", "USE missing", status=1)
+    assert tide.run("tidegate", "sql", "SELECT repeat('1', 70) a, 2 b").split()[2:] == [
+        "1" * 70,
+        "2",
+    ]
 
 
 def on_terminal(arguments, dialogue):

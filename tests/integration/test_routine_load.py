@@ -2,6 +2,7 @@
 """Routine Load from a mock broker. tests/sources/test_kafka.py has the cases that need a real one."""
 
 import contextlib
+import re
 import urllib.parse
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 
 import kafka_mock
 import tide
-from routine_load import messages, start
+from routine_load import Job, messages, start
 
 
 @pytest.fixture
@@ -34,6 +35,8 @@ def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
     job.resume_with(max_error_number=1)
     counts = job.wait_keys([1, 3, 4, 5, 6])["Statistic"]
     assert (counts["errorRows"], counts["unselectedRows"]) == (1, 1)
+    broker.produce("t", ["7,only,bad"])
+    job.wait_paused("first error: Column count mismatch")
 
 
 def test_json_and_progress_without_versions(cluster, broker):
@@ -65,6 +68,33 @@ def test_batch_limits(cluster, broker, limit):
     job = start(c, broker.address, "t", max_batch_interval=3600, **limit)
     assert job.wait_keys(range(10, 25))["Statistic"]["committedTaskNum"] == 3
     c.participants[0].stop()  # does not wait for the interval
+
+
+def test_tasks_take_turns(cluster, broker):
+    c = cluster(participant=["job_tasks_max=1"])
+    broker.produce("t", messages([1]))
+    slow = start(c, broker.address, "t", max_batch_interval=3600)
+    slow.wait("its batch is open", lambda _: c.sql("SHOW TRANSACTION", "d")["data"])
+    other = start(c, broker.address, "u", source={"kafka_topic": "t"})
+    slow.wait_keys([1])
+    other.wait("it gets the thread", lambda r: r["State"] == "RUNNING")
+
+
+def test_continue_after_restoring_a_backup(cluster, broker, tmp_path):
+    c = cluster()
+    broker.produce("t", messages(range(60)))
+    broker.produce("t", messages(range(60, 100)), partition=1)
+    job = start(c, broker.address, "t", max_batch_rows=10)
+    job.wait_loaded(10)
+    tide.run("tidegate", "backup", "create", "--url", c.address(), "-D", "d", tmp_path)
+    broker.produce("t", messages(range(100, 110)))
+    c.sql("DROP DATABASE d FORCE")
+    output = tide.run("tidegate", "backup", "restore", "--url", c.address(), tmp_path)
+    source = dict(re.findall(r'"(kafka_\w+)" = "(.*?)"', output))
+    job = Job(c, broker.address, "t", source=source)
+    job.wait("it has read everything", lambda r: r["Progress"] == {"0": "69", "1": "39"})
+    tide.wait_until("the rows are visible", lambda: len(c.scan("t")) >= 110)
+    assert sorted(int(k) for k, _ in c.scan("t")) == list(range(110))
 
 
 def test_offset_out_of_range_pauses_the_job(cluster, broker):
