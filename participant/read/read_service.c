@@ -5,9 +5,10 @@
  * express pool steals reads from the main pool's queue. Its threads never wait for a client: if the
  * output exceeds one chunk, it is discarded and the read queues again, for the main pool only.
  *
- * Waking a thread costs about as much as a get, so the gets that are resolved in one turn of the loop
- * go to one thread as a batch. A batch never waits for a client or a peer. A get that would, or that
- * the batch has no time for, is scheduled like any other read. */
+ * Waking a thread costs about as much as a get, so gets go to a thread in batches. Those that arrive
+ * while one is running form the next, unless they are many or it is slow. A batch never waits for a
+ * client or a peer. A get that would, or that the batch has no time for, is scheduled like any other
+ * read. */
 #include "participant/read/read_service.h"
 
 #include <utlist.h>
@@ -17,6 +18,7 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "participant/read/feed.h"
+#include "participant/read/point_cache.h"
 
 enum {
     RESOLVE_TIMEOUT_MS = 10000,
@@ -24,6 +26,7 @@ enum {
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
+    BATCH_WAIT_MS = 2,
     BATCH_US = 1000, /* gets that wait for the disk are better run in parallel */
     STACK_BYTES = 1024 * 1024
 };
@@ -37,9 +40,13 @@ struct read_service {
     struct thread_pool *express_pool;
     struct thread_pool_job express_work; /* steals one read */
     atomic_bool express_queued;
-    atomic_uint refs; /* the owner, and turn_end while it is armed */
+    atomic_uint refs; /* the owner, each batch, and turn_end while it is armed */
     struct loop_turn_hook turn_end;
-    struct read_job *gets; /* resolved in this turn; loop only */
+    struct read_job *resolved; /* in this turn; loop only */
+    struct read_job *gets;     /* that wait for a batch; loop only */
+    unsigned get_count;
+    struct batch *running;     /* the batch that they wait for, or NULL */
+    struct point_cache points; /* loop only */
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -49,6 +56,8 @@ struct read_job {
     struct read_sink sink;
     read_done *done;
     struct msg_read_point_reply point;
+    struct cached_point *cached; /* if set, owns the point's memory */
+    uint64_t asked_us;
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
@@ -65,6 +74,8 @@ struct read_job {
 };
 
 struct batch {
+    struct read_service *service;
+    struct loop_timer *timer; /* ends the wait for it; created when the first get waits */
     struct read_job *jobs;
     struct thread_pool_job work;
     struct loop_call post;
@@ -81,6 +92,17 @@ static void discard_database(struct read_job *job)
     msg_read_database_reply_close(&job->database);
 }
 
+static void discard_point(struct read_job *job)
+{
+    discard_database(job);
+    if (job->cached != NULL)
+        point_cache_release(job->cached);
+    else
+        msg_read_point_reply_close(&job->point);
+    job->cached = NULL;
+    msg_read_point_reply_init(&job->point);
+}
+
 static void finish(struct read_job *job, int err, const char *message)
 {
     TG_CHECK(job->poll_timer == NULL && !job->blocked);
@@ -88,7 +110,7 @@ static void finish(struct read_job *job, int err, const char *message)
     discard_database(job);
     job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
     buf_close(&job->rest);
-    msg_read_point_reply_close(&job->point);
+    discard_point(job);
     free(job);
 }
 
@@ -161,10 +183,13 @@ static void schedule(struct read_job *job)
 {
     struct read_service *service = job->service;
 
-    if (thread_pool_try_run(service->main_pool, &job->work) == 0)
-        return;
-    enqueue(job, execute_stealable);
-    wake_express(service);
+    /* A stopped read must not use the pools, which may be closed. */
+    if (atomic_load(job->sink.stop)) {
+        finish(job, TG_CANCELED, "");
+    } else if (thread_pool_try_run(service->main_pool, &job->work) != 0) {
+        enqueue(job, execute_stealable);
+        wake_express(service);
+    }
 }
 
 bool read_job_set_blocked(struct read_job *job, bool blocked)
@@ -187,26 +212,51 @@ static struct read_job *pop(struct read_job **jobs)
     return job;
 }
 
-/* A stopped read must not use the pools, which may be closed. */
+static void release(struct read_service *service)
+{
+    if (atomic_fetch_sub(&service->refs, 1) != 1)
+        return;
+    point_cache_clear(&service->points);
+    free(service);
+}
+
+static void arm_turn_end(struct read_service *service)
+{
+    if (!service->turn_end.armed)
+        atomic_fetch_add(&service->refs, 1);
+    loop_turn_hook_arm(service->loop, &service->turn_end);
+}
+
+static void stop_waiting(void *data)
+{
+    struct batch *batch = data;
+
+    if (batch->service->running != batch)
+        return;
+    batch->service->running = NULL;
+    arm_turn_end(batch->service);
+}
+
 static void end_batch(struct loop_call *post)
 {
     struct batch *batch = post->data;
 
+    stop_waiting(batch);
     for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
         if (job->succeeded)
             finish(job, 0, "");
-        else if (atomic_load(job->sink.stop))
-            finish(job, TG_CANCELED, "");
         else
             schedule(job);
     }
+    loop_timer_close(batch->timer);
+    release(batch->service);
     free(batch);
 }
 
 static void run_batch(void *data)
 {
     struct batch *batch = data;
-    const struct read_service *service = batch->jobs->service;
+    const struct read_service *service = batch->service;
     struct table_reader_context local = service->context;
     uint64_t deadline_us = clock_monotonic_us(clock_system()) + BATCH_US;
 
@@ -226,41 +276,56 @@ static void run_batch(void *data)
 static void start_batch(struct read_service *service)
 {
     struct batch *batch = tg_must_malloc(sizeof *batch);
-    unsigned active = 0;
+    bool active = false;
 
-    *batch = (struct batch){.work = {.run = run_batch, .data = batch},
+    *batch = (struct batch){.service = service,
+                            .jobs = service->gets,
+                            .work = {.run = run_batch, .data = batch},
                             .post = {.run = end_batch, .data = batch}};
-    for (struct read_job *job; active < BATCH_GETS_MAX && (job = pop(&service->gets)) != NULL;) {
-        DL_APPEND(batch->jobs, job);
-        active += !atomic_load(job->sink.stop);
-    }
-    if (active < 2 || thread_pool_try_run(service->main_pool, &batch->work) != 0)
+    atomic_fetch_add(&service->refs, 1);
+    service->gets = NULL;
+    service->get_count = 0;
+    for (const struct read_job *job = batch->jobs; job != NULL; job = job->next)
+        active = active || !atomic_load(job->sink.stop);
+    if (active && (thread_pool_try_run(service->express_pool, &batch->work) == 0 ||
+                   thread_pool_try_run(service->main_pool, &batch->work) == 0))
+        service->running = batch;
+    else
         end_batch(&batch->post);
 }
 
-static void release(struct read_service *service)
+/* Returns false if gets cannot wait for the batch. */
+static bool wait_for(struct batch *batch)
 {
-    if (atomic_fetch_sub(&service->refs, 1) == 1)
-        free(service);
+    if (batch != NULL && batch->timer == NULL &&
+        (batch->timer = loop_timer_open(batch->service->loop, stop_waiting, batch)) != NULL)
+        loop_timer_start(batch->timer, BATCH_WAIT_MS, 0);
+    return batch != NULL && batch->timer != NULL;
 }
 
 static void on_turn_end(struct loop_turn_hook *hook)
 {
     struct read_service *service = hook->data;
 
-    while (service->gets != NULL)
+    for (struct read_job *job; (job = pop(&service->resolved)) != NULL;) {
+        /* A condition may be slow, and must not delay a batch of gets. */
+        if (job->request->kind != READ_GET || job->request->where.root != NULL) {
+            schedule(job);
+            continue;
+        }
+        DL_APPEND(service->gets, job);
+        if (++service->get_count == BATCH_GETS_MAX)
+            start_batch(service);
+    }
+    if (service->gets != NULL && !wait_for(service->running))
         start_batch(service);
     release(service);
 }
 
-static void schedule_get(struct read_job *job)
+static void schedule_after_turn(struct read_job *job)
 {
-    struct read_service *service = job->service;
-
-    DL_APPEND(service->gets, job);
-    if (!service->turn_end.armed)
-        atomic_fetch_add(&service->refs, 1);
-    loop_turn_hook_arm(service->loop, &service->turn_end);
+    DL_APPEND(job->service->resolved, job);
+    arm_turn_end(job->service);
 }
 
 /* ---- Resolution ---- */
@@ -284,13 +349,6 @@ static bool should_poll(const struct read_job *job)
     return job->request->kind == READ_CHANGES && job->request->bound.at == READ_LATEST &&
            job->point.version <= job->point.after && job->database.table_count == 0 &&
            loop_now_ms(job->service->loop) < job->poll_deadline_ms;
-}
-
-static void discard_point(struct read_job *job)
-{
-    discard_database(job);
-    msg_read_point_reply_close(&job->point);
-    msg_read_point_reply_init(&job->point);
 }
 
 static void poll_later(struct read_job *job)
@@ -330,11 +388,7 @@ static void pin_and_schedule(struct read_job *job)
             finish(job, 0, "");
             return;
         }
-        /* A condition may be slow, and must not delay a batch of gets. */
-        if (job->request->kind == READ_GET && job->request->where.root == NULL)
-            schedule_get(job);
-        else
-            schedule(job);
+        schedule_after_turn(job);
     } else if (++job->stale_points < STALE_POINTS_MAX) {
         discard_point(job);
         resolve(job);
@@ -342,6 +396,25 @@ static void pin_and_schedule(struct read_job *job)
         finish(job, TG_STALE,
                "could not pin the version: the coordinator's responses are stale; retry later");
     }
+}
+
+static void describe(const struct read_job *job, struct msg_read_point *message)
+{
+    read_request_point(job->request, message);
+    message->read_epoch = read_pins_epoch(job->service->pins);
+    message->wants_lease = job->snapshot == NULL && !message->with_changes &&
+                           (message->bound.at == READ_VERSION || message->bound.at == READ_TIME);
+}
+
+static void accept_point(struct read_job *job, size_t bytes)
+{
+    struct msg_read_point message;
+
+    describe(job, &message);
+    if (message.wants_lease)
+        job->cached =
+            point_cache_add(&job->service->points, &message, &job->point, bytes, job->asked_us);
+    pin_and_schedule(job);
 }
 
 static void on_resolved(void *data, const struct rpc_reply *reply)
@@ -373,7 +446,7 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
     else if (should_poll(job))
         poll_later(job);
     else
-        pin_and_schedule(job);
+        accept_point(job, reply->header.len);
 }
 
 static void resolve(struct read_job *job)
@@ -384,8 +457,15 @@ static void resolve(struct read_job *job)
     struct buf head = BUF_INIT;
 
     TG_CHECK(loop_is_current_thread(job->service->loop));
-    read_request_point(job->request, &message);
-    message.read_epoch = read_pins_epoch(job->service->pins);
+    describe(job, &message);
+    job->asked_us = clock_monotonic_us(clock_system());
+    if (message.wants_lease)
+        job->cached = point_cache_find(&job->service->points, &message, job->asked_us, &job->point);
+    if (job->cached != NULL && pin(job)) {
+        schedule_after_turn(job);
+        return;
+    }
+    discard_point(job);
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
     if (message.local || message.bound.at != READ_LATEST)
@@ -394,8 +474,9 @@ static void resolve(struct read_job *job)
         leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
 }
 
-struct read_job *read_start(struct read_service *service, const struct read_request *request,
-                            const struct read_sink *sink, read_done *done)
+static struct read_job *start(struct read_service *service, const struct read_request *request,
+                              const struct read_sink *sink, struct read_snapshot *snapshot,
+                              read_done *done)
 {
     struct read_job *job = tg_must_malloc(sizeof *job);
 
@@ -403,6 +484,7 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
                              .request = request,
                              .sink = *sink,
                              .done = done,
+                             .snapshot = snapshot,
                              .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
                              .work = {.run = execute, .data = job}};
     msg_read_point_reply_init(&job->point);
@@ -410,11 +492,17 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
     return job;
 }
 
+struct read_job *read_start(struct read_service *service, const struct read_request *request,
+                            const struct read_sink *sink, read_done *done)
+{
+    return start(service, request, sink, NULL, done);
+}
+
 void read_pin_snapshot(struct read_service *service, const struct read_request *request,
                        const struct read_sink *sink, struct read_snapshot *snapshot,
                        read_done *done)
 {
-    read_start(service, request, sink, done)->snapshot = snapshot;
+    start(service, request, sink, snapshot, done);
 }
 
 void read_snapshot_close(struct read_snapshot *snapshot)
