@@ -42,6 +42,20 @@ enum read_listing {
     READ_LIST_NONE = 2
 };
 
+enum {
+    READ_TEXT_BYTES = 8192, /* of one query parameter */
+    READ_KEYS_MAX = 64      /* values in one key */
+};
+
+/* The keys of a get or a range read, as text (key_prefix.h). The reply may omit the partitions that
+ * cannot hold them, and then has no lease. */
+#define READ_KEYS_FIELDS(F)                                        \
+    F(LIST(BUF(READ_TEXT_BYTES), from_count, READ_KEYS_MAX), from) \
+    F(LIST(BUF(READ_TEXT_BYTES), to_count, READ_KEYS_MAX), to)     \
+    F(BOOL, is_get)              /* of `from` */                   \
+    F(INT(int32_t), zone_offset) /* seconds east of UTC */
+RECORD_DECLARE(read_keys, READ_KEYS_FIELDS);
+
 #define MSG_READ_POINT_FIELDS(F)                                                            \
     F(CHARS(NAME_BYTES), db)                                                                \
     F(CHARS(NAME_BYTES), table)                                                             \
@@ -52,7 +66,8 @@ enum read_listing {
     /* The newest read epoch the sender has seen; the reply has this one or a later one. */ \
     F(ADDED(UINT(uint64_t)), read_epoch)                                                    \
     F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)                          \
-    F(ADDED(BOOL), wants_lease) /* only for the rows at a version or time */
+    F(ADDED(BOOL), wants_lease) /* only for the rows at a version or time */                \
+    F(ADDED(RECORD(read_keys)), keys)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 /* The leader's promise that the read points of past versions and times stay valid for `us`

@@ -41,7 +41,8 @@ static void grant_lease(struct dispatch_request *request, struct msg_read_point_
     const struct table *table = find_table(request->state, request->message);
 
     /* Below the horizon, the time of the next version is not known. */
-    if (table == NULL || reply->version < table->retention.horizon)
+    if (table == NULL || reply->version < table->retention.horizon ||
+        read_point_is_pruned(table, request->message))
         return;
     reply->lease = consensus->ops->grant_read_lease(consensus);
     reply->last_us = reply->version < table->visible

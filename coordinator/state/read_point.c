@@ -9,10 +9,14 @@
 
 #include "common/base/log.h"
 #include "common/base/time_text.h"
+#include "common/model/key_prefix.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/table_schemas.h"
 
-enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
+enum {
+    FUTURE_US = 500000,       /* tolerated skew of a reader's clock */
+    WHOLE_POINT_TABLETS = 128 /* up to this many, a point that can be reused is worth more */
+};
 
 /* Prints both times as dates, so that a client that sent seconds for microseconds sees 1970. */
 static int fail_before_creation(const struct table *table, uint64_t us, struct tg_errmsg *msg)
@@ -265,17 +269,64 @@ static int fill_partition(const struct table *table, const struct partition *par
     return 0;
 }
 
-static int fill_table(const struct table *table, bool with_changes,
+bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message)
+{
+    return message->keys.from_count + message->keys.to_count > 0 && !message->with_changes &&
+           table->partitions.kind != PARTITION_NONE && table->tablet_count > WHOLE_POINT_TABLETS;
+}
+
+/* Invalid keys select all partitions. The participant parses them again, and reports the error. */
+static void find_partition_range(const struct read_keys *keys,
+                                 const struct msg_read_point_reply *reply, struct buf *low,
+                                 struct buf *high)
+{
+    const struct time_zone zone = {.offset = keys->zone_offset};
+    struct key_prefix from, to = {0};
+
+    if (key_prefix_parse(&reply->schema, &zone, keys->from, keys->from_count, &from, NULL) == 0 &&
+        key_prefix_parse(&reply->schema, &zone, keys->to, keys->to_count, &to, NULL) == 0)
+        key_prefix_partition_range(&reply->partitions, &from, keys->is_get ? &from : &to, low,
+                                   high);
+    key_prefix_close(&from);
+    key_prefix_close(&to);
+}
+
+static int fill_partitions(const struct table *table, const struct msg_read_point *message,
+                           struct msg_read_point_reply *reply)
+{
+    struct buf low = BUF_INIT, high = BUF_INIT, chosen = BUF_INIT;
+    size_t tablets = 0;
+
+    if (read_point_is_pruned(table, message))
+        find_partition_range(&message->keys, reply, &low, &high);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+
+        if (high.len > 0 && !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)))
+            continue;
+        buf_append(&chosen, &i, sizeof i);
+        tablets += partition->bucket_count;
+    }
+    reply->tablets = calloc(tablets + 1, sizeof *reply->tablets);
+    int err = reply->tablets == NULL || low.err != 0 || high.err != 0 ? TG_NOMEM : chosen.err;
+    const uint32_t *indexes = (const void *)chosen.data;
+    for (size_t i = 0; err == 0 && i < chosen.len / sizeof *indexes; i++)
+        err = fill_partition(table, &table->partitions.list[indexes[i]], message->with_changes,
+                             reply);
+    buf_close(&low);
+    buf_close(&high);
+    buf_close(&chosen);
+    return err;
+}
+
+static int fill_table(const struct table *table, const struct msg_read_point *message,
                       struct msg_read_point_reply *reply)
 {
     reply->table = table->id;
     reply->time_us = table_version_time(table, reply->version);
     reply->distribution =
         calloc(table->distribution_count > 0 ? table->distribution_count : 1, sizeof(uint32_t));
-    reply->tablets = calloc(table->tablet_count + 1, sizeof *reply->tablets);
-    if (reply->distribution == NULL || reply->tablets == NULL)
-        return TG_NOMEM;
-    if (index_list_add_all(&reply->indexes, &table->indexes) != 0)
+    if (reply->distribution == NULL || index_list_add_all(&reply->indexes, &table->indexes) != 0)
         return TG_NOMEM;
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
@@ -283,10 +334,7 @@ static int fill_table(const struct table *table, bool with_changes,
     table_map_columns(table, &reply->schema, reply->distribution, reply->distribution_count);
     table_map_columns(table, &reply->schema, reply->partitions.columns,
                       reply->partitions.column_count);
-    for (uint32_t i = 0; i < table->partitions.count; i++)
-        if (fill_partition(table, &table->partitions.list[i], with_changes, reply) != 0)
-            return TG_NOMEM;
-    return 0;
+    return fill_partitions(table, message, reply);
 }
 
 static uint64_t time_of_read(const struct read_bound *bound, uint64_t version_us, uint64_t now_us)
@@ -328,7 +376,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
         err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
                                    reply->version, &reply->schema, msg);
     if (err == 0)
-        err = fill_table(table, message->with_changes, reply);
+        err = fill_table(table, message, reply);
     if (reply->schema.ttl.seconds > 0)
         reply->ttl_us = time_of_read(&message->bound, reply->time_us, now_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));

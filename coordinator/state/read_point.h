@@ -11,6 +11,8 @@
  * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+/* Whether the point lists only the partitions that may hold the message's keys. */
+bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 

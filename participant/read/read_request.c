@@ -484,4 +484,14 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
         message->listing = READ_LIST_NONE;
     else if (request->mode == FEED_HISTORY)
         message->listing = READ_LIST_RETAINED;
+    /* Naming and counting partitions need them all, and the leader reads no time zone files. */
+    if (request->kind != READ_CHANGES && request->partitions == NULL && !request->explain &&
+        request->zone.period_count == 0 && !request->zone.has_dst &&
+        request->from_count + request->to_count > 0)
+        message->keys = (struct read_keys){.from = (struct buf *)request->from,
+                                           .from_count = request->from_count,
+                                           .to = (struct buf *)request->to,
+                                           .to_count = request->to_count,
+                                           .is_get = request->kind == READ_GET,
+                                           .zone_offset = request->zone.offset};
 }

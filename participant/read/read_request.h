@@ -22,8 +22,6 @@ enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES, READ_HISTORY, RE
 enum feed_mode { FEED_LOG, FEED_CDC, FEED_NET, FEED_KEYS, FEED_HISTORY };
 
 enum {
-    READ_TEXT_BYTES = 8192, /* of one query parameter */
-    READ_KEYS_MAX = 64,     /* values in one key */
     READ_WAIT_MS_MAX = 60000,
     READ_CHANGES_LIMIT_MAX = 100000 /* rows in one page of _changes */
 };
@@ -74,6 +72,7 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
 /* Returns the parameter names valid for this kind of read. */
 const char *const *read_request_parameters(enum read_kind kind, size_t *count);
 void read_request_close(struct read_request *request);
+/* The message borrows from the request, and must not be closed. */
 void read_request_point(const struct read_request *request, struct msg_read_point *message);
 
 /* A request resolved against the schema. */

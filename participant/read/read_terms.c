@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/model/key_prefix.h"
 #include "common/model/row_key.h"
 #include "participant/read/read_request.h"
 #include "participant/read/where_prune.h"
@@ -75,26 +76,6 @@ static int select_columns(const struct read_request *request, const struct schem
     return 0;
 }
 
-/* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
-static int append_value(const struct schema_column *column, const struct time_zone *zone,
-                        const struct buf *text, struct vector *vector, struct tg_errmsg *msg)
-{
-    const struct type_rules rules = {.zone = zone, .strict = true, .exact = true};
-    const char *bytes = text->len > 0 ? (const char *)text->data : "";
-    union type_value value;
-
-    if (text->len == 2 && memcmp(bytes, "\\N", 2) == 0)
-        return vector_append_null(vector);
-    if (type_is_bytes(column->type))
-        return vector_append_bytes(vector, bytes, text->len);
-    enum type_parse_result result = type_parse(column->type, bytes, text->len, &rules, &value);
-    if (result != TYPE_PARSED)
-        return tg_fail(msg, TG_INVALID, "'%.*s' is not a valid value for key column %s%s",
-                       (int)(text->len < 64 ? text->len : 64), bytes, column->name,
-                       result == TYPE_INEXACT ? ": the column cannot hold it exactly" : "");
-    return vector_append_fixed(vector, &value);
-}
-
 static int check_key(const struct buf *key, struct tg_errmsg *msg)
 {
     if (key->err != 0)
@@ -104,63 +85,10 @@ static int check_key(const struct buf *key, struct tg_errmsg *msg)
                : tg_fail(msg, TG_INVALID, "the key is longer than %d bytes", ROW_KEY_BYTES_MAX);
 }
 
-/* A prefix of the key columns, as one row of vectors. */
-struct key {
-    uint32_t count;
-    struct vector *vectors;
-    const struct vector **columns;
-};
-
-static void key_close(struct key *key)
-{
-    for (uint32_t i = 0; i < key->count; i++)
-        vector_close(&key->vectors[i]);
-    free(key->vectors);
-    free(key->columns);
-}
-
-static int key_open(const struct schema *schema, const struct time_zone *zone,
-                    const struct buf *texts, uint32_t count, struct key *key, struct tg_errmsg *msg)
-{
-    int err = 0;
-
-    memset(key, 0, sizeof *key);
-    if (count > schema->key_count)
-        return tg_fail(msg, TG_INVALID, "got %u key values, but the table has %u key columns",
-                       count, schema->key_count);
-    if (count == 0)
-        return 0;
-    key->vectors = calloc(count + 1, sizeof *key->vectors);
-    key->columns = calloc(count + 1, sizeof *key->columns);
-    if (key->vectors == NULL || key->columns == NULL)
-        return TG_NOMEM;
-    for (uint32_t i = 0; i < count && err == 0; i++) {
-        vector_init(&key->vectors[i], schema->columns[i].type);
-        key->columns[i] = &key->vectors[i];
-        key->count++;
-        err = append_value(&schema->columns[i], zone, &texts[i], &key->vectors[i], msg);
-    }
-    return err;
-}
-
 /* ---- Pruning ---- */
 
-/* Encodes the leading partition columns that the key has, and returns their number. A bound of a
- * range says nothing about a column unless all key columns before it are included. */
-static uint32_t encode_partition_prefix(const struct partition_map *map, const struct key *key,
-                                        bool is_bound, struct buf *out)
-{
-    uint32_t i = 0;
-
-    for (; i < map->column_count && map->columns[i] < key->count &&
-           (!is_bound || map->columns[i] == i);
-         i++)
-        row_key_encode(&key->columns[map->columns[i]], 1, 0, out);
-    return i;
-}
-
 /* Returns false unless the key has all distribution columns. */
-static bool hash_key(const struct msg_read_point_reply *point, const struct key *key,
+static bool hash_key(const struct msg_read_point_reply *point, const struct key_prefix *key,
                      uint64_t *hash)
 {
     const struct vector *distribution[READ_KEYS_MAX];
@@ -177,21 +105,16 @@ static bool hash_key(const struct msg_read_point_reply *point, const struct key 
 }
 
 /* For a get, `from` and `to` are the same object. */
-static int select_tablets(const struct msg_read_point_reply *point, const struct key *from,
-                          const struct key *to, const bool *only, struct read_terms *terms)
+static int select_tablets(const struct msg_read_point_reply *point, const struct key_prefix *from,
+                          const struct key_prefix *to, const bool *only, struct read_terms *terms)
 {
     const struct partition_map *map = &point->partitions;
     struct buf low = BUF_INIT;
     struct buf high = BUF_INIT;
     uint64_t hash = 0;
-    bool is_range = from != to;
-    bool has_hash = !is_range && hash_key(point, from, &hash);
+    bool has_hash = from == to && hash_key(point, from, &hash);
 
-    encode_partition_prefix(map, from, is_range, &low);
-    uint32_t encoded = encode_partition_prefix(map, to, is_range, &high);
-    bool is_exclusive = is_range && encoded > 0 && encoded == to->count;
-    if (!is_exclusive && map->kind != PARTITION_NONE)
-        buf_append_u8(&high, PARTITION_KEY_END);
+    key_prefix_partition_range(map, from, to, &low, &high);
     terms->tablets = malloc((point->tablet_count + 1) * sizeof *terms->tablets);
     int err = terms->tablets == NULL || low.err != 0 || high.err != 0 ? TG_NOMEM : 0;
     for (uint32_t i = 0; err == 0 && i < map->count; i++) {
@@ -226,15 +149,16 @@ static int select_partitions(const struct read_request *request, const struct pa
 static int select_keys(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg)
 {
-    struct key from;
-    struct key to = {0};
-    int err =
-        key_open(&point->schema, &request->zone, request->from, request->from_count, &from, msg);
-    const struct key *end =
+    struct key_prefix from;
+    struct key_prefix to = {0};
+    int err = key_prefix_parse(&point->schema, &request->zone, request->from, request->from_count,
+                               &from, msg);
+    const struct key_prefix *end =
         request->kind == READ_GET || request->mode == FEED_HISTORY ? &from : &to;
 
     if (err == 0)
-        err = key_open(&point->schema, &request->zone, request->to, request->to_count, &to, msg);
+        err = key_prefix_parse(&point->schema, &request->zone, request->to, request->to_count, &to,
+                               msg);
     if (err == 0) {
         row_key_encode(from.columns, from.count, 0, &terms->from);
         row_key_encode(end->columns, end->count, 0, &terms->to);
@@ -246,8 +170,8 @@ static int select_keys(const struct read_request *request, const struct msg_read
         err = check_key(&terms->to, msg);
     if (err == 0)
         err = select_tablets(point, &from, end, request->only_tablets, terms);
-    key_close(&from);
-    key_close(&to);
+    key_prefix_close(&from);
+    key_prefix_close(&to);
     return err;
 }
 

@@ -199,6 +199,32 @@ def test_more_tablets_than_a_plan_or_a_merge_holds(cluster):
     assert keys(c, "_changes?after=0") == first + second
 
 
+def test_pruning_by_the_leader_keeps_the_result(cluster):
+    c = start(cluster)
+    days = [f"2024-01-0{day} {time}" for day in (1, 2, 3) for time in ("00:00:00", "23:59:59")]
+    probes = [*days, "2024-01-01 16:00:00Z", "2024-01-01 23:59:59-05:00", "2025-01-01", r"\N", "x"]
+    probes = [urllib.parse.quote(probe) for probe in probes]
+    reads = [f"_get?key={k}{rest}" for k in probes for rest in ("", "&key=1")]
+    reads += [f"_range?{end}={k}" for k in probes for end in ("from", "to")]
+    reads += [f"_range?from={a}&to={b}&to=2" for a in probes[:4] for b in probes[2:]]
+    found = 0
+    for scheme in "RANGE(date_trunc(k, 'day'))", "LIST(k, j)", "LIST(j)":
+        c.sql("DROP TABLE IF EXISTS d.t FORCE")
+        c.sql(f"""CREATE TABLE d.t (k DATETIME NOT NULL, j INT NOT NULL) UNIQUE KEY(k, j)
+            AUTO PARTITION BY {scheme} () DISTRIBUTED BY HASH(j) BUCKETS 65""")
+        c.load_ok("t", lines(f"{day}\t{j}" for day in days for j in (1, 2)))
+        # Naming the partitions makes the leader list them all.
+        names = ",".join(row[1] for row in c.sql("SHOW PARTITIONS FROM d.t")["data"])
+        for read in reads:
+            for more in "", "&version=1", "&timezone=-05:00", "&timezone=America/New_York":
+                route = f"/api/d/t/{read}{more}"
+                pruned = c.participants[0].get(route)
+                whole = c.participants[0].get(f"{route}&partitions={names}")
+                assert (pruned.status, pruned.text()) == (whole.status, whole.text()), route
+                found += pruned.status == 200 and pruned.text() != ""
+    assert found > len(reads) * 6
+
+
 def test_auto_partitions_while_a_participant_is_down(cluster):
     c = start(cluster, 3)
     c.sql("CREATE TABLE d.t (k DATE) AUTO PARTITION BY RANGE (date_trunc(k, 'month')) ()")

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/model/row_key.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/state/database_point.h"
 #include "coordinator/state/read_point.h"
@@ -298,6 +299,76 @@ static void test_ttl_is_evaluated_at_the_time_of_the_read(void **state)
     }
 }
 
+/* d.p has the LIST partitions 0 to 3, of 40 buckets each. */
+static void create_partitioned_table(struct state_builder *b)
+{
+    struct command command = {
+        .type = COMMAND_CREATE_TABLE,
+        .create_table = {.db = "d",
+                         .table = "p",
+                         .bucket_count = 40,
+                         .replication = 1,
+                         .candidate_count = 1,
+                         .candidates = {1},
+                         .partitions = {.kind = PARTITION_LIST, .column_count = 1}}};
+    struct command_create_table *create = &command.create_table;
+    struct vector keys;
+
+    assert_int_equal(schema_copy(&state_builder_find(b, "d", "t")->schema, &create->schema), 0);
+    vector_init(&keys, create->schema.columns[0].type);
+    for (uint32_t i = 0; i < 4; i++) {
+        struct partition *partition =
+            partition_map_append(&create->partitions, &(struct partition){.name = {"abcd"[i]}});
+        struct buf key = BUF_INIT;
+
+        assert_int_equal(vector_append_fixed(&keys, &i), 0);
+        row_key_encode((const struct vector *[]){&keys}, 1, i, &key);
+        assert_int_equal(partition_add_value(partition, buf_slice(&key)), 0);
+        buf_close(&key);
+    }
+    assert_int_equal(state_builder_apply(b, &command), 0);
+    vector_close(&keys);
+    command_close(&command);
+}
+
+static void test_keys_select_partitions_of_a_large_table(void **state)
+{
+    static const struct {
+        const char *from, *to;
+        bool is_get;
+        const char *names;
+    } cases[] = {{"1", NULL, true, "b"},     {"7", NULL, true, ""},   {"1", NULL, false, "bcd"},
+                 {NULL, "1", false, "a"},    {"1", "3", false, "bc"}, {"x", NULL, true, "abcd"},
+                 {NULL, NULL, false, "abcd"}};
+    struct state_builder *b = *state;
+
+    create_partitioned_table(b);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf from = BUF_INIT, to = BUF_INIT;
+        const struct msg_read_point message = {.db = "d",
+                                               .table = "p",
+                                               .keys = {.from = &from,
+                                                        .from_count = cases[i].from != NULL,
+                                                        .to = &to,
+                                                        .to_count = cases[i].to != NULL,
+                                                        .is_get = cases[i].is_get}};
+        struct msg_read_point_reply reply;
+        char names[5] = "";
+
+        buf_append_str(&from, cases[i].from != NULL ? cases[i].from : "");
+        buf_append_str(&to, cases[i].to != NULL ? cases[i].to : "");
+        msg_read_point_reply_init(&reply);
+        assert_int_equal(
+            catalog_read_point(&b->state, &message, b->state.timestamp_us, &reply, NULL), 0);
+        for (uint32_t j = 0; j < reply.partitions.count; j++)
+            names[j] = reply.partitions.list[j].name[0];
+        assert_string_equal(names, cases[i].names);
+        msg_read_point_reply_close(&reply);
+        buf_close(&from);
+        buf_close(&to);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -308,6 +379,7 @@ int main(void)
         TEST(test_future_bounds_fail),
         TEST(test_unknown_names_fail),
         TEST(test_required_versions_and_replica_order),
+        TEST(test_keys_select_partitions_of_a_large_table),
         TEST(test_truncate_keeps_history),
         TEST(test_ttl_is_evaluated_at_the_time_of_the_read),
         TEST(test_long_change_range_is_truncated),
