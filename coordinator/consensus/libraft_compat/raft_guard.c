@@ -107,13 +107,25 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
         guard->recv(io, message);
 }
 
+/* R4: libraft skips a heartbeat if it sent anything less than an interval ago, and then takes the
+ * missing response for an unreachable follower. */
+static void guard_tick(struct raft_io *io)
+{
+    struct raft *raft = io->data;
+    unsigned heartbeat_ms = raft->heartbeat_timeout;
+    raft_set_heartbeat_timeout(raft, 0);
+    guard_of(io)->tick(io);
+    raft_set_heartbeat_timeout(raft, heartbeat_ms);
+}
+
 static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
                        raft_io_recv_cb recv)
 {
     struct raft_guard *guard = guard_of(io);
+    guard->tick = tick;
     guard->recv = recv;
     raft_changes_start(guard->raft);
-    return guard->backend.start(io, msecs, tick, guard_recv);
+    return guard->backend.start(io, msecs, guard_tick, guard_recv);
 }
 
 /* ---- sending snapshots ---- */

@@ -25,6 +25,7 @@ struct raft_guard {
     unsigned truncations;    /* appends in flight that may be preceded by a truncation */
     bool conflict;           /* the message being delivered may truncate the log */
     raft_term appended_term; /* of the last entry appended since startup, or 0 */
+    raft_io_tick_cb tick;
     raft_io_recv_cb recv;
     raft_term sending_term; /* term of the snapshot being sent, or 0 */
     struct raft_message held;

@@ -34,6 +34,7 @@ static struct {
     raft_time now;
     bool closed;
     unsigned fatal_errors, snapshots_sent;
+    unsigned appends_sent, entries_sent; /* to PEER */
     struct raft_message snapshot_sent;
     struct raft_append_entries_result response; /* the latest */
     _Atomic(const char *) pause_at; /* the pool thread that traces this message waits for resume */
@@ -126,6 +127,10 @@ static int io_send(struct raft_io *io, struct raft_io_send *request,
 {
     if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         f.response = message->append_entries_result;
+    if (message->type == RAFT_APPEND_ENTRIES && message->server_id == PEER) {
+        f.appends_sent++;
+        f.entries_sent += message->append_entries.n_entries;
+    }
     if (message->type == RAFT_INSTALL_SNAPSHOT) {
         f.snapshot_sent = *message;
         f.snapshots_sent++;
@@ -496,6 +501,38 @@ static void test_commit_index_never_decreases(void **state)
     assert_int_equal(raft_commit_index(&f.raft), 5);
 }
 
+static void acknowledge_appends(void)
+{
+    const struct raft_append_entries_result result = {.term = 2,
+                                                      .last_log_index = raft_last_index(&f.raft)};
+    if (f.appends_sent == 0)
+        return;
+    f.appends_sent = 0;
+    deliver(PEER, (struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT,
+                                        .append_entries_result = result});
+}
+
+static void test_entry_after_a_pause_is_sent_at_once(void **state)
+{
+    static struct raft_barrier barriers[3];
+    (void)state;
+    become_leader_with_snapshot();
+    acknowledge_appends();
+    for (unsigned i = 0; i < 3; i++) {
+        f.now += HEARTBEAT_MS - 1;
+        f.entries_sent = 0;
+        assert_int_equal(raft_barrier(&f.raft, &barriers[i], NULL), 0);
+        assert_int_equal(f.entries_sent, 1);
+        drain();
+        acknowledge_appends();
+        for (unsigned ticks = 0; ticks < 4; ticks++) {
+            f.now += ticks == 0 ? 1 : HEARTBEAT_MS;
+            f.tick(&f.io);
+            acknowledge_appends();
+        }
+    }
+}
+
 static void test_seed_depends_on_id(void **state)
 {
     static struct raft servers[2];
@@ -588,6 +625,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_close_during_truncation_and_install, setup, teardown),
         cmocka_unit_test_setup_teardown(test_append_before_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(test_commit_index_never_decreases, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_entry_after_a_pause_is_sent_at_once, setup, teardown),
         cmocka_unit_test(test_seed_depends_on_id),
         cmocka_unit_test_setup_teardown(test_rejected_assign_is_not_pending, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_errors_are_fatal, setup, teardown),
