@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Matches keys and scans values eight bytes at a time. */
+/* Matches keys and scans values sixteen bytes at a time. */
 #include "common/format/json_flat.h"
 
 #include <stdlib.h>
 
-#include "common/base/endian.h"
-
-#define ONES UINT64_C(0x0101010101010101)
-#define TOPS UINT64_C(0x8080808080808080)
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
 
 void json_flat_close(struct json_flat *flat)
 {
@@ -20,7 +19,7 @@ void json_flat_close(struct json_flat *flat)
 
 void json_flat_learn_begin(struct json_flat *flat)
 {
-    flat->count = 0;
+    flat->count = flat->fields = 0;
     buf_clear(&flat->texts);
 }
 
@@ -48,31 +47,24 @@ static bool reserve_key(struct json_flat *flat)
     return true;
 }
 
-void json_flat_learn(struct json_flat *flat, struct slice name, int32_t field)
+void json_flat_learn(struct json_flat *flat, struct slice name, int32_t field, bool verbatim)
 {
-    uint8_t first[FLAT_KEY_WORD_BYTES] = {0};
-    uint8_t mask[FLAT_KEY_WORD_BYTES] = {0};
-
     if (flat->texts.err == 0 && (!is_plain(name) || !reserve_key(flat)))
         flat->texts.err = TG_LIMIT;
     if (flat->texts.err != 0)
         return;
     struct flat_key *key = &flat->keys[flat->count++];
-    key->at = (uint32_t)flat->texts.len;
-    key->field = field;
-    buf_append_u8(&flat->texts, '"');
+    *key = (struct flat_key){.at = (uint32_t)flat->texts.len, .field = field, .verbatim = verbatim};
+    flat->fields += field >= 0;
+    buf_append(&flat->texts, flat->count == 1 ? "{\"" : ",\"", 2);
     buf_append(&flat->texts, name.data, name.len);
     buf_append(&flat->texts, "\":", 2);
     if (flat->texts.err != 0)
         return;
     key->len = (uint32_t)(flat->texts.len - key->at);
-    uint32_t len = key->len < FLAT_KEY_WORD_BYTES ? key->len : FLAT_KEY_WORD_BYTES;
-    memcpy(first, flat->texts.data + key->at, len);
-    memset(mask, 0xFF, len);
-    for (int i = 0; i < 2; i++) {
-        key->words[i] = load_u64le(first + 8 * i);
-        key->masks[i] = load_u64le(mask + 8 * i);
-    }
+    uint32_t len = key->len < FLAT_KEY_HEAD_BYTES ? key->len : FLAT_KEY_HEAD_BYTES;
+    memcpy(key->head, flat->texts.data + key->at, len);
+    key->head_mask = (uint32_t)((UINT64_C(1) << len) - 1);
 }
 
 void json_flat_learn_end(struct json_flat *flat)
@@ -106,111 +98,146 @@ void json_flat_tried(struct json_flat *flat, bool matched)
 
 /* ---- reading ---- */
 
-const uint8_t *json_flat_key(const struct json_flat *flat, const struct flat_key *key,
-                             const uint8_t *p, const uint8_t *end)
-{
-    if (p > end || (size_t)(end - p) < key->len)
-        return NULL;
-    uint64_t difference = ((load_u64le(p) ^ key->words[0]) & key->masks[0]) |
-                          ((load_u64le(p + 8) ^ key->words[1]) & key->masks[1]);
+typedef int8_t i8x16 __attribute__((vector_size(16)));
 
-    if (difference != 0)
-        return NULL;
-    if (key->len > FLAT_KEY_WORD_BYTES &&
-        memcmp(p + FLAT_KEY_WORD_BYTES, flat->texts.data + key->at + FLAT_KEY_WORD_BYTES,
-               key->len - FLAT_KEY_WORD_BYTES) != 0)
-        return NULL;
-    return p + key->len;
+static inline i8x16 load16(const uint8_t *p)
+{
+    i8x16 bytes;
+
+    memcpy(&bytes, p, sizeof bytes);
+    return bytes;
 }
 
-/* Sets the top bit of each quote, backslash, control or non-ASCII byte. Only the lowest mark is
- * reliable. */
-static inline uint64_t mark_special(uint64_t word)
+/* Turns the result of a comparison into one bit per byte. */
+static inline uint32_t bits_of(i8x16 matches)
 {
-    uint64_t quote = word ^ ONES * '"';
-    uint64_t slash = word ^ ONES * '\\';
+#ifdef __SSE2__
+    return (uint32_t)_mm_movemask_epi8((__m128i)matches);
+#else
+    /* The product of a word and 0x0101... has the sum of its bytes at the top. */
+    const i8x16 weighted =
+        matches & (i8x16){1, 2, 4, 8, 16, 32, 64, -128, 1, 2, 4, 8, 16, 32, 64, -128};
+    uint64_t halves[2];
 
-    return (((quote - ONES) & ~quote) | ((slash - ONES) & ~slash) | ((word - ONES * ' ') & ~word) |
-            word) &
-           TOPS;
+    memcpy(halves, &weighted, sizeof halves);
+    return (uint32_t)(halves[0] * UINT64_C(0x0101010101010101) >> 56 |
+                      halves[1] * UINT64_C(0x0101010101010101) >> 56 << 8);
+#endif
 }
 
-static const uint8_t *read_string(const uint8_t *p, const uint8_t *end, struct flat_value *value)
+/* The functions below return the position after what they read, or NULL. It may lie past `end`. */
+
+static inline const uint8_t *read_key(const struct json_flat *flat, const struct flat_key *key,
+                                      const uint8_t *p, const uint8_t *end)
 {
-    const uint8_t *at = p + 1;
-    uint64_t marks = 0;
-
-    for (; at < end; at += 8) {
-        marks = mark_special(load_u64le(at));
-        if (marks != 0)
-            break;
-    }
-    if (marks == 0)
+    if (end - p <= (ptrdiff_t)key->len)
         return NULL;
-    at += (unsigned)__builtin_ctzll(marks) / 8;
-    if (*at != '"')
-        return NULL;
-    value->kind = JSON_STRING;
-    value->text = p + 1;
-    value->len = (uint32_t)(at - p - 1);
-    return at + 1;
-}
+    uint32_t equal = bits_of(load16(p) == load16(key->head));
 
-/* Skips the digits at p. May return up to 7 bytes past `end`. */
-static inline const uint8_t *skip_digits(const uint8_t *p, const uint8_t *end)
-{
-    for (;;) {
-        uint64_t w = load_u64le(p) ^ ONES * '0';
-        uint64_t marks = (w | (w + ONES * 0x76)) & TOPS; /* marks the first non-digit */
-
-        if (marks != 0)
-            return p + (unsigned)__builtin_ctzll(marks) / 8;
-        p += 8;
-        if (p >= end)
-            return p;
-    }
-}
-
-/* Exponents are left to the full parser. */
-static const uint8_t *read_number(const uint8_t *p, const uint8_t *end, struct flat_value *value)
-{
-    const uint8_t *whole = p + (*p == '-');
-    const uint8_t *at = skip_digits(whole, end);
-
-    if (at == whole || (*whole == '0' && at - whole > 1) || at >= end)
-        return NULL;
-    if (*at == '.') {
-        const uint8_t *fraction = at + 1;
-
-        at = skip_digits(fraction, end);
-        if (at == fraction)
+    if (key->len > 16) {
+        equal |= bits_of(load16(p + 16) == load16(key->head + 16)) << 16;
+        if (key->len > FLAT_KEY_HEAD_BYTES && memcmp(p, flat->texts.data + key->at, key->len) != 0)
             return NULL;
     }
-    value->kind = JSON_NUMBER;
-    value->text = p;
-    value->len = (uint32_t)(at - p);
-    return at;
+    return (equal & key->head_mask) == key->head_mask ? p + key->len : NULL;
 }
 
-const uint8_t *json_flat_value(const uint8_t *p, const uint8_t *end, struct flat_value *value)
+static inline const uint8_t *read_string(const uint8_t *p, const uint8_t *end,
+                                         struct flat_value *value)
 {
-    if (p >= end)
-        return NULL;
-    switch (*p) {
-    case '"':
-        return read_string(p, end, value);
-    case 't':
-        value->kind = JSON_BOOL;
-        value->truth = true;
-        return memcmp(p, "true", 4) == 0 ? p + 4 : NULL;
-    case 'f':
-        value->kind = JSON_BOOL;
-        value->truth = false;
-        return memcmp(p, "false", 5) == 0 ? p + 5 : NULL;
-    case 'n':
-        value->kind = JSON_NULL;
-        return memcmp(p, "null", 4) == 0 ? p + 4 : NULL;
-    default:
-        return read_number(p, end, value);
+    for (const uint8_t *at = p + 1; at < end; at += 16) {
+        const i8x16 bytes = load16(at);
+        /* Bytes that are not ASCII are negative. */
+        const uint32_t special = bits_of((bytes == '"') | (bytes == '\\') | (bytes < ' '));
+
+        if (special == 0)
+            continue;
+        at += (unsigned)__builtin_ctz(special);
+        *value =
+            (struct flat_value){.kind = JSON_STRING, .text = p + 1, .len = (uint32_t)(at - p - 1)};
+        return *at == '"' ? at + 1 : NULL;
     }
+    return NULL;
+}
+
+static inline uint32_t non_digits(const uint8_t *p)
+{
+    const i8x16 bytes = load16(p);
+
+    return bits_of((bytes < '0') | (bytes > '9'));
+}
+
+/* Reads at most 32 bytes and no exponent; the caller then finds no separator after the number. Each
+ * value's position depends on the last one's length, so this gets the length from a single load. */
+static inline const uint8_t *read_number(const uint8_t *p, struct flat_value *value)
+{
+    const uint32_t negative = *p == '-';
+    uint64_t others = non_digits(p) & ~negative;
+
+    if ((others & (others - 1)) == 0)
+        others |= (uint64_t)non_digits(p + 16) << 16 | UINT64_C(3) << 32;
+    const uint32_t whole = (uint32_t)__builtin_ctzll(others);
+    uint32_t len = whole;
+    if ((whole == negative) | ((p[negative] == '0') & (whole > negative + 1)))
+        return NULL;
+    if (p[whole] == '.') {
+        len = (uint32_t)__builtin_ctzll(others & (others - 1));
+        if (len == whole + 1)
+            return NULL;
+    }
+    *value = (struct flat_value){.kind = JSON_NUMBER, .text = p, .len = len};
+    return p + len;
+}
+
+static const uint8_t *read_keyword(const uint8_t *p, struct flat_value *value)
+{
+    *value = (struct flat_value){.kind = *p == 'n' ? JSON_NULL : JSON_BOOL, .truth = *p == 't'};
+    if (memcmp(p, "true", 4) == 0 || memcmp(p, "null", 4) == 0)
+        return p + 4;
+    return memcmp(p, "false", 5) == 0 ? p + 5 : NULL;
+}
+
+/* The state is in local variables, because the compiler must assume that storing text changes memory. */
+enum flat_step json_flat_read(const struct json_flat *flat, struct flat_row *row,
+                              struct flat_value *value)
+{
+    enum { COPY_BYTES = 16 };
+    const struct flat_key *key = flat->keys + row->key;
+    const struct flat_key *const keys_end = flat->keys + flat->count;
+    const uint8_t *p = row->at;
+    const uint8_t *const end = row->end;
+    uint8_t *const text = row->text->data;
+    uint32_t *const begins = row->begins;
+    uint32_t *const ends = row->ends;
+    size_t len = row->text->len;
+
+    for (; key < keys_end; key++) {
+        struct flat_value found = {0};
+
+        if ((p = read_key(flat, key, p, end)) == NULL)
+            return FLAT_MISMATCH;
+        const bool keyword = *p > '9';
+        p = *p == '"' ? read_string(p, end, &found)
+            : keyword ? read_keyword(p, &found)
+                      : read_number(p, &found);
+        if (p == NULL || p >= end)
+            return FLAT_MISMATCH;
+        if (keyword || !key->verbatim) {
+            *value = found;
+            row->at = p;
+            row->key = (uint32_t)(key - flat->keys) + 1;
+            row->text->len = len;
+            return FLAT_VALUE;
+        }
+        const int32_t field = key->field;
+        if (found.len <= COPY_BYTES)
+            memcpy(text + len, found.text, COPY_BYTES);
+        else
+            memcpy(text + len, found.text, found.len);
+        begins[field] = (uint32_t)len;
+        len += found.len;
+        ends[field] = (uint32_t)len;
+    }
+    row->text->len = len;
+    return p + 1 == end && *p == '}' ? FLAT_END : FLAT_MISMATCH;
 }

@@ -425,7 +425,8 @@ static void learn_keys(struct json_rows *r, size_t count, uint32_t found)
         int field = find_field(r, r->members[i].name, known);
 
         known += field >= 0;
-        json_flat_learn(&r->flat, r->members[i].name, field);
+        json_flat_learn(&r->flat, r->members[i].name, field,
+                        field >= 0 && !r->rules[field].is_document);
     }
     json_flat_learn_end(&r->flat);
     if (known != found)
@@ -561,74 +562,51 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
 
 /* ---- fast path for uniform lines ---- */
 
-static void put_text(struct json_rows *r, uint32_t field, const struct flat_value *value)
+/* Stores a value that is not verbatim. Returns false to use the full parser. */
+static bool put_flat(struct json_rows *r, int32_t field, const struct flat_value *value)
 {
-    enum { COPY_BYTES = 16 };
-    size_t at = (size_t)r->rows * r->columns + field;
-    uint8_t *to = r->text.data + r->text.len;
+    const bool has_text = value->kind == JSON_NUMBER || value->kind == JSON_STRING;
 
-    r->begins[at] = (uint32_t)r->text.len;
-    if (value->len <= COPY_BYTES)
-        memcpy(to, value->text, COPY_BYTES);
-    else
-        memcpy(to, value->text, value->len);
-    r->text.len += value->len;
-    r->ends[at] = (uint32_t)r->text.len;
-}
-
-/* Stores the value at p. Returns the position after it, or NULL to use the full parser. */
-static const uint8_t *put_flat(struct json_rows *r, int32_t field, const uint8_t *p,
-                               const uint8_t *end)
-{
-    struct flat_value value;
-    const uint8_t *next = json_flat_value(p, end, &value);
-
-    if (next == NULL || field == FIELD_UNKNOWN)
-        return next;
-    if (field == FIELD_STRAY_SIGN) {
-        bool has_text = value.kind == JSON_NUMBER || value.kind == JSON_STRING;
-        return has_text && !means_delete(slice_of(value.text, value.len)) ? next : NULL;
-    }
+    if (field == FIELD_UNKNOWN)
+        return true;
+    if (field == FIELD_STRAY_SIGN)
+        return has_text && !means_delete(slice_of(value->text, value->len));
     const struct field_rule *rule = &r->rules[field];
-    r->seen[field] = r->row_number;
-    if (value.kind == JSON_NULL) {
-        if (rule->rejects_null)
-            return NULL;
-        put_shared(r, (uint32_t)field, rule->null);
-    } else if (value.kind == JSON_BOOL) {
-        put_shared(r, (uint32_t)field, rule->bools[value.truth]);
-    } else if (rule->is_document && value.kind == JSON_STRING) {
-        size_t at = (size_t)r->rows * r->columns + (uint32_t)field;
-
-        r->begins[at] = (uint32_t)r->text.len;
-        append_document_string(r, slice_of(value.text, value.len));
-        r->ends[at] = (uint32_t)r->text.len;
-        /* put_text relies on space for the rest of the line. */
-        if (r->text.err != 0 || buf_reserve(&r->text, (size_t)(end - p) + FLAT_SLACK) != 0)
-            return NULL;
-    } else {
-        put_text(r, (uint32_t)field, &value);
+    if (!has_text) {
+        put_shared(r, (uint32_t)field,
+                   value->kind == JSON_NULL ? rule->null : rule->bools[value->truth]);
+        return value->kind != JSON_NULL || !rule->rejects_null;
     }
-    return next;
+    size_t at = (size_t)r->rows * r->columns + (uint32_t)field;
+    r->begins[at] = (uint32_t)r->text.len;
+    if (value->kind == JSON_STRING)
+        append_document_string(r, slice_of(value->text, value->len));
+    else
+        buf_append(&r->text, value->text, value->len);
+    r->ends[at] = (uint32_t)r->text.len;
+    return r->text.err == 0;
 }
 
 /* Whether the entire line is an object with the recorded keys. */
-static bool read_flat(struct json_rows *r, struct slice line, uint32_t *found)
+static bool read_flat(struct json_rows *r, struct slice line)
 {
-    const struct json_flat *flat = &r->flat;
-    const uint8_t *p = line.data;
-    const uint8_t *end = line.data + line.len;
+    const size_t at = (size_t)r->rows * r->columns;
+    struct flat_row row = {.at = line.data,
+                           .end = line.data + line.len,
+                           .text = &r->text,
+                           .begins = r->begins + at,
+                           .ends = r->ends + at};
+    struct flat_value value;
+    enum flat_step step;
 
-    *found = 0;
-    for (uint32_t i = 0; i < flat->count && p != NULL; i++) {
-        if (*p != (i == 0 ? '{' : ','))
+    do {
+        /* The verbatim values together cannot be longer than the line. */
+        size_t space = (size_t)(row.end - row.at) + FLAT_SLACK;
+        if (r->text.capacity - r->text.len <= space && buf_reserve(&r->text, space) != 0)
             return false;
-        p = json_flat_key(flat, &flat->keys[i], p + 1, end);
-        if (p != NULL)
-            p = put_flat(r, flat->keys[i].field, p, end);
-        *found += flat->keys[i].field >= 0;
-    }
-    return p != NULL && p < end && *p == '}' && p + 1 == end;
+        step = json_flat_read(&r->flat, &row, &value);
+    } while (step == FLAT_VALUE && put_flat(r, r->flat.keys[row.key - 1].field, &value));
+    return step == FLAT_END;
 }
 
 bool json_rows_add_flat(struct json_rows *rows, struct slice line)
@@ -640,13 +618,14 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
 
     if (!json_flat_should_try(&r->flat))
         return false;
-    /* The values together cannot be longer than the line. */
-    if (buf_reserve(&r->text, line.len + FLAT_SLACK) != 0)
-        return false;
-    r->row_number++;
-    matched = read_flat(r, line, &row_state.found) && row_state.found > 0;
-    if (matched && row_state.found < r->columns)
+    matched = r->flat.fields > 0 && read_flat(r, line);
+    if (matched && r->flat.fields < r->columns) {
+        r->row_number++;
+        for (uint32_t i = 0; i < r->flat.count; i++)
+            if (r->flat.keys[i].field >= 0)
+                r->seen[r->flat.keys[i].field] = r->row_number;
         fill_absent(r, &row_state);
+    }
     matched = matched && !is_rejected(r, &row_state);
     json_flat_tried(&r->flat, matched);
     if (!matched) {

@@ -281,6 +281,16 @@ static const char *const VALUES[] = {
     "12.50",
     "123456789012345678",
     "1e5",
+    "123456789012345.5",
+    "-123456789012345.",
+    "0.123456789012345678901234567890",
+    "0.1234567890123456789012345678901",
+    "1234567890123456789012345678901.",
+    "12345678901234567890123456789012.5",
+    "-01",
+    "-.5",
+    "1.2.3",
+    "1-2",
     "-0.0",
     "01",
     "1.",
@@ -309,8 +319,15 @@ static const char *const VALUES[] = {
 };
 
 static const char *const KEYS[] = {
-    "\"a\"", "\"b\"",       "\"c\"", "\"other\"", "\"a name that is longer than words\"",
-    "\"A\"", "\"\\u0061\"",
+    "\"a\"",
+    "\"b\"",
+    "\"c\"",
+    "\"other\"",
+    "\"a name that is longer than words\"",
+    "\"A\"",
+    "\"\\u0061\"",
+    "\"a name that is long\\r than words\"",
+    "\"a name that is longer than word\"\"",
 };
 
 /* Appends a mostly uniform line, occasionally with an unusual value, key or punctuation. */
