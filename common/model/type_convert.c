@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts a column of text fields in tiles of TILE_ROWS rows, falling back in three stages:
  *
- * 1. A branch-free loop, for tiles that hold only short unsigned numbers.
+ * 1. A branch-free AVX2 loop, for tiles that hold only unsigned numbers of up to 16 characters.
  * 2. The parsers of type_fast.h, field by field.
  * 3. type_parse, for whitespace, rounding and errors. */
 #include "common/model/type_convert.h"
 
 #include <string.h>
+
+#ifdef __x86_64__
+#include <immintrin.h>
+#endif
 
 #include "common/base/check.h"
 #include "common/base/json.h"
@@ -17,6 +21,7 @@
 enum {
     COPY_SHORT = 16, /* strings up to this length are copied with one move */
     TILE_ROWS = 256,
+    TILE_STEP = 4,    /* rows converted at once */
     TILE_BACKOFF = 15 /* tiles that skip stage 1 after it fails */
 };
 
@@ -229,98 +234,146 @@ static void convert_address(struct convert *c)
 
 /* ---- tiles ---- */
 
-/* Loads a field's digits into the top of a word. Sets bits in *bad unless it is 1 to 8 digits. */
-static inline uint64_t short_digits(const char *text, uint32_t begin, uint32_t end, uint64_t *bad)
+#ifdef __x86_64__
+#define WITH_AVX2 __attribute__((target("avx2")))
+
+/* Reads fields into 16 digit values each, aligned to the right. */
+struct digit_reader {
+    const char *text;
+    const uint32_t *begins;
+    const uint32_t *ends;
+    __m128i shuffles[16]; /* by length - 1 */
+    __m256i point;        /* makes 0 of the decimal point, which the shuffles put first */
+    __m256i highest;      /* per position, over all fields */
+    uint32_t lengths;     /* the OR of every length - 1 */
+};
+
+/* Returns the fields at indexes a and b, each as four numbers of four digits. */
+WITH_AVX2 FAST_INLINE __m256i read_digits(struct digit_reader *r, size_t a, size_t b)
 {
-    uint32_t len = end - begin;
-    uint64_t w = (load_u64le(text + begin) ^ FAST_ZEROS) << ((64 - 8 * len) & 63);
-    *bad |= fast_not_digits(w) | (len - 1) >> 3;
-    return w;
+    const uint32_t a_last = r->ends[a] - r->begins[a] - 1;
+    const uint32_t b_last = r->ends[b] - r->begins[b] - 1;
+    __m256i bytes = _mm256_loadu2_m128i((const void *)(r->text + r->begins[b]),
+                                        (const void *)(r->text + r->begins[a]));
+
+    bytes = _mm256_xor_si256(bytes, _mm256_set1_epi8('0'));
+    bytes = _mm256_shuffle_epi8(
+        bytes, _mm256_set_m128i(r->shuffles[b_last & 15], r->shuffles[a_last & 15]));
+    bytes = _mm256_xor_si256(bytes, r->point);
+    r->highest = _mm256_max_epu8(r->highest, bytes);
+    r->lengths |= a_last | b_last;
+    return _mm256_madd_epi16(_mm256_maddubs_epi16(bytes, _mm256_set1_epi16(1 << 8 | 10)),
+                             _mm256_set1_epi32(1 << 16 | 100));
 }
 
-#define INTEGER_TILE(name, c_type, value_bits)                                     \
-    static bool name(const struct convert *c, uint32_t at, uint32_t end)           \
-    {                                                                              \
-        const char *text = c->text;                                                \
-        const size_t stride = c->stride;                                           \
-        const uint32_t *begins = c->begins + at * stride;                          \
-        const uint32_t *ends = c->ends + at * stride;                              \
-        c_type *restrict to = (c_type *)c->out->fixed + c->out->rows;              \
-        uint64_t bad = 0;                                                          \
-        for (uint32_t i = at; i < end; i++, begins += stride, ends += stride) {    \
-            uint64_t value = fast_eight(short_digits(text, *begins, *ends, &bad)); \
-            bad |= value >> (value_bits);                                          \
-            to[i] = (c_type)value;                                                 \
-        }                                                                          \
-        return bad == 0;                                                           \
-    }
-
-INTEGER_TILE(tinyint_tile, int8_t, 7)
-INTEGER_TILE(smallint_tile, int16_t, 15)
-INTEGER_TILE(int_tile, int32_t, 31)
-INTEGER_TILE(bigint_tile, int64_t, 63)
-INTEGER_TILE(largeint_tile, __int128, 63)
-
-/* Handles at most eight digits, exactly `scale` (1..7) of them after the point. */
-#define DECIMAL_TILE(name, c_type)                                                       \
-    static bool name(const struct convert *c, uint32_t at, uint32_t end)                 \
-    {                                                                                    \
-        const char *text = c->text;                                                      \
-        const size_t stride = c->stride;                                                 \
-        const uint32_t scale = c->type.scale;                                            \
-        const uint64_t largest =                                                         \
-            c->type.precision < 8 ? TYPE_POW10[c->type.precision] - 1 : UINT64_MAX >> 1; \
-        const uint32_t *begins = c->begins + at * stride;                                \
-        const uint32_t *ends = c->ends + at * stride;                                    \
-        c_type *restrict to = (c_type *)c->out->fixed + c->out->rows;                    \
-        uint64_t bad = 0;                                                                \
-        for (uint32_t i = at; i < end; i++, begins += stride, ends += stride) {          \
-            const char *p = text + *begins;                                              \
-            uint32_t whole = *ends - *begins - 1 - scale;                                \
-            uint64_t high = (load_u64le(p) ^ FAST_ZEROS) << ((64 - 8 * whole) & 63);     \
-            /* The mask keeps the read within the padding if the length is wrong. */     \
-            const char *dot = p + (whole & 7);                                           \
-            uint64_t low = (load_u64le(dot + 1) ^ FAST_ZEROS) << (64 - 8 * scale);       \
-            uint64_t w = high >> (8 * scale) | low;                                      \
-            uint64_t value = fast_eight(w);                                              \
-            bad |= fast_not_digits(w) | (uint64_t)(*dot ^ '.') |                         \
-                   (uint64_t)(whole - 1 >= 8 - scale) | (largest - value) >> 63;         \
-            to[i] = (c_type)value;                                                       \
-        }                                                                                \
-        return bad == 0;                                                                 \
-    }
-
-DECIMAL_TILE(decimal64_tile, int64_t)
-DECIMAL_TILE(decimal128_tile, __int128)
-
-typedef bool convert_tile(const struct convert *c, uint32_t at, uint32_t end);
-typedef void convert_fields(struct convert *c, uint32_t at, uint32_t end);
-
-static void convert_fixed(struct convert *c, convert_tile *tile, convert_fields *fields)
+/* Stores four 64-bit values that are not negative and fit the width. */
+WITH_AVX2 FAST_INLINE void store_values(__m256i values, unsigned width, uint8_t *to)
 {
-    uint32_t backoff = tile == NULL ? UINT32_MAX : 0; /* tiles left to skip */
+    if (width == 8) {
+        _mm256_storeu_si256((void *)to, values);
+    } else if (width == 16) {
+        values = _mm256_permute4x64_epi64(values, _MM_SHUFFLE(3, 1, 2, 0));
+        _mm256_storeu_si256((void *)to, _mm256_unpacklo_epi64(values, _mm256_setzero_si256()));
+        _mm256_storeu_si256((void *)(to + 32),
+                            _mm256_unpackhi_epi64(values, _mm256_setzero_si256()));
+    } else {
+        __m128i narrow = _mm256_castsi256_si128(
+            _mm256_permutevar8x32_epi32(values, _mm256_setr_epi32(0, 2, 4, 6, 0, 0, 0, 0)));
+        if (width == 4) {
+            _mm_storeu_si128((void *)to, narrow);
+            return;
+        }
+        narrow = _mm_packs_epi32(narrow, narrow);
+        if (width == 2)
+            _mm_storel_epi64((void *)to, narrow);
+        else
+            store_u32le(to, (uint32_t)_mm_cvtsi128_si32(_mm_packs_epi16(narrow, narrow)));
+    }
+}
 
-    for (uint32_t at = 0; at < c->count; at += TILE_ROWS) {
-        uint32_t end = c->count - at < TILE_ROWS ? c->count : at + TILE_ROWS;
+/* Converts a multiple of TILE_STEP rows. Returns false, leaving garbage, unless each is at most `largest`
+ * and has exactly `scale` digits after its point, or no point if that is 0. */
+WITH_AVX2 static bool convert_tile(const struct convert *c, uint32_t at, uint32_t end,
+                                   uint32_t scale, int64_t largest)
+{
+    const size_t stride = c->stride;
+    const unsigned width = c->out->width;
+    const int64_t first = scale > 0 ? 0xFF : 0; /* selects the position of the point */
+    const __m128i is_point = _mm_set_epi64x(0, first);
+    uint8_t *to = c->out->fixed + (size_t)(c->out->rows + at) * width;
+    __m256i excess = _mm256_setzero_si256();
+    struct digit_reader r;
+
+    r.text = c->text;
+    r.begins = c->begins + at * stride;
+    r.ends = c->ends + at * stride;
+    r.point = _mm256_broadcastsi128_si256(_mm_and_si128(is_point, _mm_set1_epi8('.' ^ '0')));
+    r.highest = _mm256_setzero_si256();
+    r.lengths = 0;
+    /* The source of each position, counted from the end of the field. One before its start yields 0. */
+    __m128i from =
+        _mm_setr_epi8(-16, -15, -14, -13, -12, -11, -10, -9, -8, -7, -6, -5, -4, -3, -2, -1);
+    if (scale > 0)
+        from = _mm_add_epi8(from, _mm_cmplt_epi8(from, _mm_set1_epi8((char)-(int)scale)));
+    from = _mm_blendv_epi8(from, _mm_set1_epi8((char)(-1 - (int)scale)), is_point);
+    for (int i = 0; i < 16; i++)
+        r.shuffles[i] = from = _mm_add_epi8(from, _mm_set1_epi8(1));
+
+    for (; at < end; at += TILE_STEP, to += TILE_STEP * width) {
+        __m256i even = read_digits(&r, 0, 2 * stride);
+        __m256i odd = read_digits(&r, stride, 3 * stride);
+        __m256i halves =
+            _mm256_madd_epi16(_mm256_packs_epi32(even, odd), _mm256_set1_epi32(1 << 16 | 10000));
+        __m256i values = _mm256_add_epi64(_mm256_mul_epu32(halves, _mm256_set1_epi64x(100000000)),
+                                          _mm256_srli_epi64(halves, 32));
+
+        excess = _mm256_or_si256(excess, _mm256_cmpgt_epi64(values, _mm256_set1_epi64x(largest)));
+        store_values(values, width, to);
+        r.begins += TILE_STEP * stride;
+        r.ends += TILE_STEP * stride;
+    }
+    __m256i allowed = _mm256_broadcastsi128_si256(_mm_andnot_si128(is_point, _mm_set1_epi8(9)));
+    excess = _mm256_or_si256(excess, _mm256_subs_epu8(r.highest, allowed));
+    return r.lengths < 16 && _mm256_testz_si256(excess, excess);
+}
+
+static bool try_tile(const struct convert *c, uint32_t at, uint32_t end)
+{
+    const bool decimal = c->type.kind == TYPE_DECIMAL;
+    const uint32_t scale = decimal ? c->type.scale : 0;
+    int64_t largest = c->out->width < 8 ? (INT64_C(1) << (8 * c->out->width - 1)) - 1 : INT64_MAX;
+
+    if (decimal && c->type.precision <= DECIMAL_PRECISION_64_MAX)
+        largest = (int64_t)TYPE_POW10[c->type.precision] - 1;
+    return __builtin_cpu_supports("avx2") && scale < 16 && convert_tile(c, at, end, scale, largest);
+}
+#else
+static bool try_tile(const struct convert *c, uint32_t at, uint32_t end)
+{
+    (void)c, (void)at, (void)end;
+    return false;
+}
+#endif
+
+/* For integers and decimals. `fields` is the loop of stage 2. */
+static void convert_numbers(struct convert *c,
+                            void (*fields)(struct convert *c, uint32_t at, uint32_t end))
+{
+    const uint32_t tiled = c->count - c->count % TILE_STEP;
+    uint32_t backoff = 0; /* tiles left to skip */
+
+    for (uint32_t at = 0; at < tiled; at += TILE_ROWS) {
+        uint32_t end = tiled - at < TILE_ROWS ? tiled : at + TILE_ROWS;
 
         if (backoff > 0)
             backoff--;
-        else if (tile(c, at, end))
+        else if (try_tile(c, at, end))
             continue;
         else
             backoff = TILE_BACKOFF;
         fields(c, at, end);
     }
-}
-
-static void convert_decimal(struct convert *c)
-{
-    bool tiles = c->type.scale >= 1 && c->type.scale <= 7;
-
-    if (c->out->width == 8)
-        convert_fixed(c, tiles ? decimal64_tile : NULL, convert_decimal64);
-    else
-        convert_fixed(c, tiles ? decimal128_tile : NULL, convert_decimal128);
+    fields(c, tiled, c->count);
 }
 
 /* ---- bytes ---- */
@@ -430,37 +483,37 @@ static void convert_all(struct convert *c)
 {
     switch (c->type.kind) {
     case TYPE_BOOLEAN:
-        convert_fixed(c, NULL, convert_boolean);
+        convert_boolean(c, 0, c->count);
         break;
     case TYPE_TINYINT:
-        convert_fixed(c, tinyint_tile, convert_tinyint);
+        convert_numbers(c, convert_tinyint);
         break;
     case TYPE_SMALLINT:
-        convert_fixed(c, smallint_tile, convert_smallint);
+        convert_numbers(c, convert_smallint);
         break;
     case TYPE_INT:
-        convert_fixed(c, int_tile, convert_int);
+        convert_numbers(c, convert_int);
         break;
     case TYPE_BIGINT:
-        convert_fixed(c, bigint_tile, convert_bigint);
+        convert_numbers(c, convert_bigint);
         break;
     case TYPE_LARGEINT:
-        convert_fixed(c, largeint_tile, convert_largeint);
+        convert_numbers(c, convert_largeint);
         break;
     case TYPE_FLOAT:
-        convert_fixed(c, NULL, convert_float);
+        convert_float(c, 0, c->count);
         break;
     case TYPE_DOUBLE:
-        convert_fixed(c, NULL, convert_double);
+        convert_double(c, 0, c->count);
         break;
     case TYPE_DECIMAL:
-        convert_decimal(c);
+        convert_numbers(c, c->out->width == 8 ? convert_decimal64 : convert_decimal128);
         break;
     case TYPE_DATE:
-        convert_fixed(c, NULL, convert_date);
+        convert_date(c, 0, c->count);
         break;
     case TYPE_DATETIME:
-        convert_fixed(c, NULL, convert_datetime);
+        convert_datetime(c, 0, c->count);
         break;
     case TYPE_IPV4:
     case TYPE_IPV6:

@@ -12,6 +12,8 @@
 
 #include <cmocka.h>
 
+#include "common/base/random.h"
+
 #define T(k)       ((struct column_type){.kind = TYPE_##k})
 #define DEC(p, s)  ((struct column_type){.kind = TYPE_DECIMAL, .precision = (p), .scale = (s)})
 #define DTIME(s)   ((struct column_type){.kind = TYPE_DATETIME, .scale = (s)})
@@ -243,6 +245,43 @@ static void test_tile_fallback(void **state)
         }
 }
 
+/* Columns of numbers of every length and scale, in some of which one byte is replaced. */
+static void test_tiles_match_type_parse(void **state)
+{
+    static const struct column_type INTEGERS[] = {T(TINYINT), T(SMALLINT), T(INT), T(BIGINT),
+                                                  T(LARGEINT)};
+    static const char OTHERS[] = "./:- 0\x1e\xb0";
+    enum { ROWS = 9, DIGITS_MAX = 18 };
+    struct random_seeded seeded;
+    struct random_source *random = &seeded.source;
+    (void)state;
+    random_seeded_init(&seeded, 1);
+    for (unsigned round = 0; round < 30000; round++) {
+        const uint8_t precision = (uint8_t)(1 + random_below(random, 22));
+        const uint8_t scale = round % 2 == 0 ? 0 : (uint8_t)random_below(random, precision + 1u);
+        const struct column_type type =
+            round % 4 == 0 ? INTEGERS[round / 4 % COUNT(INTEGERS)] : DEC(precision, scale);
+        const uint64_t longest = 1 + random_below(random, DIGITS_MAX);
+        char texts[ROWS][64] = {{0}};
+        const char *pointers[ROWS];
+        struct fields fields;
+
+        for (unsigned r = 0; r < ROWS; r++) {
+            size_t whole = random_below(random, longest) + (scale == 0);
+            size_t len = whole + (scale > 0) + scale;
+
+            for (size_t i = 0; i < len; i++)
+                texts[r][i] = (char)(i == whole ? '.' : '0' + random_below(random, 10));
+            if (random_below(random, 2 * ROWS) == 0)
+                texts[r][random_below(random, len)] = OTHERS[random_below(random, sizeof OTHERS)];
+            pointers[r] = texts[r];
+        }
+        fields_make(&fields, pointers, ROWS);
+        check_column(type, &fields);
+        free(fields.text);
+    }
+}
+
 static void test_stride(void **state)
 {
     (void)state;
@@ -342,6 +381,7 @@ int main(void)
         cmocka_unit_test(test_doubles_match_strtod),
         cmocka_unit_test(test_clean_column),
         cmocka_unit_test(test_tile_fallback),
+        cmocka_unit_test(test_tiles_match_type_parse),
         cmocka_unit_test(test_stride),
         cmocka_unit_test(test_string_truncation),
         cmocka_unit_test(test_bad_json_becomes_null),
