@@ -76,8 +76,8 @@ static inline uint64_t low_bits(size_t n)
     return n >= 64 ? ~UINT64_C(0) : (UINT64_C(1) << n) - 1;
 }
 
-/* Writes the positions of the set bits, eight at a time. Surplus entries are overwritten by the
- * next call or land in CSV_SCAN_SLACK. */
+/* Writes the positions of the set bits in groups, so that the number of branches is predictable. Surplus
+ * entries are overwritten by the next call or land in CSV_SCAN_SLACK. */
 ALWAYS_INLINE void write_positions(uint64_t mask, uint32_t base, uint32_t count, uint32_t *ends)
 {
 #define WRITE_POSITION(i)                                                     \
@@ -85,29 +85,27 @@ ALWAYS_INLINE void write_positions(uint64_t mask, uint32_t base, uint32_t count,
         ends[i] = base + (uint32_t)__builtin_ctzll(mask | UINT64_C(1) << 63); \
         mask &= mask - 1;                                                     \
     } while (0)
-    for (uint32_t done = 0; done < count; done += 8, ends += 8) {
+    for (uint32_t done = 0; done < count; done += 6, ends += 6) {
         WRITE_POSITION(0);
         WRITE_POSITION(1);
         WRITE_POSITION(2);
         WRITE_POSITION(3);
         WRITE_POSITION(4);
         WRITE_POSITION(5);
-        WRITE_POSITION(6);
-        WRITE_POSITION(7);
     }
 #undef WRITE_POSITION
 }
 
-/* Works in groups of four and may overrun into CSV_SCAN_SLACK. */
-static void begins_from_ends(size_t from, const uint32_t *ends, uint32_t count, uint32_t *begins)
+/* Works in groups of constant size, which the compiler vectorizes. May overrun into CSV_SCAN_SLACK. */
+static void begins_from_ends(size_t from, const uint32_t *restrict ends, uint32_t count,
+                             uint32_t *restrict begins)
 {
+    enum { GROUP = 32 };
+
     begins[0] = (uint32_t)from;
-    for (uint32_t i = 0; i < count; i += 4) {
-        begins[i + 1] = ends[i] + 1;
-        begins[i + 2] = ends[i + 1] + 1;
-        begins[i + 3] = ends[i + 2] + 1;
-        begins[i + 4] = ends[i + 3] + 1;
-    }
+    for (size_t at = 0; at < count; at += GROUP)
+        for (size_t i = 0; i < GROUP; i++)
+            begins[at + i + 1] = ends[at + i] + 1;
 }
 
 ALWAYS_INLINE void scan_plain(const uint8_t *text, size_t from, size_t len, uint8_t column,

@@ -189,9 +189,9 @@ int vector_append_row(struct vector *vector, const struct vector *from, uint32_t
 }
 
 /* A loop for each width: the compiler turns the constant-size copies into single moves. */
-#define GATHER(width)                    \
-    for (uint32_t i = 0; i < count; i++) \
-    memcpy(to + (size_t)i * (width), values + (size_t)order[i] * (width), (width))
+#define GATHER(width)                                            \
+    _Pragma("GCC unroll 4") for (uint32_t i = 0; i < count; i++) \
+        memcpy(to + (size_t)i * (width), values + (size_t)order[i] * (width), (width))
 
 static void gather_fixed(struct vector *vector, const struct vector *from, const uint32_t *order,
                          uint32_t count)
@@ -222,17 +222,19 @@ static void gather_fixed(struct vector *vector, const struct vector *from, const
 static void gather_bytes(struct vector *vector, const struct vector *from, const uint32_t *order,
                          uint32_t count)
 {
-    uint8_t *to = vector->bytes + vector->bytes_len;
+    const struct vector source = *from; /* a local copy, which stores cannot alias */
+    uint8_t *const start = vector->bytes;
+    uint8_t *to = start + vector->bytes_len;
     uint32_t *ends = vector->ends + vector->rows;
     for (uint32_t i = 0; i < count; i++) {
-        struct slice bytes = vector_bytes(from, order[i]);
+        struct slice bytes = vector_bytes(&source, order[i]);
         /* Most strings fit one 16-byte copy. Both vectors have slack for the overrun. */
         if (bytes.len <= VECTOR_SLACK)
             memcpy(to, bytes.data, VECTOR_SLACK);
         else
             memcpy(to, bytes.data, bytes.len);
         to += bytes.len;
-        ends[i] = (uint32_t)(to - vector->bytes);
+        ends[i] = (uint32_t)(to - start);
     }
     vector->bytes_len = (size_t)(to - vector->bytes);
 }
