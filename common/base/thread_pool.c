@@ -2,6 +2,8 @@
 /* A bounded pool of worker threads. */
 #include "common/base/thread_pool.h"
 
+#include <sched.h>
+
 #include "common/base/check.h"
 #include "common/base/cond.h"
 #include "common/base/err.h"
@@ -113,6 +115,13 @@ static int grow(struct thread_pool *pool, unsigned wanted)
         pool->threads++;
     }
     return 0;
+}
+
+unsigned thread_pool_cpus(void)
+{
+    cpu_set_t cpus;
+
+    return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
 }
 
 int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool)

@@ -35,6 +35,9 @@ struct thread_pool_job {
 
 struct thread_pool;
 
+/* The number of CPUs that this process may run on; at least 1. */
+unsigned thread_pool_cpus(void);
+
 /* Returns 0 or TG_NOMEM. */
 int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool);
 /* Runs the jobs still queued, joins all threads and frees the pool. To cancel jobs, first set a flag

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/metrics.h"
+#include "common/base/thread_pool.h"
 #include "common/base/uuid.h"
 #include "common/http/http_query.h"
 #include "common/http/http_relay.h"
@@ -454,6 +455,15 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
 
 /* ---- Lifecycle and error logs ---- */
 
+/* The queue is short: once all CPUs are busy, each load does its own work. */
+static int open_helpers(struct load_context *context)
+{
+    const unsigned cpus = thread_pool_cpus();
+    const struct thread_pool_options options = {.threads_max = cpus, .queue_max = 2 * cpus};
+
+    return cpus > 1 ? thread_pool_open(&options, &context->helpers) : 0;
+}
+
 int api_load_open(const struct api_load_options *options, struct api_load **api,
                   struct tg_errmsg *msg)
 {
@@ -480,7 +490,8 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
                                        .publish_wait_ms = options->publish_timeout_ms};
     int err = error_logs_open(options->error_log_dir, options->clock, options->random,
                               &a->context.errors, msg);
-    if (err == 0 && (err = load_context_open(&a->context)) != 0)
+    if (err == 0 &&
+        ((err = open_helpers(&a->context)) != 0 || (err = load_context_open(&a->context)) != 0))
         tg_fail(msg, err, "could not create the load thread pool: %s", tg_strerror(err));
     if (err != 0) {
         api_load_close(a);
@@ -498,6 +509,7 @@ void api_load_close(struct api_load *api)
     if (api == NULL)
         return;
     load_context_close(&api->context);
+    thread_pool_close(api->context.helpers);
     error_logs_close(api->context.errors);
     free(api);
 }

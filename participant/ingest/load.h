@@ -44,6 +44,7 @@ struct load_context {
     const struct node_identity *identity;
     struct error_logs *errors;    /* may be NULL */
     struct load_history *history; /* may be NULL; used on the loop */
+    struct thread_pool *helpers;  /* may be NULL; runs the load_tasks of large loads */
     unsigned loads_max;           /* concurrent loads */
     uint64_t memory_bytes;        /* memtable limit of one load */
     uint64_t memory_total_bytes;  /* memtable limit, divided evenly among active loads */

@@ -149,22 +149,32 @@ static size_t nested_memory(const struct load_run *run)
     return bytes;
 }
 
+/* Helpers cost memory, so they are used only while the node has plenty. */
+static struct thread_pool *available_helpers(const struct load_run *run)
+{
+    const struct load_memory *memory = &run->context->memory;
+
+    return atomic_load(&memory->used) < memory->limit / 2 ? run->context->helpers : NULL;
+}
+
 /* Updates the load's memory charge, flushing its memtables if the node is over the limit. */
 static int charge_memory(struct load_run *run, const struct reader *reader)
 {
     struct load_memory *memory = &run->context->memory;
+    struct tablet_router *router = &run->router;
     size_t other = (reader != NULL ? reader_memory(reader) : 0) + queue_memory(run) +
                    nested_memory(run) + expr_program_memory(run->mapping.program);
+    bool fits = load_memory_change(memory, &run->held, other + tablet_router_memory(router));
 
-    if (load_memory_change(memory, &run->held, other + run->router.memory))
-        return 0;
     run->msg.text[0] = 0;
-    int err = tablet_router_shrink(&run->router, 0);
+    int err = tablet_router_set_helpers(router, fits ? available_helpers(run) : NULL);
+    if (err == 0 && !fits)
+        err = tablet_router_shrink(router, 0);
     if (err != 0)
         return run->msg.text[0] != 0 ? err : internal_error(run, err);
-    if (load_memory_change(memory, &run->held, other + run->router.memory))
+    if (fits || load_memory_change(memory, &run->held, other + router->memory))
         return 0;
-    return load_run_no_memory(run, other + run->router.memory);
+    return load_run_no_memory(run, other + router->memory);
 }
 
 int load_check_size(const struct load_context *context, const struct load_options *options,

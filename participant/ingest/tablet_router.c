@@ -4,8 +4,15 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/model/row_key.h"
+
+enum {
+    HELPER_BYTES_MIN = 256 * 1024, /* a smaller memtable is not worth a change of threads */
+    /* A flush holds a memtable and a sorted copy. All of them together stay within the limit. */
+    HELPER_LIMIT_DIVISOR = 2 * ROUTER_FLUSHES_MAX
+};
 
 int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
                        tablet_router_emit *emit, void *ctx)
@@ -14,17 +21,32 @@ int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_
 
     *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
     r->distribution = calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
-    r->scratch = memtable_scratch_open();
-    r->encoder = block_encoder_open();
-    if (r->distribution == NULL || r->scratch == NULL || r->encoder == NULL)
-        return TG_NOMEM;
-    return 0;
+    return r->distribution != NULL ? 0 : TG_NOMEM;
+}
+
+static void close_flush(struct tablet_flush *f)
+{
+    memtable_close(&f->memtable);
+    memtable_scratch_close(f->scratch);
+    block_encoder_close(f->encoder);
+    buf_close(&f->content);
+    *f = (struct tablet_flush){0};
+}
+
+static void close_helper_flushes(struct tablet_router *r)
+{
+    for (; r->flush_count > 0; r->flush_count--)
+        (void)load_task_wait(&r->flushes[r->first_flush++ % ROUTER_FLUSHES_MAX].task);
+    for (uint32_t i = 0; i < ROUTER_FLUSHES_MAX; i++)
+        close_flush(&r->flushes[i]);
 }
 
 void tablet_router_close(struct tablet_router *router)
 {
     struct tablet_router *r = router;
 
+    close_helper_flushes(r);
+    close_flush(&r->own);
     for (uint32_t i = 0; i < r->touched_count; i++) {
         struct tablet_output *output = r->outputs[r->touched[i]];
         memtable_close(&output->memtable);
@@ -38,9 +60,6 @@ void tablet_router_close(struct tablet_router *router)
     free(r->hashes);
     free(r->order);
     free(r->buckets);
-    memtable_scratch_close(r->scratch);
-    block_encoder_close(r->encoder);
-    buf_close(&r->content);
     *r = (struct tablet_router){0};
 }
 
@@ -52,6 +71,7 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
     if (output == NULL)
         return TG_NOMEM;
     r->touched[r->touched_count++] = bucket;
+    output->flushing = false;
     memtable_init(&output->memtable, &r->plan->schema);
     struct rowset_writer *writer = &output->writer;
     int err = rowset_writer_init(writer, &r->plan->schema);
@@ -64,27 +84,120 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
     return err;
 }
 
-/* Sorts a bucket's memtable and emits it as one segment. */
-static int flush(struct tablet_router *r, uint32_t bucket)
+/* ---- Flushing ---- */
+
+static int encode_segment(void *data)
 {
-    struct memtable *memtable = &r->outputs[bucket]->memtable;
+    struct tablet_flush *f = data;
     const struct vector *const *columns;
     uint32_t rows;
 
-    if (memtable->rows == 0)
-        return 0;
-    int err = memtable_sort(memtable, r->scratch, &columns, &rows);
+    if (f->scratch == NULL)
+        f->scratch = memtable_scratch_open();
+    if (f->encoder == NULL)
+        f->encoder = block_encoder_open();
+    if (f->scratch == NULL || f->encoder == NULL)
+        return TG_NOMEM;
+    buf_clear(&f->content);
+    int err = memtable_sort(&f->memtable, f->scratch, &columns, &rows);
     if (err != 0)
         return err;
-    struct rowset_writer *writer = &r->outputs[bucket]->writer;
-    uint64_t offset = writer->meta.bytes;
-    buf_clear(&r->content);
-    err = rowset_writer_segment(writer, r->encoder, columns, rows, &r->content);
-    memtable_clear(memtable);
-    if (err != 0)
-        return err == TG_LIMIT ? TG_TOO_LARGE : err;
-    return r->emit(r->ctx, bucket, offset, slice_of(r->content.data, r->content.len));
+    err = rowset_writer_segment(f->writer, f->encoder, columns, rows, &f->content);
+    memtable_clear(&f->memtable);
+    return err == TG_LIMIT ? TG_TOO_LARGE : err;
 }
+
+static void exchange_memtables(struct tablet_router *r, struct tablet_flush *f)
+{
+    struct memtable *memtable = &r->outputs[f->bucket]->memtable;
+    const struct memtable taken = *memtable;
+
+    if (f->memtable.schema == NULL)
+        memtable_init(&f->memtable, taken.schema);
+    r->memory = r->memory - taken.memory + f->memtable.memory;
+    *memtable = f->memtable;
+    f->memtable = taken;
+}
+
+static void start_flush(struct tablet_router *r, struct tablet_flush *f, uint32_t bucket,
+                        struct thread_pool *helpers)
+{
+    struct tablet_output *output = r->outputs[bucket];
+
+    f->bucket = bucket;
+    f->writer = &output->writer;
+    f->offset = output->writer.meta.bytes;
+    f->memory = MAX(f->memory, 2 * output->memtable.memory);
+    output->flushing = true;
+    exchange_memtables(r, f);
+    load_task_start(&f->task, helpers, encode_segment, f);
+}
+
+static int complete_flush(struct tablet_router *r, struct tablet_flush *f)
+{
+    int err = load_task_wait(&f->task);
+
+    r->outputs[f->bucket]->flushing = false;
+    return err != 0 ? err : r->emit(r->ctx, f->bucket, f->offset, buf_slice(&f->content));
+}
+
+static int complete_oldest(struct tablet_router *r)
+{
+    struct tablet_flush *f = &r->flushes[r->first_flush];
+
+    /* Starting over at 0 avoids filling buffers that are not needed. */
+    r->first_flush = --r->flush_count > 0 ? (r->first_flush + 1) % ROUTER_FLUSHES_MAX : 0;
+    return complete_flush(r, f);
+}
+
+/* Empties a bucket's memtable into one segment, which is emitted now or by a later call. */
+static int flush(struct tablet_router *r, uint32_t bucket)
+{
+    const struct tablet_output *output = r->outputs[bucket];
+    const bool on_helper = r->helpers != NULL && output->memtable.memory >= HELPER_BYTES_MIN &&
+                           output->memtable.memory <= r->memory_limit / HELPER_LIMIT_DIVISOR;
+    int err = 0;
+
+    if (output->memtable.rows == 0)
+        return 0;
+    while (err == 0 && (output->flushing || (on_helper && r->flush_count == ROUTER_FLUSHES_MAX)))
+        err = complete_oldest(r);
+    if (err != 0)
+        return err;
+    if (on_helper) {
+        uint32_t next = (r->first_flush + r->flush_count++) % ROUTER_FLUSHES_MAX;
+        start_flush(r, &r->flushes[next], bucket, r->helpers);
+        return 0;
+    }
+    start_flush(r, &r->own, bucket, NULL);
+    exchange_memtables(r, &r->own);
+    return complete_flush(r, &r->own);
+}
+
+int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *helpers)
+{
+    struct tablet_router *r = router;
+    int err = 0;
+
+    if (helpers == NULL && r->helpers != NULL) {
+        while (err == 0 && r->flush_count > 0)
+            err = complete_oldest(r);
+        close_helper_flushes(r);
+    }
+    r->helpers = helpers;
+    return err;
+}
+
+size_t tablet_router_memory(const struct tablet_router *router)
+{
+    size_t bytes = router->memory;
+
+    for (uint32_t i = 0; i < ROUTER_FLUSHES_MAX; i++)
+        bytes += router->flushes[i].memory;
+    return bytes;
+}
+
+/* ---- Routing ---- */
 
 /* Appends rows to a bucket's memtable, flushing whenever it fills up. */
 static int append(struct tablet_router *r, uint32_t bucket, const struct vector *columns,
@@ -219,6 +332,9 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
     struct tablet_router *r = router;
     int err = reserve(r, batch->rows);
 
+    r->memory_limit = memory_limit;
+    while (err == 0 && r->flush_count > 0 && load_task_is_done(&r->flushes[r->first_flush].task))
+        err = complete_oldest(r);
     if (err == 0)
         err = follow_plan(r);
     if (err != 0 || batch->count == 0)
@@ -246,6 +362,8 @@ int tablet_router_finish(struct tablet_router *router)
         r->memory -= r->outputs[b]->memtable.memory;
         memtable_close(&r->outputs[b]->memtable);
     }
+    if (err == 0)
+        err = tablet_router_set_helpers(r, NULL);
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++)
         rowset_writer_finish(&r->outputs[r->touched[i]]->writer);
     return err;

@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes a load's rows to one memtable per tablet and encodes full memtables as rowset segments.
- * When over its memory limit, it flushes the largest memtable early. A bucket, of whichever partition, is an index into the plan's tablets, which may grow between batches. Not thread-safe. */
+ * When over its memory limit, it flushes the largest memtable early. A bucket, of whichever
+ * partition, is an index into the plan's tablets, which may grow between batches.
+ *
+ * One thread uses a router and gets its calls of emit. With helpers, memtables of different tablets
+ * are sorted and encoded in parallel, while new ones fill. */
 #ifndef TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 #define TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 
@@ -9,6 +13,7 @@
 
 #include "common/format/row_converter.h"
 #include "common/proto/msg_txn.h"
+#include "participant/ingest/load_task.h"
 #include "participant/rowset/memtable.h"
 #include "participant/rowset/rowset_writer.h"
 
@@ -18,21 +23,40 @@ typedef int tablet_router_emit(void *ctx, uint32_t bucket, uint64_t offset, stru
 struct tablet_output {
     struct memtable memtable;
     struct rowset_writer writer;
+    bool flushing; /* a task is using the writer */
+};
+
+enum { ROUTER_FLUSHES_MAX = 4 /* running on helpers; enough to keep up with routing */ };
+
+/* Turns a memtable into a segment. The buffers are kept for the next one. */
+struct tablet_flush {
+    struct load_task task;
+    uint32_t bucket;
+    uint64_t offset; /* of the segment in the rowset */
+    struct rowset_writer *writer;
+    struct memtable memtable; /* exchanged with the tablet's */
+    struct memtable_scratch *scratch;
+    struct block_encoder *encoder;
+    struct buf content;
+    size_t memory; /* estimated bytes of all the above */
 };
 
 struct tablet_router {
     const struct msg_txn_begin_reply *plan; /* borrowed */
     tablet_router_emit *emit;
     void *ctx;
-    size_t memory; /* bytes in all memtables */
+    size_t memory; /* bytes in the tablets' memtables */
+    size_t memory_limit; /* of the last batch */
     uint64_t rows; /* added so far */
     uint32_t bucket_count;
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
     uint32_t *touched;              /* buckets with an output, in order of their first row */
     uint32_t touched_count;
-    struct memtable_scratch *scratch;
-    struct block_encoder *encoder;
-    struct buf content;
+    struct thread_pool *helpers;
+    struct tablet_flush own; /* for flushes on the calling thread */
+    struct tablet_flush flushes[ROUTER_FLUSHES_MAX]; /* a ring */
+    uint32_t first_flush;
+    uint32_t flush_count; /* started but not yet emitted */
     uint32_t capacity; /* of hashes, order and buckets, in rows */
     uint64_t *hashes;
     uint32_t *order;
@@ -45,6 +69,12 @@ struct tablet_router {
 int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
                        tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);
+
+/* Sets the pool for later flushes. NULL, the default, also completes those in progress and frees their
+ * memory. Errors as below. */
+int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *helpers);
+/* Bytes in memtables, including those that helpers use. */
+size_t tablet_router_memory(const struct tablet_router *router);
 
 /* Adds the batch's selected rows, then shrinks to memory_limit bytes. partitions[row] is an index into the plan's partitions; NULL means 0. Returns TG_NOMEM,
  * TG_TOO_LARGE (a rowset is full), TG_LIMIT or emit's error on failure. */

@@ -2,7 +2,6 @@
 /* Connects a statement's cursor to the fetches of a coordinator. */
 #include "participant/sql/sql_service.h"
 
-#include <sched.h>
 #include <stdlib.h>
 #include <utlist.h>
 
@@ -220,17 +219,10 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
 
 /* ---- Lifecycle ---- */
 
-static unsigned usable_cpus(void)
-{
-    cpu_set_t cpus;
-
-    return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
-}
-
 int sql_service_open(const struct sql_resources *node, unsigned threads,
                      struct sql_service **service)
 {
-    const struct thread_pool_options helpers = {.threads_max = usable_cpus() - 1};
+    const struct thread_pool_options helpers = {.threads_max = thread_pool_cpus() - 1};
     struct sql_service *s = calloc(1, sizeof *s);
 
     if (s == NULL || sql_cursor_pool_open(threads, WAITING_THREADS_MAX, &s->pool) != 0) {

@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs a function on a helper thread, or in place. */
+#include "participant/ingest/load_task.h"
+
+static void run_on_helper(void *data)
+{
+    struct load_task *task = data;
+    int err = task->run(task->data);
+
+    atomic_store(&task->done, true);
+    completion_signal(&task->completion, err);
+}
+
+void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*run)(void *data),
+                     void *data)
+{
+    *task = (struct load_task){.run = run,
+                               .data = data,
+                               .job = {.run = run_on_helper, .data = task},
+                               .completion = COMPLETION_INIT};
+    task->submitted = helpers != NULL && thread_pool_submit(helpers, &task->job) == 0;
+    if (task->submitted)
+        return;
+    task->err = run(data);
+    atomic_store(&task->done, true);
+}
+
+int load_task_wait(struct load_task *task)
+{
+    return task->submitted ? completion_wait(&task->completion) : task->err;
+}
