@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Measures each stage of a CSV load (copy, split, convert, route with sort and encode) and result
+/* Measures each stage of a load (copy, split, convert, route with sort and encode) and result
  * formatting, on one thread without I/O. Reports thread CPU time in ns per row, taking the fastest
  * round to reduce noise.
  *
- *   bench_stages [MEGABYTES] [ROUNDS] [BUCKETS] */
+ *   bench_stages [MEGABYTES] [ROUNDS] [BUCKETS] [csv|json] */
 #include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "common/format/csv_splitter.h"
 #include "common/format/error_log.h"
+#include "common/format/json_parser.h"
 #include "participant/ingest/tablet_router.h"
 #include "participant/read/result_writer.h"
 
@@ -68,7 +69,8 @@ enum { COLUMNS = sizeof columns / sizeof columns[0] };
 
 static const char *header(void *ctx, const char *name)
 {
-    (void)ctx;
+    if (strcmp(name, "format") == 0)
+        return ctx;
     return strcmp(name, "column_separator") == 0 ? "," : NULL;
 }
 
@@ -78,7 +80,7 @@ static void check(int err, const char *what)
         bench_die("%s: %s", what, tg_err_name(err));
 }
 
-static void open_pipeline(struct pipeline *p, uint32_t buckets)
+static void open_pipeline(struct pipeline *p, uint32_t buckets, char *format)
 {
     struct tg_errmsg msg = {{0}};
 
@@ -104,7 +106,7 @@ static void open_pipeline(struct pipeline *p, uint32_t buckets)
         bench_die("out of memory");
     for (uint32_t i = 0; i < buckets; i++)
         p->plan.tablets[i].tablet = i + 1;
-    check(load_options_parse(header, NULL, "bench", &p->options, &msg), msg.text);
+    check(load_options_parse(header, format, "bench", &p->options, &msg), msg.text);
     check(row_mapping_build(&p->plan.schema, &p->options, 0, &p->mapping, &msg), msg.text);
     error_log_init(&p->log, NULL);
 }
@@ -152,14 +154,18 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
                                 .enclose = -1,
                                 .escape = -1,
                                 .columns = p->mapping.field_count};
-    struct csv_splitter *splitter;
+    struct csv_splitter *splitter = NULL;
+    struct json_parser *json = NULL;
+    struct row_tally tally = {.log = &p->log};
     struct row_converter converter;
     struct tablet_router router;
     struct buf text = BUF_INIT;
     double since = thread_s();
 
-    check(csv_splitter_open(&format, chunk, &splitter), "splitter");
-    check(row_converter_init(&converter, &p->mapping, &p->options, &p->log), "converter");
+    check(p->options.format == LOAD_JSON ? json_parser_open(&p->mapping, &p->options, chunk, &json)
+                                         : csv_splitter_open(&format, chunk, &splitter),
+          "splitter");
+    check(row_converter_init(&converter, &p->mapping, &p->options, &tally), "converter");
     check(tablet_router_init(&router, &p->plan, emit, p), "router");
     for (size_t at = 0; at < body->len;) {
         struct field_rows rows;
@@ -167,16 +173,24 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
         uint8_t *to;
         size_t available;
 
-        check(csv_splitter_buffer(splitter, &to, &available), "buffer");
+        check(json != NULL ? json_parser_buffer(json, &to, &available)
+                           : csv_splitter_buffer(splitter, &to, &available),
+              "buffer");
         size_t n = body->len - at < available ? body->len - at : available;
         memcpy(to, body->data + at, n);
-        csv_splitter_filled(splitter, n);
+        if (json != NULL)
+            json_parser_filled(json, n);
+        else
+            csv_splitter_filled(splitter, n);
         at += n;
         since = lap(&p->seconds[COPY], since);
         do {
-            check(csv_splitter_split(splitter, at == body->len, &rows), "split");
+            check(json != NULL ? json_parser_split(json, at == body->len, &rows)
+                               : csv_splitter_split(splitter, at == body->len, &rows),
+                  "split");
             since = lap(&p->seconds[SPLIT], since);
-            check(row_converter_run(&converter, &rows, &batch), "convert");
+            check(row_converter_convert(&converter, &rows), "convert");
+            check(row_converter_finish(&converter, &rows, &batch), "convert");
             since = lap(&p->seconds[CONVERT], since);
             write_text(&batch, RESULT_CSV, &text, &p->csv_seconds);
             write_text(&batch, RESULT_JSON, &text, &p->json_seconds);
@@ -191,6 +205,7 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
     tablet_router_close(&router);
     row_converter_close(&converter);
     csv_splitter_close(splitter);
+    json_parser_close(json);
     buf_close(&text);
 }
 
@@ -208,9 +223,9 @@ int main(int argc, char **argv)
     size_t bytes = (argc > 1 ? strtoull(argv[1], NULL, 10) : 50) * 1000000;
     unsigned rounds = argc > 2 ? (unsigned)strtoul(argv[2], NULL, 10) : 5;
     uint32_t buckets = argc > 3 ? (uint32_t)strtoul(argv[3], NULL, 10) : 4;
+    open_pipeline(&pipeline, buckets, argc > 4 ? argv[4] : NULL);
     for (; body.len < bytes; made += 10000)
-        bench_rows(made, 10000, &body);
-    open_pipeline(&pipeline, buckets);
+        (pipeline.options.format == LOAD_JSON ? bench_rows_json : bench_rows)(made, 10000, &body);
     for (unsigned round = 0; round < rounds; round++) {
         memset(pipeline.seconds, 0, sizeof pipeline.seconds);
         pipeline.csv_seconds = pipeline.json_seconds = 0;

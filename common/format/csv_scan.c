@@ -151,45 +151,74 @@ static inline uint64_t prefix_xor(uint64_t bits)
 
 /* Each quote toggles "inside". This is correct if every opening quote starts a field or directly
  * follows a closing quote (a doubled quote). */
+struct quoting {
+    uint64_t inside_before;   /* all ones while inside */
+    uint64_t may_open_before; /* the byte before this lane ended a field or closed a quote */
+    uint64_t misplaced;
+};
+
+/* Returns those of a lane's separators that are not inside quotes. */
+ALWAYS_INLINE uint64_t unquoted(struct quoting *q, uint64_t quotes, uint64_t separators)
+{
+    uint64_t inside = prefix_xor(quotes) ^ q->inside_before;
+    uint64_t may_open = (separators | quotes) & ~inside;
+
+    q->misplaced |= (quotes & inside) & ~(may_open << 1 | q->may_open_before);
+    q->inside_before = 0 - (inside >> 63);
+    q->may_open_before = may_open >> 63;
+    return separators & ~inside;
+}
+
 ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uint8_t column,
                                uint8_t line, uint8_t enclose, uint32_t *ends, uint32_t capacity,
                                struct csv_found *found)
 {
+    struct quoting quoting = {.may_open_before = 1};
     uint32_t count = 0;
     uint32_t lines = 0;
     uint64_t high = 0;
     uint64_t seen = 0;
-    uint64_t misplaced = 0;
-    uint64_t inside_before = 0;   /* all ones while inside */
-    uint64_t may_open_before = 1; /* the byte before this lane ended a field or closed a quote */
     size_t at = from;
 
     for (; at < len && count + 64 <= capacity; at += 64) {
         struct lane lane = lane_load(text + at);
         uint64_t valid = low_bits(len - at);
         uint64_t quotes = lane_equal(&lane, enclose) & valid;
-        uint64_t inside = prefix_xor(quotes) ^ inside_before;
-        uint64_t lines_here = lane_equal(&lane, line) & valid & ~inside;
-        uint64_t mask = (lane_equal(&lane, column) & valid & ~inside) | lines_here;
-        uint64_t closing = quotes & ~inside;
-        uint64_t may_open = mask | closing;
+        uint64_t delimiters = lane_equal(&lane, line);
+        uint64_t mask =
+            unquoted(&quoting, quotes, (lane_equal(&lane, column) | delimiters) & valid);
 
         high |= lane_high(&lane);
         seen |= quotes;
-        misplaced |= (quotes & inside) & ~(may_open << 1 | may_open_before);
-        inside_before = 0 - (inside >> 63);
-        may_open_before = may_open >> 63;
         uint32_t here = (uint32_t)__builtin_popcountll(mask);
         write_positions(mask, (uint32_t)at, here, ends + count);
         count += here;
-        lines += (uint32_t)__builtin_popcountll(lines_here);
+        lines += (uint32_t)__builtin_popcountll(mask & delimiters);
     }
     found->count = count;
     found->lines = lines;
     found->scanned = at < len ? at : len;
     found->high = high != 0;
     found->quotes = seen != 0;
-    found->irregular = misplaced != 0;
+    found->irregular = quoting.misplaced != 0;
+}
+
+size_t csv_scan_last_line(const uint8_t *text, size_t from, size_t len, uint8_t column,
+                          uint8_t line, uint8_t enclose)
+{
+    struct quoting quoting = {.may_open_before = 1};
+    size_t last = 0;
+
+    for (size_t at = from; at < len; at += 64) {
+        struct lane lane = lane_load(text + at);
+        uint64_t valid = low_bits(len - at);
+        uint64_t delimiters = lane_equal(&lane, line);
+        uint64_t lines = delimiters & unquoted(&quoting, lane_equal(&lane, enclose) & valid,
+                                               (lane_equal(&lane, column) | delimiters) & valid);
+
+        last = lines != 0 ? at + 64 - (size_t)__builtin_clzll(lines) : last;
+    }
+    return quoting.misplaced == 0 ? last : 0;
 }
 
 typedef void plain_function(const uint8_t *, size_t, size_t, uint8_t, uint8_t, uint32_t *, uint32_t,

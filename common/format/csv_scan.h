@@ -34,6 +34,11 @@ void csv_scan_quoted(const uint8_t *text, size_t from, size_t len, uint8_t colum
                      uint8_t enclose, uint32_t *begins, uint32_t *ends, uint32_t capacity,
                      struct csv_found *found);
 
+/* The offset after the last line delimiter that is not quoted; 0 if there is none, or if the quoting
+ * is irregular. */
+size_t csv_scan_last_line(const uint8_t *text, size_t from, size_t len, uint8_t column,
+                          uint8_t line, uint8_t enclose);
+
 /* Lists the positions, overlapping ones included, where the first two bytes of `pattern` match and
  * all of it fits within len. Returns their count; *scanned is as in csv_found. */
 uint32_t csv_scan_candidates(const uint8_t *text, size_t from, size_t len, const uint8_t *pattern,

@@ -33,6 +33,7 @@ struct csv_splitter {
     size_t capacity; /* of the text area */
     size_t len;
     size_t from;         /* start of the first unconsumed row */
+    size_t cut;          /* start of the text that was handed over, or 0 */
     size_t message_left; /* see frame_next */
     bool may_rewrite;
     bool at_start;    /* the signature has not been checked yet */
@@ -618,6 +619,46 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
         return TG_NOMEM;
     if (s->broken)
         s->from = s->len;
+    TG_CHECK(s->cut == 0 || s->from == s->cut || !done || s->broken);
     export_batch(s, done || s->broken, rows);
+    return 0;
+}
+
+/* ---- splitting in parallel ---- */
+
+bool csv_splitter_find_cut(struct csv_splitter *splitter)
+{
+    struct csv_splitter *s = splitter;
+    const struct csv_format *f = &s->format;
+    size_t cut = 0;
+
+    TG_CHECK(s->from == 0);
+    memset(s->data + s->len, 0, CSV_SCAN_PADDING);
+    if (f->framed || s->at_start || s->skip_lines > 0 || f->last_optional || s->wide_header ||
+        s->skipping || s->len >= CSV_ROW_BYTES_MAX || has_escaped_syntax(s))
+        return false;
+    if (f->enclose < 0 || memchr(s->data, f->enclose, s->len) == NULL)
+        cut = load_separator_find_last(&f->line, unread(s));
+    else if (!is_wide(f))
+        cut = csv_scan_last_line(s->data, 0, s->len, f->column.bytes[0], f->line.bytes[0],
+                                 (uint8_t)f->enclose);
+    /* csv_row_split leaves a row alone if a longer separator might continue after it. */
+    s->cut = s->len - cut >= f->column.len - 1 ? cut : 0;
+    return s->cut > 0;
+}
+
+int csv_splitter_hand_over(const struct csv_splitter *splitter, struct csv_splitter *next)
+{
+    const struct csv_splitter *s = splitter;
+
+    next->from = next->len = next->cut = 0;
+    while (next->capacity < s->capacity)
+        if (grow(next) != 0)
+            return TG_NOMEM;
+    next->format = s->format;
+    next->at_start = false;
+    next->skip_lines = 0;
+    next->len = s->len - s->cut;
+    memcpy(next->data, s->data + s->cut, next->len);
     return 0;
 }

@@ -38,4 +38,11 @@ void csv_splitter_filled(struct csv_splitter *splitter, size_t n);
  * input follows. Returns 0 or TG_NOMEM. */
 int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_rows *rows);
 
+/* Two splitters of one format can split consecutive parts of a body in parallel. Before a split that is
+ * not final, find_cut returns whether it can tell where the complete rows end. If so, hand_over must
+ * follow. It replaces the buffer of `next` with the rest, and further input belongs there. It returns 0
+ * or TG_NOMEM. */
+bool csv_splitter_find_cut(struct csv_splitter *splitter);
+int csv_splitter_hand_over(const struct csv_splitter *splitter, struct csv_splitter *next);
+
 #endif

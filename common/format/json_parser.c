@@ -25,6 +25,7 @@ struct json_parser {
     size_t capacity;
     size_t len;
     size_t from;
+    size_t cut;          /* start of the text that was handed over, or 0 */
     size_t message_left; /* see frame_next */
     bool at_start;
     bool broken;
@@ -522,5 +523,57 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
     json_rows_export(p->rows, rows);
     rows->done = !p->in_array && !json_rows_full(p->rows);
     rows->broken = p->broken;
+    TG_CHECK(p->cut == 0 || p->from == p->cut || !rows->done || p->broken);
+    return 0;
+}
+
+/* ---- splitting in parallel ---- */
+
+/* Whether no document can continue past the line that ends at `cut`. */
+static bool ends_documents(const struct json_parser *p, size_t cut)
+{
+    const struct load_separator *delimiter = &p->options->line_delimiter;
+    const struct slice text = trim(slice_of(p->data, p->len));
+    size_t len;
+
+    if (delimiter->len > 1 || text.len == 0 || p->base + cut < p->searched)
+        return false;
+    /* find_document_end stops before the last line, if that looks like the start of a row. */
+    const size_t begin = load_separator_find_last(delimiter, text);
+    const struct slice before = trim(slice_of(text.data, begin));
+    const struct slice last = trim(slice_of(text.data + begin, text.len - begin));
+    if (before.len == 0 || before.data[before.len - 1] != '}' || last.data[0] != '{')
+        return false;
+    return last.data >= p->data + cut || find_document_end(last, &len) == 0;
+}
+
+bool json_parser_find_cut(struct json_parser *parser)
+{
+    struct json_parser *p = parser;
+
+    TG_CHECK(p->from == 0);
+    if (p->mode != BY_LINE || p->at_start || p->skipping || p->len >= JSON_ROW_BYTES_MAX)
+        return false;
+    size_t cut = load_separator_find_last(&p->options->line_delimiter, slice_of(p->data, p->len));
+    p->cut = !p->options->multi_line || ends_documents(p, cut) ? cut : 0;
+    return p->cut > 0;
+}
+
+int json_parser_hand_over(const struct json_parser *parser, struct json_parser *next)
+{
+    const struct json_parser *p = parser;
+
+    if (next->capacity < p->capacity) {
+        uint8_t *data = realloc(next->data, p->capacity + PADDING);
+        if (data == NULL)
+            return TG_NOMEM;
+        next->data = data;
+        next->capacity = p->capacity;
+    }
+    next->at_start = false;
+    next->base = p->base + p->cut;
+    next->from = next->cut = 0;
+    next->len = p->len - p->cut;
+    memcpy(next->data, p->data + p->cut, next->len);
     return 0;
 }

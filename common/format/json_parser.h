@@ -36,5 +36,8 @@ size_t json_parser_memory(const struct json_parser *parser);
 void json_parser_filled(struct json_parser *parser, size_t n);
 /* See csv_splitter_split. */
 int json_parser_split(struct json_parser *parser, bool final, struct field_rows *rows);
+/* See csv_splitter_find_cut. Only lines can be split in parallel. */
+bool json_parser_find_cut(struct json_parser *parser);
+int json_parser_hand_over(const struct json_parser *parser, struct json_parser *next);
 
 #endif

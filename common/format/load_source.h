@@ -24,6 +24,9 @@ struct load_source {
      * TG_TOO_LARGE or TG_NOMEM, and sets `msg`. */
     int (*read)(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
                 size_t *n, struct tg_errmsg *msg);
+    /* Whether a chunk of input, or its end, can be read without waiting for the sender. If not, the
+     * load first finishes what it has. NULL means yes. */
+    bool (*is_ahead)(struct load_source *source);
     /* Called when the load is ready for the body. May be NULL. */
     void (*accept)(struct load_source *source);
     /* If set, it is called instead of `read`. It fills in a zeroed *file, which is valid until the next

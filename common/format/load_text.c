@@ -89,6 +89,20 @@ int load_text_separator(const char *value, struct load_separator *separator, str
     return err;
 }
 
+size_t load_separator_find_last(const struct load_separator *separator, struct slice text)
+{
+    const uint8_t first = separator->bytes[0];
+
+    if (text.len < separator->len ||
+        memchr(separator->bytes + 1, first, separator->len - 1) != NULL)
+        return 0;
+    for (const uint8_t *at = text.data + text.len - separator->len + 1;
+         (at = memrchr(text.data, first, (size_t)(at - text.data))) != NULL;)
+        if (memcmp(at, separator->bytes, separator->len) == 0)
+            return (size_t)(at - text.data) + separator->len;
+    return 0;
+}
+
 void load_text_print_separator(const struct load_separator *separator, struct buf *out)
 {
     for (uint32_t i = 0; i < separator->len; i++) {

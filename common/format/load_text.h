@@ -24,6 +24,10 @@ static inline bool load_separator_has(const struct load_separator *separator, in
     return memchr(separator->bytes, byte, separator->len) != NULL;
 }
 
+/* The offset after the last separator in `text`. 0 if there is none, or if separators could overlap, so
+ * that only a scan from the start could tell. */
+size_t load_separator_find_last(const struct load_separator *separator, struct slice text);
+
 /* Parses "\x0102", "\x01\x02", or text with \t \n \r \\ \' \". Returns 0 or TG_INVALID. The result
  * must be valid UTF-8, or it could match inside a character. */
 int load_text_separator(const char *value, struct load_separator *separator, struct tg_errmsg *msg);

@@ -57,12 +57,12 @@ static int make_constant(const struct row_target *target, const struct time_zone
 }
 
 int row_converter_init(struct row_converter *converter, const struct row_mapping *mapping,
-                       const struct load_options *options, struct error_log *log)
+                       const struct load_options *options, struct row_tally *tally)
 {
     static const struct column_type SIGN = {.kind = TYPE_TINYINT};
     struct row_converter *c = converter;
 
-    *c = (struct row_converter){.mapping = mapping, .options = options, .log = log};
+    *c = (struct row_converter){.mapping = mapping, .options = options, .tally = tally};
     vector_init(&c->sign, SIGN);
     c->columns = calloc(mapping->target_count, sizeof *c->columns);
     c->constants = calloc(mapping->target_count, sizeof *c->constants);
@@ -265,7 +265,7 @@ struct change {
 
 static void note_change(struct row_converter *c, struct change change)
 {
-    if (c->report != NULL)
+    if (c->tally->report != NULL)
         buf_append(&c->changes, &change, sizeof change);
 }
 
@@ -299,7 +299,7 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         if (has_field(c, rows, target->field))
             text = field_text(c, rows, change.row, target->field);
         if (c->dropped[change.row] == DROP_NONE && text.len > 0)
-            conversion_report_add(c->report, target->name, change.kind, text);
+            conversion_report_add(c->tally->report, target->name, change.kind, text);
     }
     buf_clear(&c->changes);
     return err;
@@ -426,7 +426,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
-    uint64_t flags = c->report != NULL && column->width > 0 && !is_exact(target)
+    uint64_t flags = c->tally->report != NULL && column->width > 0 && !is_exact(target)
                          ? convert_noting_rounding(c, rows, index)
                          : convert_field(c, rows, (uint32_t)target->field, is_exact(target),
                                          target->tree, column);
@@ -475,11 +475,12 @@ static int generate_values(struct row_converter *c, uint32_t rows, uint32_t inde
             any = 1;
             continue;
         }
-        c->auto_exhausted = c->auto_next >= c->auto_end;
-        if (c->auto_exhausted)
+        c->tally->auto_exhausted = c->tally->auto_next >= c->tally->auto_end;
+        if (c->tally->auto_exhausted)
             return TG_LIMIT;
-        memcpy(column->fixed + (size_t)r * column->width, &c->auto_next, sizeof c->auto_next);
-        c->auto_next++;
+        memcpy(column->fixed + (size_t)r * column->width, &c->tally->auto_next,
+               sizeof c->tally->auto_next);
+        c->tally->auto_next++;
     }
     column->has_nulls = false;
     return any;
@@ -669,7 +670,7 @@ static void log_row(struct row_converter *c, struct buf *reason, struct slice li
 {
     const char *text = buf_cstr(reason);
     if (text != NULL)
-        error_log_add(c->log, text, line);
+        error_log_add(c->tally->log, text, line);
     buf_clear(reason);
 }
 
@@ -677,11 +678,11 @@ static void log_bad_rows(struct row_converter *c, const struct field_rows *rows,
 {
     struct buf reason = BUF_INIT;
 
-    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->log); i++) {
+    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->tally->log); i++) {
         print_bad(c, rows->columns, &rows->bad[i], &reason);
         log_row(c, &reason, rows->bad[i].line);
     }
-    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->log); r++) {
+    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->tally->log); r++) {
         if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
             continue;
         print_drop(c, rows, r, &reason);
@@ -704,35 +705,42 @@ static void select_rows(struct row_converter *c, uint32_t rows, struct row_batch
     batch->count = count;
 }
 
-int row_converter_run(struct row_converter *converter, const struct field_rows *rows,
-                      struct row_batch *batch)
+int row_converter_convert(struct row_converter *converter, const struct field_rows *rows)
 {
     struct row_converter *c = converter;
-    int any_dropped = 0;
-    const uint64_t unselected_before = c->unselected;
-    int err = reserve_rows(c, rows->rows);
 
-    if (err == 0 && rows->rows > 0 && c->mapping->program != NULL)
+    c->any_dropped = false;
+    c->unselected = 0;
+    if (rows->rows == 0)
+        return 0;
+    int err = reserve_rows(c, rows->rows);
+    if (err == 0 && c->mapping->program != NULL)
         err = feed_program(c, rows);
     /* The delete sign is stored last but converted first: the checks of other columns need it. */
     const uint32_t count = c->mapping->target_count;
     const uint32_t first = c->mapping->unique ? count - 1 : 0;
-    for (uint32_t i = 0; err >= 0 && rows->rows > 0 && i < count; i++) {
+    for (uint32_t i = 0; err >= 0 && i < count; i++) {
         err = convert_target(c, rows, (first + i) % count);
-        any_dropped |= err > 0;
+        c->any_dropped |= err > 0;
     }
-    if (err >= 0 && rows->rows > 0 && c->mapping->where != NULL) {
+    if (err >= 0 && c->mapping->where != NULL) {
         err = apply_where(c, rows->rows);
-        any_dropped |= err > 0;
+        c->any_dropped |= err > 0;
     }
-    if (err >= 0 && rows->rows > 0 && has_field(c, rows, c->mapping->sign_field)) {
+    if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {
         err = check_sign(c, rows);
-        any_dropped |= err > 0;
+        c->any_dropped |= err > 0;
     }
-    if (err >= 0) {
-        err = finish_rows(c, rows->rows);
-        any_dropped |= err > 0;
-    }
+    return err < 0 ? err : 0;
+}
+
+int row_converter_finish(struct row_converter *converter, const struct field_rows *rows,
+                         struct row_batch *batch)
+{
+    struct row_converter *c = converter;
+    int err = finish_rows(c, rows->rows);
+    const bool any_dropped = c->any_dropped || err > 0;
+
     if (err < 0 || (err = report_changes(c, rows)) != 0)
         return err;
     *batch = (struct row_batch){.columns = c->columns,
@@ -743,8 +751,8 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
         log_bad_rows(c, rows, any_dropped);
     if (any_dropped)
         select_rows(c, rows->rows, batch);
-    c->total += (uint64_t)rows->rows + rows->bad_count;
-    c->filtered += (uint64_t)rows->bad_count + (rows->rows - batch->count) -
-                   (c->unselected - unselected_before);
+    c->tally->total += (uint64_t)rows->rows + rows->bad_count;
+    c->tally->filtered += (uint64_t)rows->bad_count + (rows->rows - batch->count) - c->unselected;
+    c->tally->unselected += c->unselected;
     return 0;
 }

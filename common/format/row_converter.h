@@ -21,20 +21,26 @@ struct row_batch {
     uint32_t count;           /* number of rows to load */
 };
 
+/* What depends on the order of a load's batches. All of its converters share one. */
+struct row_tally {
+    struct error_log *log;
+    struct conversion_report *report; /* may be NULL */
+    uint64_t total;                   /* rows seen */
+    uint64_t filtered;                /* rows rejected */
+    uint64_t unselected;              /* rows left out by `where` */
+    uint64_t auto_next; /* the AUTO_INCREMENT values that remain: [auto_next, auto_end) */
+    uint64_t auto_end;
+    bool auto_exhausted; /* the reason for a TG_LIMIT */
+};
+
 struct row_converter {
     const struct row_mapping *mapping;
     const struct load_options *options;
-    struct error_log *log;
-    uint64_t total;       /* rows seen */
-    uint64_t filtered;    /* rows rejected */
-    uint64_t unselected;  /* rows left out by `where` */
+    struct row_tally *tally;
+    bool any_dropped;     /* in this batch */
+    uint32_t unselected;  /* likewise */
     struct vector *texts; /* per field, for expressions; NULL without any */
-    /* The AUTO_INCREMENT values that remain, [auto_next, auto_end). The caller sets them after init. */
-    uint64_t auto_next;
-    uint64_t auto_end;
-    bool auto_exhausted;              /* the reason for a TG_LIMIT */
-    struct conversion_report *report; /* the caller may set it after init */
-    struct buf changes;               /* of this batch, until it is known which rows are kept */
+    struct buf changes;   /* of this batch, until it is known which rows are kept */
     struct path_row path; /* the caller sets it for each file, if the mapping has path fields */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
@@ -50,12 +56,15 @@ struct row_converter {
 /* All arguments must outlive the converter. Returns 0, TG_NOMEM, or TG_INVALID for a default that
  * does not parse. */
 int row_converter_init(struct row_converter *converter, const struct row_mapping *mapping,
-                       const struct load_options *options, struct error_log *log);
+                       const struct load_options *options, struct row_tally *tally);
 void row_converter_close(struct row_converter *converter);
 
-/* *batch is valid until the next call. Returns 0, TG_NOMEM, TG_LIMIT or the error of
+/* A batch takes two steps. The first leaves the tally unchanged, so converters that do not share
+ * mapping->program can take it in parallel. Both return 0, TG_NOMEM, TG_LIMIT or the error of
  * mapping->program. */
-int row_converter_run(struct row_converter *converter, const struct field_rows *rows,
-                      struct row_batch *batch);
+int row_converter_convert(struct row_converter *converter, const struct field_rows *rows);
+/* Must be called in input order. *batch is valid until the next conversion. */
+int row_converter_finish(struct row_converter *converter, const struct field_rows *rows,
+                         struct row_batch *batch);
 
 #endif

@@ -239,6 +239,14 @@ static int read_source(struct load_source *source, uint8_t *out, size_t cap, uin
     return err;
 }
 
+/* Worker thread. */
+static bool source_is_ahead(struct load_source *source)
+{
+    struct upload *upload = source->ctx;
+
+    return body_queue_has_chunk(&upload->queue);
+}
+
 static void interrupt_source(void *data)
 {
     struct upload *upload = data;
@@ -340,7 +348,8 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
     upload->exchange = exchange;
     upload->needs_body =
         http_query_bool(&(struct http_query){.text = http->query}, "require_body", false);
-    upload->source = (struct load_source){.read = read_source, .ctx = upload};
+    upload->source =
+        (struct load_source){.read = read_source, .is_ahead = source_is_ahead, .ctx = upload};
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
     body_queue_init(&upload->queue, api->options.clock, request.size_hint, post_resume, upload);

@@ -165,3 +165,16 @@ int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t
         q->on_resume(q->ctx);
     return err;
 }
+
+bool body_queue_has_chunk(struct body_queue *queue)
+{
+    struct body_queue *q = queue;
+    size_t queued = 0;
+
+    pthread_mutex_lock(&q->lock);
+    for (uint32_t i = 0; i < q->count; i++)
+        queued += q->lens[(q->first + i) % BODY_CHUNKS_MAX];
+    bool has = q->ended || queued - q->at >= q->chunk_bytes;
+    pthread_mutex_unlock(&q->lock);
+    return has;
+}

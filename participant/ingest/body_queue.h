@@ -54,5 +54,7 @@ void body_queue_stop(struct body_queue *queue);
 /* Consumer side; same contract as load_source.read. */
 int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t deadline_ms,
                     size_t *n, struct tg_errmsg *msg);
+/* Whether reading a whole chunk would not block. */
+bool body_queue_has_chunk(struct body_queue *queue);
 
 #endif

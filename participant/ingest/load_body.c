@@ -6,82 +6,11 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
-#include "common/format/arrow_rows.h"
-#include "common/format/csv_splitter.h"
 #include "common/format/decompressor.h"
-#include "common/format/json_parser.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 
 enum { LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */ };
-enum { CHUNK_SLACK = 64 /* lets a small body reach end of input within its first chunk */ };
-
-/* Exactly one of the parsers is set. */
-struct reader {
-    struct csv_splitter *csv;
-    struct json_parser *json;
-    struct arrow_rows *arrow;
-    uint64_t bytes; /* input so far, after decompression */
-};
-
-static int reader_open(struct load_run *run, const struct load_file *file, struct reader *reader)
-{
-    const struct load_options *o = run->options;
-    size_t chunk = run->context->chunk_bytes;
-    uint64_t hint = file->size_hint;
-
-    *reader = (struct reader){0};
-    if (chunk == 0)
-        chunk = o->format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES;
-    if (hint > 0 && hint + CHUNK_SLACK < chunk && file->compression == LOAD_PLAIN)
-        chunk = (size_t)hint + CHUNK_SLACK;
-    if (o->format == LOAD_JSON)
-        return json_parser_open(&run->mapping, o, chunk, &reader->json);
-    if (o->format == LOAD_ARROW)
-        return arrow_rows_open(&run->mapping, o, chunk, run->context->body_bytes_max,
-                               &reader->arrow);
-    struct csv_format format = row_mapping_csv_format(&run->mapping, o);
-    return csv_splitter_open(&format, chunk, &reader->csv);
-}
-
-static void reader_close(struct reader *reader)
-{
-    csv_splitter_close(reader->csv);
-    json_parser_close(reader->json);
-    arrow_rows_close(reader->arrow);
-}
-
-static int reader_buffer(struct reader *reader, uint8_t **at, size_t *len)
-{
-    return reader->csv != NULL     ? csv_splitter_buffer(reader->csv, at, len)
-           : reader->arrow != NULL ? arrow_rows_buffer(reader->arrow, at, len)
-                                   : json_parser_buffer(reader->json, at, len);
-}
-
-static size_t reader_memory(const struct reader *reader)
-{
-    return reader->csv != NULL     ? csv_splitter_memory(reader->csv)
-           : reader->arrow != NULL ? arrow_rows_memory(reader->arrow)
-                                   : json_parser_memory(reader->json);
-}
-
-static void reader_filled(struct reader *reader, size_t n)
-{
-    reader->bytes += n;
-    if (reader->csv != NULL)
-        csv_splitter_filled(reader->csv, n);
-    else if (reader->arrow != NULL)
-        arrow_rows_filled(reader->arrow, n);
-    else
-        json_parser_filled(reader->json, n);
-}
-
-static int reader_split(struct reader *reader, bool final, struct field_rows *rows)
-{
-    return reader->csv != NULL     ? csv_splitter_split(reader->csv, final, rows)
-           : reader->arrow != NULL ? arrow_rows_split(reader->arrow, final, rows)
-                                   : json_parser_split(reader->json, final, rows);
-}
 
 int load_run_check(struct load_run *run, struct tg_errmsg *msg)
 {
@@ -116,14 +45,12 @@ int load_run_no_memory(struct load_run *run, size_t want)
 
 static int internal_error(struct load_run *run, int err)
 {
-    if (run->converter.auto_exhausted)
+    if (run->tally.auto_exhausted)
         return tg_fail(&run->msg, err,
                        "[INTERNAL_ERROR]the load has used all %" PRIu64
                        " AUTO_INCREMENT values available to it; split the load, or use a table "
                        "with a lower first value",
                        run->plan.auto_end - run->plan.auto_first);
-    if (run->mapping.program != NULL && expr_program_error(run->mapping.program, &run->msg) != 0)
-        return tg_wrap(&run->msg, err, "[INTERNAL_ERROR]could not evaluate expressions");
     return tg_fail(
         &run->msg, err, "[INTERNAL_ERROR]%s",
         err == TG_TOO_LARGE
@@ -138,17 +65,6 @@ static size_t queue_memory(const struct load_run *run)
     return (size_t)(run->source->received < max ? run->source->received : max);
 }
 
-/* Normalized nested values can be far larger than their input: {} becomes every field of a STRUCT. */
-static size_t nested_memory(const struct load_run *run)
-{
-    size_t bytes = 0;
-
-    for (uint32_t i = 0; i < run->mapping.target_count; i++)
-        if (type_is_nested(run->mapping.targets[i].type))
-            bytes += vector_memory(&run->converter.columns[i]);
-    return bytes;
-}
-
 /* Helpers cost memory, so they are used only while the node has plenty. */
 static struct thread_pool *available_helpers(const struct load_run *run)
 {
@@ -158,12 +74,11 @@ static struct thread_pool *available_helpers(const struct load_run *run)
 }
 
 /* Updates the load's memory charge, flushing its memtables if the node is over the limit. */
-static int charge_memory(struct load_run *run, const struct reader *reader)
+static int charge_memory(struct load_run *run)
 {
     struct load_memory *memory = &run->context->memory;
     struct tablet_router *router = &run->router;
-    size_t other = (reader != NULL ? reader_memory(reader) : 0) + queue_memory(run) +
-                   nested_memory(run) + expr_program_memory(run->mapping.program);
+    size_t other = (run->parser != NULL ? chunk_parser_memory(run->parser) : 0) + queue_memory(run);
     bool fits = load_memory_change(memory, &run->held, other + tablet_router_memory(router));
 
     run->msg.text[0] = 0;
@@ -192,43 +107,37 @@ int load_check_size(const struct load_context *context, const struct load_option
                    json ? context->json_body_bytes_max : context->body_bytes_max);
 }
 
-/* Fills the parser's buffer. Sets *final at end of input. */
-static int fill(struct load_run *run, struct load_source *source, struct reader *reader,
-                bool *final)
+/* Fills the parser's buffer and adds to *bytes. Sets *final at end of input. */
+static int fill(struct load_run *run, struct load_source *source, uint8_t *at, size_t space,
+                uint64_t *bytes, bool *final)
 {
-    uint8_t *at;
-    size_t space;
     uint64_t began = clock_monotonic_ms(run->context->clock);
-    int err = reader_buffer(reader, &at, &space);
+    int err = 0;
 
-    if (err != 0)
-        return internal_error(run, err);
-    err = charge_memory(run, reader);
-    if (err != 0)
-        return err;
     while (space > 0 && !*final) {
         size_t n;
         err = source->read(source, at, space, run->deadline_ms, &n, &run->msg);
         if (err != 0)
             break;
         *final = n == 0;
-        reader_filled(reader, n);
+        *bytes += n;
+        chunk_parser_filled(run->parser, n);
         FAILPOINT("recv.mid_body");
         at += n;
         space -= n;
     }
     run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
-    uint64_t bytes = reader->bytes > source->received ? reader->bytes : source->received;
     if (err != 0 || run->request->system)
         return err;
-    return load_check_size(run->context, run->options, bytes, &run->msg);
+    return load_check_size(run->context, run->options,
+                           *bytes > source->received ? *bytes : source->received, &run->msg);
 }
 
 /* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */
 static int check_quality(struct load_run *run, bool at_end)
 {
-    uint64_t total = run->converter.total - run->converter.unselected;
-    uint64_t filtered = run->converter.filtered;
+    uint64_t total = run->tally.total - run->tally.unselected;
+    uint64_t filtered = run->tally.filtered;
     double ratio = run->options->max_filter_ratio;
 
     if (!at_end) {
@@ -260,7 +169,7 @@ static int route(struct load_run *run, const struct field_rows *rows, struct row
     uint32_t converted = batch->count;
     int err = partitioner_run(&run->partitioner, batch, rows->lines, &run->msg);
 
-    run->converter.filtered += converted - batch->count;
+    run->tally.filtered += converted - batch->count;
     if (err == 0)
         err = replicator_follow_plan(run->replicator);
     if (err == 0)
@@ -274,58 +183,93 @@ static int route(struct load_run *run, const struct field_rows *rows, struct row
     return err;
 }
 
-/* Converts and routes all complete rows in the parser's buffer. */
-static int process_rows(struct load_run *run, struct reader *reader, bool final)
+static int consume(void *ctx, const struct field_rows *rows, struct row_batch *batch)
 {
-    struct field_rows rows;
-    struct row_batch batch;
-    int err;
+    struct load_run *run = ctx;
+    int err = route(run, rows, batch);
 
-    do {
-        run->msg.text[0] = 0; /* to detect whether a callee set a message */
-        err = reader_split(reader, final, &rows);
+    if (err == 0 && rows->broken)
+        return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
+                       rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
+    if (err == 0)
+        err = charge_memory(run);
+    if (err == 0)
+        err = check_quality(run, false);
+    return err != 0 ? err : check_worker(run, &run->msg);
+}
+
+/* An error in the rows before a failed read is the one to report, however far the read was ahead. */
+static int fail_read(struct load_run *run, int read_err)
+{
+    const struct tg_errmsg reason = run->msg;
+
+    run->msg.text[0] = 0;
+    int err = chunk_parser_drain(run->parser);
+    if (err != 0)
+        return err;
+    run->msg = reason;
+    return read_err;
+}
+
+static int read_chunks(struct load_run *run, struct load_source *body, struct load_source *text)
+{
+    uint64_t bytes = 0;
+    bool final = false;
+    int err = 0;
+
+    while (err == 0 && !final) {
+        uint8_t *at;
+        size_t space;
+
+        err = chunk_parser_buffer(run->parser, &at, &space);
         if (err == 0)
-            err = row_converter_run(&run->converter, &rows, &batch);
-        if (err == 0)
-            err = route(run, &rows, &batch);
+            err = charge_memory(run);
         if (err != 0)
-            return run->msg.text[0] != 0 ? err : internal_error(run, err);
-        if (rows.broken)
-            return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
-                           rows.bad_count > 0 ? rows.bad[rows.bad_count - 1].reason : "");
-        err = charge_memory(run, reader);
-        if (err == 0)
-            err = check_quality(run, false);
-        if (err == 0)
-            err = check_worker(run, &run->msg);
-    } while (err == 0 && !rows.done);
+            return err;
+        err = fill(run, text, at, space, &bytes, &final);
+        if (err != 0)
+            return fail_read(run, err);
+        run->msg.text[0] = 0;
+        struct thread_pool *helpers = available_helpers(run);
+        bool ahead = !final && (body->is_ahead == NULL || body->is_ahead(body));
+        err = chunk_parser_parse(run->parser, ahead ? helpers : NULL, final);
+        if (helpers == NULL)
+            chunk_parser_shrink(run->parser);
+    }
     return err;
 }
 
 static int read_file(struct load_run *run, const struct load_file *file)
 {
+    const struct chunk_parser_options options = {
+        .load = run->options,
+        .file = file,
+        .mapping = &run->mapping,
+        .schema = run->table_schema.column_count > 0 ? &run->table_schema : &run->plan.schema,
+        .now_us = run->now_us,
+        .chunk_bytes = run->context->chunk_bytes,
+        .text_bytes_max = run->context->body_bytes_max,
+        .tally = &run->tally,
+        .consume = consume,
+        .ctx = run,
+        .msg = &run->msg};
     struct decompressor *decompressor = NULL;
-    struct reader reader;
-    bool final = false;
-    int err = reader_open(run, file, &reader);
 
+    run->msg.text[0] = 0; /* to detect whether a callee set a message */
+    int err = chunk_parser_open(&options, &run->parser);
     if (err == 0 && file->compression != LOAD_PLAIN)
         err = decompressor_open(file->compression, file->body, run->context->body_bytes_max,
                                 &decompressor);
-    struct load_source *source =
+    struct load_source *text =
         decompressor != NULL ? decompressor_source(decompressor) : file->body;
-    if (err != 0)
-        internal_error(run, err);
-    else if (source->accept != NULL)
-        source->accept(source);
-    while (err == 0 && !final) {
-        err = fill(run, source, &reader, &final);
-        if (err == 0)
-            err = process_rows(run, &reader, final);
-    }
-    reader_close(&reader);
+    if (err == 0 && text->accept != NULL)
+        text->accept(text);
+    if (err == 0)
+        err = read_chunks(run, file->body, text);
+    chunk_parser_close(run->parser);
+    run->parser = NULL;
     decompressor_close(decompressor);
-    return err;
+    return err == 0 || run->msg.text[0] != 0 ? err : internal_error(run, err);
 }
 
 static int read_files(struct load_run *run)
@@ -337,9 +281,6 @@ static int read_files(struct load_run *run)
         run->log.input = file.name;
         if (err == 0 && file.body == NULL)
             return 0;
-        if (err == 0)
-            err = path_row_set(&run->converter.path, &run->options->path_columns, file.path,
-                               &run->msg);
         if (err == 0)
             err = read_file(run, &file);
         if (err != 0)
@@ -392,22 +333,30 @@ static int open_output(struct load_run *run)
     return err != 0 ? err : replicator_open(&options, &run->replicator);
 }
 
+/* The memtables and rowsets take this load's rules from the plan's schema. */
+static int apply_rules(struct load_run *run)
+{
+    struct schema *schema = &run->plan.schema;
+
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        if (schema->columns[i].rule != run->mapping.targets[i].rule &&
+            run->table_schema.column_count == 0 && schema_copy(schema, &run->table_schema) != 0)
+            return TG_NOMEM;
+        schema->columns[i].rule = run->mapping.targets[i].rule;
+    }
+    schema->keeps_added = run->options->partial || schema->key_model == KEY_AGGREGATE;
+    return 0;
+}
+
 static int prepare(struct load_run *run)
 {
-    int err = row_mapping_build(&run->plan.schema, run->options, clock_wall_us(run->context->clock),
-                                &run->mapping, &run->msg);
+    run->now_us = clock_wall_us(run->context->clock);
+    int err =
+        row_mapping_build(&run->plan.schema, run->options, run->now_us, &run->mapping, &run->msg);
 
     if (err != 0)
         return err;
-    /* The memtables and rowsets take this load's rules from its copy of the schema. */
-    for (uint32_t i = 0; i < run->plan.schema.column_count; i++)
-        run->plan.schema.columns[i].rule = run->mapping.targets[i].rule;
-    run->plan.schema.keeps_added =
-        run->options->partial || run->plan.schema.key_model == KEY_AGGREGATE;
-    err = row_converter_init(&run->converter, &run->mapping, run->options, &run->log);
-    run->converter.auto_next = run->plan.auto_first;
-    run->converter.auto_end = run->plan.auto_end;
-    run->converter.report = run->options->report_conversions ? &run->result->conversions : NULL;
+    err = apply_rules(run);
     if (err == 0 && (err = partitioner_open(&run->partitioner, run->options->partitions,
                                             &run->msg)) == TG_INVALID)
         return err;
@@ -440,7 +389,7 @@ static int add_copied(void *data, const struct vector *columns, uint32_t rows)
     int err = tablet_router_add(&run->router, &batch, NULL, memory_share(run));
 
     if (err == 0)
-        err = charge_memory(run, NULL);
+        err = charge_memory(run);
     return err != 0 ? err : check_worker(run, &run->msg);
 }
 
@@ -448,7 +397,6 @@ static int copy_rows(struct load_run *run)
 {
     for (uint32_t i = 0; i < run->plan.schema.column_count; i++)
         run->plan.schema.columns[i].rule = RULE_REPLACE;
-    run->converter.auto_next = run->plan.auto_first;
     run->msg.text[0] = 0;
     int err = run->plan.partitions.count == 1 ? open_output(run) : TG_INVALID;
 
@@ -466,7 +414,7 @@ static int make_report(struct load_run *run, struct msg_load_done *message)
     struct tablet_router *router = &run->router;
 
     message->rows = router->rows;
-    message->auto_used = run->converter.auto_next - run->plan.auto_first;
+    message->auto_used = run->tally.auto_next - run->plan.auto_first;
     message->bytes = run->source->received;
     message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
     if (message->tablets == NULL)
@@ -490,6 +438,11 @@ int load_body_run(struct load_run *run)
 
     TG_CHECK(!loop_is_current_thread(run->context->loop));
     error_log_init(&run->log, run->context->errors);
+    run->tally =
+        (struct row_tally){.log = &run->log,
+                           .report = run->options->report_conversions ? &result->conversions : NULL,
+                           .auto_next = run->plan.auto_first,
+                           .auto_end = run->plan.auto_end};
     int err = run->request->copy != NULL ? copy_rows(run) : write_rows(run);
     if (err == 0)
         err = make_report(run, &run->report);
@@ -497,17 +450,17 @@ int load_body_run(struct load_run *run)
     const char *file = error_log_finish(&run->log);
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", run->log.first);
-    result->total_rows = run->converter.total;
-    result->unselected_rows = run->converter.unselected;
-    result->filtered_rows = run->converter.filtered;
+    result->total_rows = run->tally.total;
+    result->unselected_rows = run->tally.unselected;
+    result->filtered_rows = run->tally.filtered;
     result->bytes = run->source->received;
 
     (void)load_memory_change(&run->context->memory, &run->held, 0);
     replicator_close(run->replicator);
     partitioner_close(&run->partitioner);
     tablet_router_close(&run->router);
-    row_converter_close(&run->converter);
     row_mapping_close(&run->mapping);
+    schema_close(&run->table_schema);
     error_log_close(&run->log);
     return err;
 }

@@ -4,6 +4,7 @@
 #define TG_PARTICIPANT_INGEST_LOAD_RUN_H
 
 #include "common/proto/msg_txn.h"
+#include "participant/ingest/chunk_parser.h"
 #include "participant/ingest/load.h"
 #include "participant/ingest/partitioner.h"
 #include "participant/ingest/replicator.h"
@@ -24,8 +25,11 @@ struct load_run {
     struct msg_txn_begin_reply plan;
     struct msg_load_done report;
     struct error_log log;
+    struct schema table_schema; /* a copy, only if the load changes the rules in plan.schema */
+    uint64_t now_us;            /* for defaults and expressions */
     struct row_mapping mapping;
-    struct row_converter converter;
+    struct row_tally tally;
+    struct chunk_parser *parser; /* of the current file */
     struct partitioner partitioner;
     struct tablet_router router;
     struct replicator *replicator;

@@ -45,19 +45,19 @@ struct tablet_router {
     const struct msg_txn_begin_reply *plan; /* borrowed */
     tablet_router_emit *emit;
     void *ctx;
-    size_t memory; /* bytes in the tablets' memtables */
+    size_t memory;       /* bytes in the tablets' memtables */
     size_t memory_limit; /* of the last batch */
-    uint64_t rows; /* added so far */
+    uint64_t rows;       /* added so far */
     uint32_t bucket_count;
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
     uint32_t *touched;              /* buckets with an output, in order of their first row */
     uint32_t touched_count;
     struct thread_pool *helpers;
-    struct tablet_flush own; /* for flushes on the calling thread */
+    struct tablet_flush own;                         /* for flushes on the calling thread */
     struct tablet_flush flushes[ROUTER_FLUSHES_MAX]; /* a ring */
     uint32_t first_flush;
     uint32_t flush_count; /* started but not yet emitted */
-    uint32_t capacity; /* of hashes, order and buckets, in rows */
+    uint32_t capacity;    /* of hashes, order and buckets, in rows */
     uint64_t *hashes;
     uint32_t *order;
     uint32_t *buckets;

@@ -26,6 +26,8 @@ void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_
     plan->table = 7;
     plan->timeout_ms = 1000000;
     plan->write_all = w->write_all;
+    plan->auto_first = 1;
+    plan->auto_end = UINT32_MAX;
     schema_copy(&w->schema, &plan->schema);
     plan->tablet_count = w->buckets;
     plan->tablets = calloc(w->buckets, sizeof *plan->tablets);
@@ -277,6 +279,8 @@ void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint
             column.default_kind = DEFAULT_TEXT;
             column.default_text = def + 8;
         }
+        if (strstr(one, "AUTO_INCREMENT") != NULL)
+            column.default_kind = DEFAULT_AUTO_INCREMENT;
         TG_CHECK(schema_add_column(&world->schema, &column, NULL) == 0);
     }
     world->schema.key_count = keys;

@@ -14,8 +14,11 @@
 #include "common/base/json.h"
 #include "common/format/csv_splitter.h"
 #include "common/format/json_parser.h"
+#include "participant/ingest/chunk_parser.h"
+#include "participant/ingest/tablet_router.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/tablet/publish.h"
+#include "tests/lib/fake_load_world.h"
 #include "tests/sweep/memory_sweep.h"
 #include "tests/unit/participant/store/store_fixture.h"
 #include "tests/unit/participant/tablet/publish_fixture.h"
@@ -150,6 +153,111 @@ static void test_json_loads(void **unused)
 {
     (void)unused;
     memory_sweep(&(struct memory_sweep){.run = run_json}, "JSON load");
+}
+
+/* ---- the row pipeline with helper threads ---- */
+
+enum { PIPELINE_ROWS = 7000, PIPELINE_CHUNK_BYTES = 64 * 1024 };
+
+struct pipeline {
+    struct msg_txn_begin_reply plan;
+    struct load_options options;
+    struct row_mapping mapping;
+    struct buf body;
+    struct tablet_router router;
+    struct thread_pool *helpers;
+};
+
+static int route_batch(void *ctx, const struct field_rows *rows, struct row_batch *batch)
+{
+    (void)rows;
+    return tablet_router_add(ctx, batch, NULL, SIZE_MAX);
+}
+
+static int discard_segment(void *ctx, uint32_t bucket, uint64_t offset, struct slice content)
+{
+    (void)ctx, (void)bucket, (void)offset, (void)content;
+    return 0;
+}
+
+static int parse_body(struct pipeline *p)
+{
+    struct error_log log = {0};
+    struct tg_errmsg msg;
+    struct row_tally tally = {.log = &log};
+    struct load_file file = {0};
+    struct chunk_parser *parser;
+    int err = chunk_parser_open(&(struct chunk_parser_options){.load = &p->options,
+                                                               .file = &file,
+                                                               .mapping = &p->mapping,
+                                                               .schema = &p->plan.schema,
+                                                               .chunk_bytes = PIPELINE_CHUNK_BYTES,
+                                                               .tally = &tally,
+                                                               .consume = route_batch,
+                                                               .ctx = &p->router,
+                                                               .msg = &msg},
+                                &parser);
+
+    for (size_t at = 0, n; err == 0 && at < p->body.len; at += n) {
+        uint8_t *to;
+
+        if ((err = chunk_parser_buffer(parser, &to, &n)) != 0)
+            break;
+        n = n < p->body.len - at ? n : p->body.len - at;
+        memcpy(to, p->body.data + at, n);
+        chunk_parser_filled(parser, n);
+        err = chunk_parser_parse(parser, p->helpers, at + n == p->body.len);
+    }
+    chunk_parser_close(parser);
+    return err;
+}
+
+static int run_pipeline(void *data)
+{
+    struct pipeline *p = data;
+    uint64_t rows = 0;
+    int err = tablet_router_init(&p->router, &p->plan, discard_segment, NULL);
+
+    if (err == 0)
+        err = thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2},
+                               &p->helpers);
+    if (err == 0)
+        err = tablet_router_set_helpers(&p->router, p->helpers);
+    if (err == 0)
+        err = parse_body(p);
+    if (err == 0)
+        err = tablet_router_finish(&p->router);
+    for (uint32_t i = 0; err == 0 && i < p->router.touched_count; i++)
+        rows += tablet_router_meta(&p->router, p->router.touched[i])->rows;
+    tablet_router_close(&p->router);
+    thread_pool_close(p->helpers);
+    return err == 0 && rows != PIPELINE_ROWS ? TG_CORRUPT : err;
+}
+
+static const char *pipeline_option(void *ctx, const char *name)
+{
+    (void)ctx;
+    return strcmp(name, "where") == 0 ? "k >= 0" : NULL;
+}
+
+static void test_pipeline_with_helpers(void **unused)
+{
+    static struct fake_load_world world;
+    static struct pipeline p;
+    (void)unused;
+    fake_load_world_init(&world, KEY_DUPLICATE, 1, "k INT, v STRING", 2);
+    msg_txn_begin_reply_init(&p.plan);
+    fake_load_world_plan(&world, &p.plan);
+    assert_int_equal(load_options_parse(pipeline_option, NULL, "L", &p.options, NULL), 0);
+    assert_int_equal(row_mapping_build(&p.plan.schema, &p.options, 0, &p.mapping, NULL), 0);
+    for (int i = 0; i < PIPELINE_ROWS; i++)
+        buf_printf(&p.body, "%d\t%70d\n", PIPELINE_ROWS - i, i);
+    memory_sweep(&(struct memory_sweep){.run = run_pipeline, .data = &p}, "row pipeline");
+    buf_close(&p.body);
+    row_mapping_close(&p.mapping);
+    load_options_close(&p.options);
+    msg_txn_begin_reply_close(&p.plan);
+    fake_load_world_close(&world);
 }
 
 /* ---- the store ---- */
@@ -332,6 +440,7 @@ int main(void)
         cmocka_unit_test(test_documents),
         cmocka_unit_test(test_csv),
         cmocka_unit_test(test_json_loads),
+        cmocka_unit_test(test_pipeline_with_helpers),
         cmocka_unit_test(test_store_keeps_acknowledged_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

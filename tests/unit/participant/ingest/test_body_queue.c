@@ -78,6 +78,25 @@ static void test_error_follows_queued_bytes(void **state)
     body_queue_free(&queue);
 }
 
+static void test_has_chunk(void **state)
+{
+    static uint8_t bytes[BODY_CHUNK_BYTES_MIN];
+    struct body_queue queue;
+    size_t n;
+
+    (void)state;
+    body_queue_init(&queue, clock_system(), sizeof bytes, NULL, NULL);
+    assert_false(body_queue_has_chunk(&queue));
+    body_queue_push(&queue, bytes, sizeof bytes);
+    assert_true(body_queue_has_chunk(&queue));
+    assert_int_equal(body_queue_read(&queue, bytes, 2, UINT64_MAX, &n, NULL), 0);
+    body_queue_push(&queue, bytes, 1);
+    assert_false(body_queue_has_chunk(&queue));
+    body_queue_end(&queue);
+    assert_true(body_queue_has_chunk(&queue));
+    body_queue_free(&queue);
+}
+
 static void test_stop_and_deadline(void **state)
 {
     struct body_queue queue;
@@ -126,6 +145,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_order_and_backpressure),
         cmocka_unit_test(test_error_follows_queued_bytes),
+        cmocka_unit_test(test_has_chunk),
         cmocka_unit_test(test_stop_and_deadline),
         cmocka_unit_test(test_push_wakes_reader),
     };

@@ -10,9 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
+#include "common/base/thread_pool.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
 #include "tests/lib/test_dir.h"
@@ -37,6 +39,8 @@ struct fixture {
     int read_err;         /* returned at the end of the body */
     uint64_t ms_per_read; /* each read advances the clock by this much */
     bool stop_in_read;    /* simulate an external abort during a read */
+    uint64_t most_memory; /* the largest charge that a read has seen */
+    bool (*is_ahead)(struct load_source *source);
     char values[16][256]; /* storage for the header values that lookup() returns */
     unsigned value_count;
 };
@@ -108,6 +112,7 @@ static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint6
     size_t left = f->len - f->at;
 
     assert_true(f->accepted);
+    f->most_memory = MAX(f->most_memory, atomic_load(&f->context.memory.used));
     fake_clock_advance_ms(&f->clock, f->ms_per_read);
     if (clock_monotonic_ms(&f->clock.clock) >= deadline_ms)
         return tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]the body did not come in time");
@@ -142,7 +147,8 @@ static void on_done(void *data, const struct load_result *result)
 static enum load_status load(struct fixture *f, const char *headers, const char *body)
 {
     struct load_options options;
-    struct load_source source = {.read = read_body, .accept = accept_body, .ctx = f};
+    struct load_source source = {
+        .read = read_body, .is_ahead = f->is_ahead, .accept = accept_body, .ctx = f};
     struct tg_errmsg msg = {{0}};
 
     fake_load_world_reset(&f->world);
@@ -150,6 +156,7 @@ static enum load_status load(struct fixture *f, const char *headers, const char 
     f->body = body;
     f->len = strlen(body);
     f->at = 0;
+    f->most_memory = 0;
     f->accepted = false;
     int err = load_options_parse(lookup, f, "made-up-label", &options, &msg);
     if (err != 0)
@@ -647,6 +654,254 @@ static void test_prefetch_timeout_and_cancel(void **state)
     teardown(&f);
 }
 
+/* ---- helper threads ---- */
+
+/* Runs a load and prints all that it returns or stores. */
+static void describe_load(struct fixture *f, const char *headers, const char *body, struct buf *out)
+{
+    const struct load_result *r = &f->result;
+    const uint64_t memory = atomic_load(&f->context.memory.used);
+
+    load(f, headers, body);
+    buf_printf(out, "%s: total %lu, loaded %lu, filtered %lu, unselected %lu\n", r->message,
+               r->total_rows, r->loaded_rows, r->filtered_rows, r->unselected_rows);
+    for (uint32_t i = 0; i < r->conversions.entry_count; i++)
+        buf_printf(out, "%s changed %lu times, first from %s\n", r->conversions.entries[i].column,
+                   r->conversions.entries[i].count, r->conversions.entries[i].example);
+    for (uint32_t i = 0; r->status == LOAD_SUCCESS && i < f->world.done.tablet_count; i++) {
+        const struct load_report_tablet *tablet = &f->world.done.tablets[i];
+        buf_printf(out, "tablet %lu: %lu rows, %lu bytes, digest %lx\n", tablet->tablet,
+                   tablet->rows, tablet->bytes, checksum64(&tablet->digest, sizeof tablet->digest));
+    }
+    if (r->error_file[0] != 0)
+        assert_int_equal(error_logs_read(f->errors, r->error_file, out), 0);
+    assert_int_equal(atomic_load(&f->context.memory.used), memory);
+}
+
+/* Checks that helpers change nothing. Returns whether they were used, which shows in the memory. */
+static bool compare_with_helpers(struct fixture *f, const char *headers, const char *body)
+{
+    const struct thread_pool_options options = {.threads_max = 3, .queue_max = 3};
+    struct buf serial = BUF_INIT;
+    struct buf parallel = BUF_INIT;
+
+    describe_load(f, headers, body, &serial);
+    uint64_t serial_memory = f->most_memory;
+    assert_int_equal(thread_pool_open(&options, &f->context.helpers), 0);
+    describe_load(f, headers, body, &parallel);
+    thread_pool_close(f->context.helpers);
+    f->context.helpers = NULL;
+    if (strcmp(buf_cstr(&serial), buf_cstr(&parallel)) != 0)
+        fail_msg("%s, chunks of %zu:\n%s\nbut with helpers:\n%s", headers, f->context.chunk_bytes,
+                 buf_cstr(&serial), buf_cstr(&parallel));
+    buf_close(&serial);
+    buf_close(&parallel);
+    return f->most_memory > serial_memory;
+}
+
+/* Keeps helpers from parsing. */
+static bool is_never_ahead(struct load_source *source)
+{
+    (void)source;
+    return false;
+}
+
+static void test_helpers_encode_the_same_segments(void **state)
+{
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    for (unsigned i = 0; i < 2 * 65536 + 1000; i++) /* keys repeat within and across segments */
+        buf_printf(&body, "%u\t%u\n", i * 7919 % 50000, i);
+    setup(&f, KEY_UNIQUE, 1, "k BIGINT, v BIGINT", 1);
+    f.is_ahead = is_never_ahead;
+    f.context.chunk_bytes = 4096;
+    assert_true(compare_with_helpers(&f, "", buf_cstr(&body)));
+    assert_int_equal(f.result.status, LOAD_SUCCESS);
+    f.read_err = TG_CLOSED; /* while the second segment is being encoded */
+    assert_true(compare_with_helpers(&f, "", buf_cstr(&body)));
+    assert_int_equal(f.result.status, LOAD_FAIL);
+    f.read_err = 0;
+    f.world.buckets = 6; /* more flushes at the end than can run at once */
+    compare_with_helpers(&f, "", buf_cstr(&body));
+    assert_int_equal(f.result.status, LOAD_SUCCESS);
+    buf_close(&body);
+    teardown(&f);
+}
+
+struct parse_case {
+    const char *headers;
+    const char *start;
+    const char *row;        /* a format with the key and a number */
+    const char *damage[10]; /* inserted at random positions */
+};
+
+static void make_body(const struct parse_case *c, struct random_source *random,
+                      uint64_t damage_rate, struct buf *body)
+{
+    size_t kinds = 0;
+    char row[128];
+
+    while (c->damage[kinds] != NULL)
+        kinds++;
+    buf_clear(body);
+    buf_append_str(body, c->start);
+    for (unsigned i = 0; i < 200; i++) {
+        int len = snprintf(row, sizeof row, c->row, (unsigned)random_below(random, 150), i);
+        size_t at = random_below(random, 2) == 0 ? 0 : random_below(random, (uint64_t)len);
+        const char *damage = c->damage[random_below(random, kinds)];
+
+        buf_append(body, row, at);
+        buf_append_str(body, random_below(random, 200) < damage_rate ? damage : "");
+        buf_append_str(body, row + at);
+    }
+    body->len -= random_below(random, 2);
+}
+
+static bool is_mostly_ahead(struct load_source *source)
+{
+    return source->received % 5 != 0;
+}
+
+#define ANY_RATIO "max_filter_ratio: 1; "
+#define LONG_TEXT "................................................................................"
+
+static void test_helpers_parse_the_same_rows(void **state)
+{
+    static const struct parse_case cases[] = {
+        {ANY_RATIO "column_separator: ,; format: csv_with_names; report_conversions: true",
+         "k,v,n,id\n",
+         "%u,text,%u,\\N\n",
+         {"\n", ",", "x", "\r", "\xff", "\xef\xbb\xbf", LONG_TEXT LONG_TEXT}},
+        {"column_separator: ,; strict_mode: true", "", "%u,text,%u,\\N\n", {",", "x"}},
+        {ANY_RATIO "column_separator: ,; enclose: \"; escape: \\; skip_lines: 30",
+         "",
+         "%u,\"a\n\"\",\n\",%u,\n",
+         {"\"", "\"\"", "\\", "\\\n", "\\\\", "\n", ","}},
+        {ANY_RATIO "column_separator: |||; line_delimiter: |~; enclose: '",
+         "",
+         "%u|||a|||%u||||~",
+         {"|", "~", "|~", "'", "|||'a|~b'"}},
+        {ANY_RATIO "column_separator: ,; line_delimiter: ##", "", "%u,a,%u,##", {"#", "##"}},
+        {ANY_RATIO "format: postgres_text",
+         "",
+         "%u\ta\\nb\t%u\t\\N\n",
+         {"\\", "\\.\n", "\\xff", "\t"}},
+        {ANY_RATIO "columns: k, n; hidden_columns: __DORIS_DELETE_SIGN__",
+         "",
+         "%u\t%u\n",
+         {"\t1", "\n"}},
+        {ANY_RATIO "columns: k, x, n = x * 19000000, v = concat('v', x); where: k % 3 > 0",
+         "",
+         "%u\t%u\n",
+         {"x", "\t"}},
+        {ANY_RATIO "columns: k, x, n = x + 1; partial_columns: true", "", "%u\t%u\n", {"x", "\t"}},
+        {ANY_RATIO "format: json; read_json_by_line: true",
+         "",
+         "{\"k\":%u,\"v\":\"a\",\"n\":%u}\n",
+         {"\n", " ", "\"", "{", "\"n\":null,", "\xef\xbb\xbf", LONG_TEXT LONG_TEXT}},
+        {ANY_RATIO "format: json; read_json_by_line: true; strip_outer_array: true",
+         "",
+         "[{\"k\":%u},{\"k\":%u}]\n",
+         {"\n", "{},"}},
+        {ANY_RATIO "format: json",
+         "",
+         "{\"k\":%-4u,\"n\":%-3u}\n",
+         {"\n", "\"", "{\n", "[\n", "}\n", "{\"v\":\n", "{\"v\":[{}\n,\n", "\n  \n"}},
+        {ANY_RATIO "format: json",
+         "",
+         "{\n\"k\":%u,\"x\":[\n{}\n,\n{}\n],\n\"n\":%u\n}\n{\"k\":1}\n",
+         {"\n", "\"", "{", "}"}},
+    };
+    struct random_seeded random;
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    random_seeded_init(&random, 1);
+    setup(&f, KEY_UNIQUE, 1, "k INT, v VARCHAR(8), n INT, id BIGINT NOT NULL AUTO_INCREMENT", 2);
+    f.world.schema.merge_on_write = true;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        unsigned used = 0;
+
+        for (unsigned round = 0; round < 20; round++) {
+            make_body(&cases[i], &random.source, round * round / 4, &body);
+            f.context.chunk_bytes = 40 + random_below(&random.source, 200);
+            f.is_ahead = round % 3 == 1 ? is_mostly_ahead : NULL;
+            f.read_err = round % 7 == 6 ? TG_CLOSED : 0;
+            used += compare_with_helpers(&f, cases[i].headers, buf_cstr(&body));
+            if (round == 0 && f.result.loaded_rows < 50)
+                fail_msg("%s: %s %s", cases[i].headers, f.result.message, f.result.first_error);
+        }
+        /* Only a scan from the start can tell where "###" ends a row. */
+        if (strstr(cases[i].headers, "##") != NULL ? used > 0 : used < 5)
+            fail_msg("%s: helpers were used %u times", cases[i].headers, used);
+    }
+    buf_close(&body);
+    teardown(&f);
+}
+
+/* The load changes the rules in its schema, which the helpers' expressions must not see. */
+static void test_helpers_with_changed_rules(void **state)
+{
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_AGGREGATE, 1, "k INT, v INT", 2);
+    f.world.schema.columns[1].rule = RULE_SUM;
+    for (unsigned i = 0; i < 1000; i++)
+        buf_printf(&body, "%u\t%u\n", i, i);
+    f.context.chunk_bytes = 100;
+    assert_true(compare_with_helpers(&f, "negative: true; where: k > 5", buf_cstr(&body)));
+    check_counts(&f, 1000, 994, 0);
+    buf_close(&body);
+    teardown(&f);
+}
+
+static void test_helpers_are_optional(void **state)
+{
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
+    for (unsigned i = 0; i < 1000; i++)
+        buf_printf(&body, "%u\t%u\n", i, i);
+    f.context.chunk_bytes = body.len / 4;
+    assert_false(compare_with_helpers(&f, "", buf_cstr(&body))); /* too few chunks */
+    f.context.chunk_bytes = 100;
+    assert_true(compare_with_helpers(&f, "", buf_cstr(&body)));
+    f.is_ahead = is_never_ahead;
+    assert_false(compare_with_helpers(&f, "", buf_cstr(&body)));
+    f.is_ahead = NULL;
+    atomic_store(&f.context.memory.used, f.context.memory.limit / 2);
+    assert_false(compare_with_helpers(&f, "", buf_cstr(&body)));
+    assert_int_equal(f.result.status, LOAD_SUCCESS);
+    buf_close(&body);
+    teardown(&f);
+}
+
+static void test_timeout_with_helpers(void **state)
+{
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
+    for (unsigned i = 0; i < 1000; i++)
+        buf_printf(&body, "%u\t%u\n", i, i);
+    assert_int_equal(
+        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 8},
+                         &f.context.helpers),
+        0);
+    f.context.chunk_bytes = 100;
+    f.ms_per_read = 100;
+    assert_int_equal(load(&f, "timeout: 3", buf_cstr(&body)), LOAD_FAIL);
+    assert_non_null(strstr(f.result.message, "[TIMEOUT]"));
+    assert_int_equal(f.world.state, TXN_ABORTED);
+    assert_int_equal(atomic_load(&f.context.memory.used), 0);
+    thread_pool_close(f.context.helpers);
+    buf_close(&body);
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -675,6 +930,11 @@ int main(void)
         cmocka_unit_test(test_outcomes),
         cmocka_unit_test(test_publish_polling),
         cmocka_unit_test(test_prefetch_timeout_and_cancel),
+        cmocka_unit_test(test_helpers_encode_the_same_segments),
+        cmocka_unit_test(test_helpers_parse_the_same_rows),
+        cmocka_unit_test(test_helpers_with_changed_rules),
+        cmocka_unit_test(test_helpers_are_optional),
+        cmocka_unit_test(test_timeout_with_helpers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,283 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each chunk in progress has a lane: a reader and a converter of its own. The current lane receives
+ * input. Before a helper gets it, its incomplete last row is handed over to an idle lane, which becomes
+ * current. A helper parses the first batch of a chunk, which is usually all of it. */
+#include "participant/ingest/chunk_parser.h"
+
+#include <stdlib.h>
+
+#include <utlist.h>
+
+#include "common/format/arrow_rows.h"
+#include "common/format/csv_splitter.h"
+#include "common/format/json_parser.h"
+#include "participant/ingest/load_task.h"
+
+enum {
+    CHUNK_SLACK = 64,  /* lets a small body reach end of input within its first chunk */
+    SERIAL_CHUNKS = 4, /* a file of this size would not repay the cost of more lanes */
+    LANES_MAX = 8,     /* enough to keep up with reading and routing */
+    LANE_BYTES_MAX = 16 * 1024 * 1024, /* once a lane needs more, only one is used */
+    LANE_BYTES_OTHER = 1024 * 1024     /* estimate of what measure() leaves out */
+};
+
+struct lane {
+    struct csv_splitter *csv; /* exactly one of the readers is set */
+    struct json_parser *json;
+    struct arrow_rows *arrow;
+    struct row_mapping own_mapping; /* unless the load's is used */
+    struct row_converter converter;
+    struct field_rows rows;
+    bool final;
+    struct load_task task;
+    size_t memory; /* as of when no helper had the lane */
+    struct lane *next;
+};
+
+struct chunk_parser {
+    struct chunk_parser_options options;
+    struct lane *current;
+    struct lane *parsing; /* list, in input order */
+    struct lane *idle;    /* list, most recently used first */
+    uint32_t lane_count;
+    size_t memory; /* of all lanes */
+    uint64_t chunks;
+    bool oversized; /* a lane has exceeded LANE_BYTES_MAX */
+};
+
+/* ---- Lanes ---- */
+
+static int open_reader(const struct chunk_parser_options *o, const struct row_mapping *mapping,
+                       struct lane *lane)
+{
+    const enum load_format format = o->load->format;
+    const uint64_t hint = o->file->size_hint;
+    size_t chunk = o->chunk_bytes;
+
+    if (chunk == 0)
+        chunk = format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES;
+    if (hint > 0 && hint + CHUNK_SLACK < chunk && o->file->compression == LOAD_PLAIN)
+        chunk = (size_t)hint + CHUNK_SLACK;
+    if (format == LOAD_JSON)
+        return json_parser_open(mapping, o->load, chunk, &lane->json);
+    if (format == LOAD_ARROW)
+        return arrow_rows_open(mapping, o->load, chunk, o->text_bytes_max, &lane->arrow);
+    struct csv_format csv = row_mapping_csv_format(mapping, o->load);
+    return csv_splitter_open(&csv, chunk, &lane->csv);
+}
+
+/* Sets *opened even after a failure, unless there is nothing to close. */
+static int open_lane(struct chunk_parser *p, struct lane **opened)
+{
+    const struct chunk_parser_options *o = &p->options;
+    const struct row_mapping *mapping = o->mapping;
+    struct lane *lane = *opened = calloc(1, sizeof *lane);
+    int err = 0;
+
+    if (lane == NULL)
+        return TG_NOMEM;
+    /* A program holds its results, so lanes cannot share one. */
+    if (p->lane_count++ > 0 && mapping->program != NULL) {
+        mapping = &lane->own_mapping;
+        err = row_mapping_build(o->schema, o->load, o->now_us, &lane->own_mapping, o->msg);
+    }
+    if (err == 0)
+        err = row_converter_init(&lane->converter, mapping, o->load, o->tally);
+    if (err == 0 && o->file->path != NULL)
+        err = path_row_set(&lane->converter.path, &o->load->path_columns, o->file->path, o->msg);
+    return err != 0 ? err : open_reader(o, mapping, lane);
+}
+
+static void close_lane(struct chunk_parser *p, struct lane *lane)
+{
+    csv_splitter_close(lane->csv);
+    json_parser_close(lane->json);
+    arrow_rows_close(lane->arrow);
+    row_converter_close(&lane->converter);
+    row_mapping_close(&lane->own_mapping);
+    p->memory -= lane->memory;
+    p->lane_count--;
+    free(lane);
+}
+
+/* Counts what can be much larger than a chunk. That includes nested values, because {} becomes every
+ * field of a STRUCT. */
+static void measure(struct chunk_parser *p, struct lane *lane)
+{
+    const struct row_mapping *mapping = lane->converter.mapping;
+    size_t bytes = lane->csv != NULL     ? csv_splitter_memory(lane->csv)
+                   : lane->arrow != NULL ? arrow_rows_memory(lane->arrow)
+                                         : json_parser_memory(lane->json);
+
+    bytes += expr_program_memory(mapping->program);
+    for (uint32_t i = 0; i < mapping->target_count; i++)
+        if (type_is_nested(mapping->targets[i].type))
+            bytes += vector_memory(&lane->converter.columns[i]);
+    p->memory = p->memory - lane->memory + bytes;
+    p->oversized |= bytes > LANE_BYTES_MAX;
+    lane->memory = bytes;
+}
+
+/* May run on a helper. */
+static int parse_batch(void *data)
+{
+    struct lane *lane = data;
+    int err = lane->csv != NULL     ? csv_splitter_split(lane->csv, lane->final, &lane->rows)
+              : lane->arrow != NULL ? arrow_rows_split(lane->arrow, lane->final, &lane->rows)
+                                    : json_parser_split(lane->json, lane->final, &lane->rows);
+
+    return err != 0 ? err : row_converter_convert(&lane->converter, &lane->rows);
+}
+
+/* ---- Consuming batches ---- */
+
+static int consume_chunk(struct chunk_parser *p, struct lane *lane)
+{
+    const struct chunk_parser_options *o = &p->options;
+    struct expr_program *program = lane->converter.mapping->program;
+
+    for (int err = load_task_wait(&lane->task);; err = parse_batch(lane)) {
+        struct row_batch batch;
+
+        if (err == 0)
+            err = row_converter_finish(&lane->converter, &lane->rows, &batch);
+        if (err != 0 && program != NULL && expr_program_error(program, o->msg) != 0)
+            return tg_wrap(o->msg, err, "[INTERNAL_ERROR]could not evaluate expressions");
+        if (err != 0)
+            return err;
+        measure(p, lane);
+        err = o->consume(o->ctx, &lane->rows, &batch);
+        if (err != 0 || lane->rows.done)
+            return err;
+    }
+}
+
+static int consume_oldest(struct chunk_parser *p)
+{
+    struct lane *lane = p->parsing;
+    int err = consume_chunk(p, lane);
+
+    p->parsing = lane->next;
+    if (lane != p->current)
+        LL_PREPEND(p->idle, lane);
+    if (p->oversized)
+        chunk_parser_shrink(p);
+    return err;
+}
+
+int chunk_parser_drain(struct chunk_parser *parser)
+{
+    int err = 0;
+
+    while (err == 0 && parser->parsing != NULL)
+        err = consume_oldest(parser);
+    return err;
+}
+
+/* ---- Receiving input ---- */
+
+/* Makes another lane current, unless it takes a parse to tell where the last row ends. */
+static int change_lanes(struct chunk_parser *p)
+{
+    struct lane *lane = p->current;
+    int err = 0;
+
+    if (lane->csv != NULL ? !csv_splitter_find_cut(lane->csv)
+                          : lane->json == NULL || !json_parser_find_cut(lane->json))
+        return 0;
+    while (
+        err == 0 && p->parsing != NULL &&
+        (load_task_is_done(&p->parsing->task) || (p->idle == NULL && p->lane_count == LANES_MAX)))
+        err = consume_oldest(p);
+    if (err == 0 && p->idle == NULL)
+        err = open_lane(p, &p->idle);
+    if (err != 0)
+        return err;
+    struct lane *next = p->current = p->idle;
+    p->idle = next->next;
+    return lane->csv != NULL ? csv_splitter_hand_over(lane->csv, next->csv)
+                             : json_parser_hand_over(lane->json, next->json);
+}
+
+int chunk_parser_parse(struct chunk_parser *parser, struct thread_pool *helpers, bool final)
+{
+    struct chunk_parser *p = parser;
+    struct lane *lane = p->current;
+    const bool parallel = ++p->chunks > SERIAL_CHUNKS && helpers != NULL && !final && !p->oversized;
+    int err = parallel ? change_lanes(p) : 0;
+    const bool changed = lane != p->current;
+
+    if (err != 0) {
+        if (changed)
+            close_lane(p, lane);
+        return err;
+    }
+    lane->final = final;
+    LL_APPEND(p->parsing, lane);
+    load_task_start(&lane->task, changed ? helpers : NULL, parse_batch, lane);
+    return changed ? 0 : chunk_parser_drain(p);
+}
+
+int chunk_parser_buffer(struct chunk_parser *parser, uint8_t **at, size_t *len)
+{
+    struct lane *lane = parser->current;
+    int err = lane->csv != NULL     ? csv_splitter_buffer(lane->csv, at, len)
+              : lane->arrow != NULL ? arrow_rows_buffer(lane->arrow, at, len)
+                                    : json_parser_buffer(lane->json, at, len);
+
+    measure(parser, lane);
+    return err;
+}
+
+void chunk_parser_filled(struct chunk_parser *parser, size_t n)
+{
+    struct lane *lane = parser->current;
+
+    if (lane->csv != NULL)
+        csv_splitter_filled(lane->csv, n);
+    else if (lane->arrow != NULL)
+        arrow_rows_filled(lane->arrow, n);
+    else
+        json_parser_filled(lane->json, n);
+}
+
+/* ---- Lifecycle ---- */
+
+int chunk_parser_open(const struct chunk_parser_options *options, struct chunk_parser **parser)
+{
+    struct chunk_parser *p = *parser = calloc(1, sizeof *p);
+
+    if (p == NULL)
+        return TG_NOMEM;
+    p->options = *options;
+    return open_lane(p, &p->current);
+}
+
+void chunk_parser_shrink(struct chunk_parser *parser)
+{
+    for (struct lane *lane; (lane = parser->idle) != NULL; close_lane(parser, lane))
+        parser->idle = lane->next;
+}
+
+size_t chunk_parser_memory(const struct chunk_parser *parser)
+{
+    return parser->memory + (size_t)(parser->lane_count - 1) * LANE_BYTES_OTHER;
+}
+
+void chunk_parser_close(struct chunk_parser *parser)
+{
+    struct chunk_parser *p = parser;
+
+    if (p == NULL)
+        return;
+    for (struct lane *lane; (lane = p->parsing) != NULL;) {
+        p->parsing = lane->next;
+        (void)load_task_wait(&lane->task);
+        if (lane != p->current)
+            close_lane(p, lane);
+    }
+    chunk_parser_shrink(p);
+    if (p->current != NULL)
+        close_lane(p, p->current);
+    free(p);
+}
