@@ -122,6 +122,12 @@ void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *p
     load.extra = sim_content_extra(&plan->schema);
     buf_append(&check->loads, &load, sizeof load);
     TG_CHECK(check->loads.err == 0);
+    /* Concurrent loads take effect in the order of the log, whichever gets its plan first. */
+    struct check_load *loads = (void *)check->loads.data;
+    size_t at = check->loads.len / sizeof load - 1;
+    for (; at > 0 && loads[at - 1].rowset > load.rowset; at--)
+        loads[at] = loads[at - 1];
+    loads[at] = load;
 }
 
 /* Applies an overwrite to the model, and checks that the load's condition held. */
