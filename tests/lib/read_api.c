@@ -70,10 +70,12 @@ static void on_call(void *data, struct rpc_request *request)
     if (api->hold && api->held_count < READ_API_HELD_MAX) {
         api->held[api->held_count++] = request;
         pthread_mutex_unlock(&api->lock);
+        msg_read_point_close(&message);
         return;
     }
     int err = api->point_err != 0 ? api->point_err : handle_read_point(api, &message, &header);
     pthread_mutex_unlock(&api->lock);
+    msg_read_point_close(&message);
     if (err != 0)
         rpc_request_fail(request, err, "so says the coordinator");
     else
