@@ -25,9 +25,9 @@ apt-get install -qq --no-install-recommends iproute2 >/dev/null
 
 cd /etc/tidegate
 [ "$(stat -c '%U:%G %a' .)" = 'root:tidegate 750' ]
-tidegate cert create-ca --dir /root/certs
-tidegate cert create-node --dir /root/certs --name node 127.0.0.1
-install -g tidegate -m 640 /root/certs/{ca.crt,node.crt,node.key} .
+tidegate cert create-ca --dir /tmp/certs
+tidegate cert create-node --dir /tmp/certs --name node 127.0.0.1
+install -g tidegate -m 640 /tmp/certs/{ca.crt,node.crt,node.key} .
 echo password >root-password
 head -c 32 /dev/urandom | base64 >cluster-secret
 printf '%s\n' coordinator_id=1 coordinators=1=127.0.0.1:9010:9020:8030 bootstrap=true \
