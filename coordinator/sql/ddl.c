@@ -62,32 +62,9 @@ bool ddl_is_information_schema(const char *db)
     return strcasecmp(db, INFORMATION_SCHEMA) == 0;
 }
 
-int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES])
-{
-    if (sql_lexer_name(lexer, "a table name", table, NAME_BYTES) != 0)
-        return lexer->err;
-    /* Doris's own catalog, which is the only one here, may precede the database. */
-    for (int dots = strcasecmp(table, "internal") == 0 ? 2 : 1;
-         dots > 0 && sql_lexer_take(lexer, "."); dots--) {
-        memcpy(db, table, NAME_BYTES);
-        sql_lexer_name(lexer, "a table name", table, NAME_BYTES);
-    }
-    return lexer->err;
-}
-
 static int parse_table_name(struct sql_lexer *lexer, struct ddl *ddl)
 {
     return ddl_parse_table_name(lexer, ddl->db, ddl->table);
-}
-
-static int parse_if(struct sql_lexer *lexer, struct ddl *ddl, bool create)
-{
-    if (!sql_lexer_take(lexer, "IF"))
-        return lexer->err;
-    if (create)
-        sql_lexer_expect(lexer, "NOT");
-    ddl->if_exists = true;
-    return sql_lexer_expect(lexer, "EXISTS");
 }
 
 /* The rest of CREATE, DROP or BUILD INDEX, or of ALTER TABLE ... ADD or DROP INDEX. */
@@ -107,6 +84,11 @@ static int parse_new_database(struct sql_lexer *lexer, char name[NAME_BYTES])
     return sql_lexer_name(lexer, "a database name", name, NAME_BYTES);
 }
 
+static bool take_database_keyword(struct sql_lexer *lexer)
+{
+    return sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
+}
+
 static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_take(lexer, "USER"))
@@ -115,9 +97,9 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_job_parse_create(lexer, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_CREATE_INDEX);
-    if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
+    if (take_database_keyword(lexer)) {
         ddl->kind = DDL_CREATE_DATABASE;
-        parse_if(lexer, ddl, true);
+        ddl->if_exists = ddl_take_if_exists(lexer, true);
         parse_new_database(lexer, ddl->db);
         ddl_tuning_list_properties(lexer, ddl);
         return lexer->err;
@@ -129,7 +111,7 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
                    ? lexer->err
                    : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX, USER or ROUTINE LOAD");
     ddl->kind = DDL_CREATE_TABLE;
-    parse_if(lexer, ddl, true);
+    ddl->if_exists = ddl_take_if_exists(lexer, true);
     parse_table_name(lexer, ddl);
     return lexer->err != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
 }
@@ -156,7 +138,7 @@ static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
             sql_lexer_step(lexer);
         return lexer->err;
     }
-    parse_if(lexer, ddl, false);
+    ddl->if_exists = ddl_take_if_exists(lexer, false);
     ddl_partition_parse_names(lexer, ddl);
     ddl->force = sql_lexer_take(lexer, "FORCE");
     return lexer->err;
@@ -197,13 +179,13 @@ static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_user_parse(lexer, USER_DROP, ddl);
     if (sql_lexer_take(lexer, "INDEX"))
         return parse_index(lexer, ddl, DDL_DROP_INDEX);
-    bool database = sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
+    bool database = take_database_keyword(lexer);
 
     if (!database && !sql_lexer_take(lexer, "TABLE"))
         return lexer->err != 0 ? lexer->err
                                : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
     ddl->kind = database ? DDL_DROP_DATABASE : DDL_DROP_TABLE;
-    parse_if(lexer, ddl, false);
+    ddl->if_exists = ddl_take_if_exists(lexer, false);
     if (database)
         sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
     else
@@ -212,35 +194,12 @@ static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-/* [FROM|IN db] */
-static int parse_from(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    if (!sql_lexer_take(lexer, "FROM") && !sql_lexer_take(lexer, "IN"))
-        return lexer->err;
-    return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
-}
-
-int ddl_parse_pattern(struct sql_lexer *lexer, char pattern[DDL_PATTERN_BYTES])
-{
-    char *text = NULL;
-
-    if (sql_lexer_string(lexer, "a string literal", &text) == 0) {
-        if (strlen(text) >= DDL_PATTERN_BYTES)
-            sql_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %d bytes",
-                              DDL_PATTERN_BYTES - 1);
-        else
-            snprintf(pattern, DDL_PATTERN_BYTES, "%s", text);
-    }
-    free(text);
-    return lexer->err;
-}
-
 static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (!sql_lexer_take(lexer, "LIKE"))
         return lexer->err;
     ddl->filter = DDL_FILTER_LIKE;
-    return ddl_parse_pattern(lexer, ddl->pattern);
+    return ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
 }
 
 /* Rejects a misspelled status, which would otherwise match no transaction. */
@@ -278,9 +237,74 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
     }
     sql_lexer_expect(lexer, "=");
     struct sql_token start = lexer->token;
-    if (ddl_parse_pattern(lexer, ddl->pattern) == 0 && ddl->filter == DDL_FILTER_STATUS)
+    if (ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern) == 0 &&
+        ddl->filter == DDL_FILTER_STATUS)
         return check_status(lexer, ddl, start);
     return lexer->err;
+}
+
+/* FROM|IN table [FROM|IN db] */
+static int parse_from_table(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!sql_lexer_take(lexer, "IN"))
+        sql_lexer_expect(lexer, "FROM");
+    parse_table_name(lexer, ddl);
+    return ddl_parse_from(lexer, ddl);
+}
+
+static int parse_show_create(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (take_database_keyword(lexer)) {
+        ddl->kind = DDL_SHOW_CREATE_DATABASE;
+        return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+    }
+    sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
+    ddl->kind = DDL_SHOW_CREATE_TABLE;
+    sql_lexer_expect(lexer, "TABLE");
+    return parse_table_name(lexer, ddl);
+}
+
+/* The SHOW statements on databases and tables. */
+static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->full = sql_lexer_take(lexer, "FULL");
+    if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
+        ddl->kind = DDL_SHOW_COLUMNS;
+        parse_from_table(lexer, ddl);
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
+        ddl->kind = DDL_SHOW_DATABASES;
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "TABLES")) {
+        ddl->kind = DDL_SHOW_TABLES;
+        ddl_parse_from(lexer, ddl);
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "CREATE"))
+        return parse_show_create(lexer, ddl);
+    if (sql_lexer_take(lexer, "PARTITIONS")) {
+        ddl->kind = DDL_SHOW_PARTITIONS;
+        sql_lexer_expect(lexer, "FROM");
+        return parse_table_name(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
+        sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
+        ddl->kind = DDL_SHOW_INDEX;
+        return parse_from_table(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "TRANSACTION")) {
+        ddl->kind = DDL_SHOW_TRANSACTION;
+        ddl_parse_from(lexer, ddl);
+        return parse_transaction_filter(lexer, ddl);
+    }
+    return lexer->err != 0
+               ? lexer->err
+               : sql_lexer_fail(
+                     lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
+                            "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
+                            "FRONTENDS, VARIABLES or WARNINGS");
 }
 
 static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
@@ -312,58 +336,7 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_job_parse_show_routine(lexer, ddl);
     if (sql_lexer_is(lexer, "GRANTS") || ddl->full)
         return ddl_user_parse_show_grants(lexer, ddl);
-    ddl->full = sql_lexer_take(lexer, "FULL");
-    if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
-        ddl->kind = DDL_SHOW_COLUMNS;
-        if (!sql_lexer_take(lexer, "IN"))
-            sql_lexer_expect(lexer, "FROM");
-        parse_table_name(lexer, ddl);
-        parse_from(lexer, ddl);
-        return parse_like(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
-        ddl->kind = DDL_SHOW_DATABASES;
-        return parse_like(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "TABLES")) {
-        ddl->kind = DDL_SHOW_TABLES;
-        parse_from(lexer, ddl);
-        return parse_like(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "CREATE")) {
-        if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
-            ddl->kind = DDL_SHOW_CREATE_DATABASE;
-            return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
-        }
-        sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
-        ddl->kind = DDL_SHOW_CREATE_TABLE;
-        sql_lexer_expect(lexer, "TABLE");
-        return parse_table_name(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "PARTITIONS")) {
-        ddl->kind = DDL_SHOW_PARTITIONS;
-        sql_lexer_expect(lexer, "FROM");
-        return parse_table_name(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
-        sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
-        ddl->kind = DDL_SHOW_INDEX;
-        if (!sql_lexer_take(lexer, "IN"))
-            sql_lexer_expect(lexer, "FROM");
-        parse_table_name(lexer, ddl);
-        return parse_from(lexer, ddl);
-    }
-    if (sql_lexer_take(lexer, "TRANSACTION")) {
-        ddl->kind = DDL_SHOW_TRANSACTION;
-        parse_from(lexer, ddl);
-        return parse_transaction_filter(lexer, ddl);
-    }
-    return lexer->err != 0
-               ? lexer->err
-               : sql_lexer_fail(
-                     lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
-                            "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
-                            "FRONTENDS, VARIABLES or WARNINGS");
+    return parse_show_catalog(lexer, ddl);
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
@@ -415,15 +388,6 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
     }
     return lexer->err != 0 ? lexer->err
                            : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
-}
-
-int ddl_parse_end(struct sql_lexer *lexer)
-{
-    if (lexer->err == 0)
-        sql_lexer_take(lexer, ";");
-    if (lexer->err == 0 && lexer->token.kind != SQL_END)
-        sql_lexer_fail(lexer, "the end of the statement");
-    return lexer->err;
 }
 
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)

@@ -130,8 +130,14 @@ void ddl_close(struct ddl *ddl);
 struct sql_lexer;
 /* [db .] table. Leaves db unchanged if it is not given. */
 int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES]);
-int ddl_parse_pattern(struct sql_lexer *lexer, char pattern[DDL_PATTERN_BYTES]);
+/* [FROM|IN db], into ddl->db. */
+int ddl_parse_from(struct sql_lexer *lexer, struct ddl *ddl);
+/* A string literal that fits in `size` bytes with its NUL. */
+int ddl_parse_string(struct sql_lexer *lexer, char *out, size_t size);
 int ddl_parse_end(struct sql_lexer *lexer);
+
+/* Consumes IF EXISTS, or IF NOT EXISTS if `negated`. Returns false if IF does not follow. */
+bool ddl_take_if_exists(struct sql_lexer *lexer, bool negated);
 
 #define INFORMATION_SCHEMA "information_schema"
 bool ddl_is_information_schema(const char *db);

@@ -42,11 +42,8 @@ static void parse_column(struct sql_lexer *lexer, enum column_action action, boo
 static void parse_clause(struct sql_lexer *lexer, enum column_action action, struct ddl *ddl)
 {
     sql_lexer_expect(lexer, "COLUMN");
-    bool if_exists = (action == COLUMN_ADD || action == COLUMN_DROP) && sql_lexer_take(lexer, "IF");
-    if (if_exists && action == COLUMN_ADD)
-        sql_lexer_expect(lexer, "NOT");
-    if (if_exists)
-        sql_lexer_expect(lexer, "EXISTS");
+    bool if_exists = (action == COLUMN_ADD || action == COLUMN_DROP) &&
+                     ddl_take_if_exists(lexer, action == COLUMN_ADD);
     bool several = action == COLUMN_ADD && sql_lexer_take(lexer, "(");
     do
         parse_column(lexer, action, if_exists, ddl);

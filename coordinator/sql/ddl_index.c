@@ -16,12 +16,8 @@
 
 int ddl_index_parse_name(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (sql_lexer_take(lexer, "IF")) {
-        if (ddl->kind == DDL_CREATE_INDEX || ddl->kind == DDL_CREATE_TABLE)
-            sql_lexer_expect(lexer, "NOT");
-        sql_lexer_expect(lexer, "EXISTS");
+    if (ddl_take_if_exists(lexer, ddl->kind == DDL_CREATE_INDEX || ddl->kind == DDL_CREATE_TABLE))
         ddl->if_exists |= ddl->kind != DDL_CREATE_TABLE;
-    }
     return sql_lexer_name(lexer, "an index name", ddl->index, sizeof ddl->index);
 }
 

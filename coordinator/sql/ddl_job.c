@@ -12,7 +12,7 @@
 #include "common/proto/txn_2pc_response.h"
 #include "coordinator/sql/job_settings.h"
 
-/* ---- Names, strings and properties ---- */
+/* ---- Names and properties ---- */
 
 /* Takes the keywords if the first one is there. They are separated by spaces. */
 static bool take_words(struct sql_lexer *lexer, const char *words)
@@ -34,17 +34,6 @@ static void expect_words(struct sql_lexer *lexer, const char *words)
 {
     if (!take_words(lexer, words))
         sql_lexer_fail(lexer, words);
-}
-
-static void parse_string(struct sql_lexer *lexer, char *out, size_t size)
-{
-    if (lexer->token.kind != SQL_STRING)
-        sql_lexer_fail(lexer, "a string literal");
-    else if (lexer->token.len >= size)
-        sql_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %zu bytes", size - 1);
-    else
-        memcpy(out, lexer->token.text, lexer->token.len + 1);
-    sql_lexer_step(lexer);
 }
 
 /* [db .] name */
@@ -98,7 +87,7 @@ static void parse_properties(struct sql_lexer *lexer, struct properties *list)
     for (bool more = !sql_lexer_is(lexer, ")"); more; more = sql_lexer_take(lexer, ",")) {
         char name[NAME_BYTES] = "";
 
-        parse_string(lexer, name, sizeof name);
+        ddl_parse_string(lexer, name, sizeof name);
         for (char *c = name; *c != '\0'; c++)
             *c = (char)tolower((unsigned char)*c);
         sql_lexer_expect(lexer, "=");
@@ -260,7 +249,7 @@ static int parse_tail(struct sql_lexer *lexer, struct ddl *ddl)
         parse_properties(lexer, &ddl->source_properties);
     }
     if (ddl->kind == DDL_CREATE_JOB && sql_lexer_take(lexer, "COMMENT"))
-        parse_string(lexer, ddl->job.comment, sizeof ddl->job.comment);
+        ddl_parse_string(lexer, ddl->job.comment, sizeof ddl->job.comment);
     return lexer->err;
 }
 
@@ -291,16 +280,10 @@ int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     return parse_tail(lexer, ddl);
 }
 
-static void parse_from(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    if (sql_lexer_take(lexer, "FROM") || sql_lexer_take(lexer, "IN"))
-        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
-}
-
 static void parse_like(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->filter = DDL_FILTER_LIKE;
-    parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
+    ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
 }
 
 /* = "name" */
@@ -309,7 +292,7 @@ static void parse_equals_name(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, "=");
     if (lexer->token.len == 0) /* which would select all jobs */
         sql_lexer_fail(lexer, "a job name or label");
-    parse_string(lexer, ddl->job.name, sizeof ddl->job.name);
+    ddl_parse_string(lexer, ddl->job.name, sizeof ddl->job.name);
 }
 
 int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
@@ -317,7 +300,7 @@ int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, "LOAD");
     ddl->kind = sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
     ddl->limit = UINT64_MAX;
-    parse_from(lexer, ddl);
+    ddl_parse_from(lexer, ddl);
     if (sql_lexer_take(lexer, "FOR"))
         parse_job_name(lexer, ddl);
     else if (sql_lexer_take(lexer, "LIKE"))
@@ -338,7 +321,7 @@ static void parse_data(struct sql_lexer *lexer, struct job_target *target)
 
         if (target->path_count == JOB_PATHS_MAX)
             sql_lexer_fail_at(lexer, TG_INVALID, "more than %d paths; use a glob", JOB_PATHS_MAX);
-        parse_string(lexer, url, sizeof url);
+        ddl_parse_string(lexer, url, sizeof url);
         target->paths =
             tg_must_realloc(target->paths, (target->path_count + 1) * sizeof *target->paths);
         target->paths[target->path_count].url = strdup(url);
@@ -384,7 +367,7 @@ static void parse_state(struct sql_lexer *lexer, struct ddl *ddl)
 {
     static const char *const states[] = {"PENDING", "ETL", "LOADING", "FINISHED", "CANCELLED"};
 
-    parse_string(lexer, ddl->job_state, sizeof ddl->job_state);
+    ddl_parse_string(lexer, ddl->job_state, sizeof ddl->job_state);
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++)
         if (strcasecmp(ddl->job_state, states[i]) == 0)
             return;
@@ -417,7 +400,7 @@ int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->job.kind = BROKER_LOAD;
     ddl->full = true;
     ddl->limit = UINT64_MAX;
-    parse_from(lexer, ddl);
+    ddl_parse_from(lexer, ddl);
     if (sql_lexer_take(lexer, "WHERE"))
         parse_load_filter(lexer, ddl);
     if (take_words(lexer, "ORDER BY")) {
@@ -444,7 +427,7 @@ int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, st
     if (state == LOAD_JOB_CANCELLED) {
         ddl->job.kind = BROKER_LOAD;
         sql_lexer_expect(lexer, "LOAD");
-        parse_from(lexer, ddl);
+        ddl_parse_from(lexer, ddl);
         sql_lexer_expect(lexer, "WHERE");
         return parse_load_filter(lexer, ddl);
     }

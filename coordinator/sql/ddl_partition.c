@@ -278,11 +278,8 @@ int ddl_partition_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
     if (sql_lexer_is(lexer, "FROM"))
         return parse_series(lexer, ddl);
-    if (sql_lexer_take(lexer, "IF")) {
-        sql_lexer_expect(lexer, "NOT");
-        sql_lexer_expect(lexer, "EXISTS");
+    if (ddl_take_if_exists(lexer, true))
         ddl->if_exists |= ddl->kind == DDL_ADD_PARTITIONS;
-    }
     struct partition *partition = parse_name(lexer, ddl);
     if (partition == NULL)
         return lexer->err;

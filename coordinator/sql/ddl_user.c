@@ -96,9 +96,7 @@ int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl 
     if (action == USER_GRANT || action == USER_REVOKE)
         return parse_grant(lexer, change);
     lexer->has_secret = true;
-    change->if_exists = sql_lexer_take(lexer, "IF");
-    if (change->if_exists && (action != USER_CREATE || sql_lexer_expect(lexer, "NOT") == 0))
-        sql_lexer_expect(lexer, "EXISTS");
+    change->if_exists = ddl_take_if_exists(lexer, action == USER_CREATE);
     if (parse_user(lexer, change->name) != 0 || action == USER_DROP)
         return lexer->err;
     if (!sql_lexer_take(lexer, "IDENTIFIED") || !sql_lexer_take(lexer, "BY"))

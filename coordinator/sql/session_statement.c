@@ -193,7 +193,7 @@ static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
         out->kind = STATEMENT_SHOW_VARIABLES;
         strcpy(out->pattern, "%");
         if (sql_lexer_take(lexer, "LIKE"))
-            ddl_parse_pattern(lexer, out->pattern);
+            ddl_parse_string(lexer, out->pattern, sizeof out->pattern);
     }
 }
 
