@@ -47,9 +47,7 @@ const char *move_reason_name(enum move_reason reason)
 
 static int member_index(const struct plan *p, node_id node)
 {
-    const struct member *member = members_find(&p->state->members, node);
-
-    return member != NULL ? (int)(member - p->state->members.list) : -1;
+    return members_index(&p->state->members, node);
 }
 
 static bool is_draining(const struct plan *p, int index)
@@ -451,6 +449,19 @@ static bool balance_once(struct plan *p, const struct table *table, const int32_
     return true;
 }
 
+static void balance_tables(struct plan *p, const int32_t *counts)
+{
+    for (const struct table *table = p->state->catalog.tables; table != NULL;
+         table = table->hh.next) {
+        if (table->dropped)
+            continue;
+        count_table(p, table);
+        while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
+               balance_once(p, table, counts))
+            ;
+    }
+}
+
 /* Balances each table first, then the totals, using only moves that keep each table balanced. This
  * terminates: phase one reduces the sum of squared per-table counts, and phase two reduces the sum
  * of squared totals without increasing the former. */
@@ -458,26 +469,9 @@ static void plan_balance(struct plan *p)
 {
     uint32_t before = p->count;
 
-    for (const struct table *table = p->state->catalog.tables; table != NULL;
-         table = table->hh.next) {
-        if (table->dropped)
-            continue;
-        count_table(p, table);
-        while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
-               balance_once(p, table, p->of_table))
-            ;
-    }
-    if (p->count > before)
-        return;
-    for (const struct table *table = p->state->catalog.tables; table != NULL;
-         table = table->hh.next) {
-        if (table->dropped)
-            continue;
-        count_table(p, table);
-        while (p->joining < MOVES_MAX && p->count < MOVE_STEPS_MAX &&
-               balance_once(p, table, p->total))
-            ;
-    }
+    balance_tables(p, p->of_table);
+    if (p->count == before)
+        balance_tables(p, p->total);
 }
 
 static void count_cluster(struct plan *p)

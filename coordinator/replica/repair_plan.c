@@ -20,17 +20,10 @@ struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id nod
     return repair;
 }
 
-static int member_index(const struct state *state, node_id node)
-{
-    const struct member *member = members_find(&state->members, node);
-
-    return member != NULL ? (int)(member - state->members.list) : -1;
-}
-
 static void add_load(const struct state *state, struct load *load, node_id node, node_id source)
 {
-    int into = member_index(state, node);
-    int out_of = member_index(state, source);
+    int into = members_index(&state->members, node);
+    int out_of = members_index(&state->members, source);
 
     load->all++;
     if (into >= 0)
@@ -50,7 +43,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[(i + failures) % tablet->replica_count];
-        int index = member_index(state, replica->node);
+        int index = members_index(&state->members, replica->node);
 
         if (replica->node == 0 || replica->node == node || (healthy_only && replica->lagging) ||
             replica->diverged || index < 0 || !health_is_alive(health, replica->node, now_ms))
@@ -154,7 +147,7 @@ static bool next_step(const struct state *state, const struct health *health, st
         step->action = REPAIR_CATCH_UP;
         return true;
     }
-    int into = member_index(state, replica->node);
+    int into = members_index(&state->members, replica->node);
     if (into < 0 || load->all >= REPAIR_CLONES_MAX || load->into[into] >= REPAIR_CLONES_PER_NODE)
         return false;
     step->action = REPAIR_START;

@@ -22,6 +22,12 @@ const struct member *members_find(const struct members *members, node_id node)
     return &members->list[low];
 }
 
+int members_index(const struct members *members, node_id node)
+{
+    const struct member *member = members_find(members, node);
+    return member != NULL ? (int)(member - members->list) : -1;
+}
+
 uint8_t members_zone(const struct members *members, const struct member *member)
 {
     const struct member *first = member->zone[0] != '\0' ? members->list : member;

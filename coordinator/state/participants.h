@@ -43,6 +43,8 @@ struct members {
 };
 
 const struct member *members_find(const struct members *members, node_id node);
+/* The position of the node in the list, or -1. */
+int members_index(const struct members *members, node_id node);
 /* Returns a number below NODES_MAX that is the same for all members of a zone, and only for them. */
 uint8_t members_zone(const struct members *members, const struct member *member);
 /* Counts members that are not draining, other than `except` (0: none). */
