@@ -13,6 +13,11 @@ uint64_t query_now_ms(const struct query_call *call)
     return clock_monotonic_ms(call->context.clock);
 }
 
+uint64_t query_took_ms(const struct query_call *call)
+{
+    return query_now_ms(call) - call->started_ms;
+}
+
 void query_propose(struct query_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
@@ -61,8 +66,8 @@ void query_respond(struct query_call *call, struct buf *json)
         struct tg_errmsg msg = {{0}};
 
         buf_init(&reply.data);
-        int err = query_command_print(call->command, buf_slice(&response),
-                                      query_now_ms(call) - call->started_ms, &reply.data, &msg);
+        int err = query_command_print(call->command, buf_slice(&response), query_took_ms(call),
+                                      &reply.data, &msg);
         buf_close(&response);
         if (err != 0) {
             msg_query_reply_close(&reply);
@@ -102,7 +107,7 @@ void query_respond_ok(struct query_call *call)
     json_writer_object_end(&out);
     if (call->has_ddl && call->ddl.no_effect.len > 0)
         print_no_effect(&call->ddl.no_effect, &out);
-    json_member_uint(&out, "time", query_now_ms(call) - call->started_ms);
+    json_member_uint(&out, "time", query_took_ms(call));
     json_writer_object_end(&out);
     query_respond(call, &json);
 }
@@ -140,48 +145,55 @@ void query_finish(struct query_call *call)
     query_fail(call, err, msg.text);
 }
 
-static void barrier_passed(struct consensus_request *request, int err,
-                           const struct apply_result *result)
+static void on_barrier(struct consensus_request *request, int err,
+                       const struct apply_result *result)
 {
+    struct query_call *call = request->data;
+    struct tg_errmsg msg = {{0}};
+
     (void)result;
-    if (err != 0)
-        query_fail(request->data, err, "");
-    else
-        query_finish(request->data);
+    if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}
+
+void query_after_barrier(struct query_call *call, query_step *step)
+{
+    call->after_barrier = step;
+    call->request.done = on_barrier;
+    consensus_barrier(call->context.consensus, 0, &call->request);
+}
+
+static int finish_read(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    query_finish(call);
+    return 0;
 }
 
 void query_read(struct query_call *call, query_printer *print)
 {
     call->print = print;
-    call->request.done = barrier_passed;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    query_after_barrier(call, finish_read);
 }
 
 /* ---- Searches for transactions ---- */
 
-static void start_search(struct consensus_request *request, int err,
-                         const struct apply_result *result)
+static int start_search(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
     const struct database *db = NULL;
-    struct tg_errmsg msg = {{0}};
+    int err = query_find_db(call, &db, msg);
 
-    (void)result;
-    if (err == 0)
-        err = query_find_db(call, &db, &msg);
-    if (err != 0) {
-        call->searched(call, err, msg.text, NULL);
-        return;
-    }
+    if (err != 0)
+        return err;
     call->search.db = db->id;
     txn_search(call->context.archive, query_state(call), &call->search, call->searched, call);
+    return 0;
 }
 
 void query_search(struct query_call *call, txn_search_done *done)
 {
     call->searched = done;
-    call->request.done = start_search;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    query_after_barrier(call, start_search);
 }
 
 /* Hiding the transaction would tell a client that its label is free. */
@@ -220,27 +232,24 @@ void query_print_found(void *data, int err, const char *error, const struct txn 
 
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg)
 {
-    const char *name = call->has_ddl && call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
-
-    if (name[0] == '\0')
+    if (call->db[0] == '\0')
         return tg_fail(msg, TG_INVALID, "No database selected.");
-    *db = catalog_database(&query_state(call)->catalog, name);
+    *db = catalog_database(&query_state(call)->catalog, call->db);
     if (*db == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", name);
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", call->db);
     return 0;
 }
 
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg)
 {
-    const char *name = call->has_ddl ? call->ddl.table : call->table;
     const struct database *db;
     int err = query_find_db(call, &db, msg);
 
     if (err != 0)
         return err;
-    *table = catalog_table(db, name);
+    *table = catalog_table(db, call->table);
     if (*table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", name);
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
     return 0;
 }

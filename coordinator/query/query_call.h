@@ -20,8 +20,10 @@ typedef int query_printer(const struct query_call *call, struct json_writer *out
                           struct tg_errmsg *msg);
 
 typedef bool query_condition(const struct query_call *call);
+/* Continues a call, which it may complete, and returns 0. After an error the caller fails the call. */
+typedef int query_step(struct query_call *call, struct tg_errmsg *msg);
 
-/* The parameters of _compact, _clean, _savepoint and _hold. */
+/* The parameters of _compact, _cluster, _clean, _savepoint and _hold. */
 struct retention_query {
     enum query_kind kind;
     struct command_keep target;
@@ -35,7 +37,7 @@ struct retention_query {
 struct query_call {
     struct consensus_request request;
     struct query_context context;
-    char db[NAME_BYTES]; /* the default; a statement may name another */
+    char db[NAME_BYTES]; /* these two: as the request or its statement names them */
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
@@ -45,6 +47,7 @@ struct query_call {
     struct ddl ddl;
     bool has_ddl;
     struct retention_query retention;
+    query_step *after_barrier;
     query_printer *print; /* NULL for a mutating statement */
     struct txn_query search;
     uint64_t labels_until_us;
@@ -66,6 +69,8 @@ static inline const struct state *query_state(const struct query_call *call)
     return consensus_state(call->context.consensus);
 }
 uint64_t query_now_ms(const struct query_call *call);
+/* The time since the call started. */
+uint64_t query_took_ms(const struct query_call *call);
 
 /* Each of these completes the call and frees it. */
 void query_fail(struct query_call *call, int err, const char *error);
@@ -75,10 +80,12 @@ void query_respond_ok(struct query_call *call);
 
 /* Responds with the output of call->print, or like query_respond_ok if there is none. */
 void query_finish(struct query_call *call);
+/* Runs the step once the state is current, or fails the call. */
+void query_after_barrier(struct query_call *call, query_step *step);
 /* Waits for a barrier, then responds with the printer's output. */
 void query_read(struct query_call *call, query_printer *print);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
- * data is the call. done also gets any error. */
+ * data is the call. done also gets the errors of the search. */
 void query_search(struct query_call *call, txn_search_done *done);
 /* The same, for the newest transaction with call->label. Refused unless the user may inspect it. */
 void query_search_label(struct query_call *call, txn_search_done *done);
@@ -99,8 +106,7 @@ int query_authorize(const struct query_call *call, uint32_t need, const char *db
 /* Whether listings show the table to the user, or the database if table is "". */
 bool query_may_see(const struct query_call *call, const char *db, const char *table);
 
-/* Resolve the names in the statement or, failing that, the request. Return TG_NOT_FOUND or
- * TG_INVALID with Doris's message. */
+/* Look up call->db and call->table. Return TG_NOT_FOUND or TG_INVALID with Doris's message. */
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg);

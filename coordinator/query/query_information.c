@@ -124,7 +124,7 @@ int query_print_columns(const struct query_call *call, struct json_writer *out,
         }
         json_writer_array_end(out);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
@@ -281,7 +281,7 @@ static int print_view(const struct query_call *call, const struct view *view,
                                view->name, QUERY_DATA_MAX);
         }
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }
 

@@ -115,33 +115,27 @@ static void on_applied(struct consensus_request *request, int err,
     }
 }
 
-static void propose(struct consensus_request *request, int err, const struct apply_result *result)
+static int propose(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
     const struct database *db = NULL;
     struct command command = {0};
-    struct tg_errmsg msg = {{0}};
 
-    (void)result;
     /* A retried STOP would no longer find its job. */
-    if (err == 0 && statements_find(&query_state(call)->statements, &call->key) != NULL) {
+    if (statements_find(&query_state(call)->statements, &call->key) != NULL) {
         query_respond_ok(call);
-        return;
+        return 0;
     }
+    int err = query_find_db(call, &db, msg);
     if (err == 0)
-        err = query_find_db(call, &db, &msg);
+        err = build(call, db, &command, msg);
+    call->request.done = on_applied;
     if (err == 0)
-        err = build(call, db, &command, &msg);
-    request->done = on_applied;
-    if (err != 0)
-        query_fail(call, err, msg.text);
-    else
         query_propose(call, &command);
     command_close(&command);
+    return err;
 }
 
 void query_change_jobs(struct query_call *call)
 {
-    call->request.done = propose;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    query_after_barrier(call, propose);
 }

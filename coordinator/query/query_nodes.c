@@ -36,11 +36,10 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
             __builtin_popcount(tablet_healthy(tablet)) < tablet->table->replication;
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
-            const struct member *member = members_find(&state->members, replica->node);
-
-            if (member == NULL)
+            int index = members_index(&state->members, replica->node);
+            if (index < 0)
                 continue;
-            struct node_counts *node_counts = &by_node[member - state->members.list];
+            struct node_counts *node_counts = &by_node[index];
             node_counts->replicas++;
             node_counts->lagging += replica->lagging;
             node_counts->joining += replica->joining;
@@ -93,10 +92,7 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
     const char *error = health_target_error(call->context.health, member->node, query_now_ms(call));
     json_writer_key(out, "placement_error");
-    if (error != NULL)
-        json_writer_str(out, error);
-    else
-        json_writer_null(out);
+    query_result_text(out, error);
     json_writer_object_end(out);
 }
 
@@ -186,7 +182,7 @@ int query_print_backends(const struct query_call *call, struct json_writer *out,
         json_writer_str(out, member->zone);
         json_writer_array_end(out);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
@@ -232,6 +228,6 @@ int query_print_frontends(const struct query_call *call, struct json_writer *out
                    out);
         json_writer_array_end(out);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _compact, _clean, _savepoint and _hold (docs/retention.md). Each parses its parameters, resolves the
- * table after a barrier, proposes its command if it has one, and prints the outcome. */
+/* _compact, _cluster, _clean, _savepoint and _hold (docs/retention.md). Each parses its parameters,
+ * resolves the table after a barrier, proposes its command if it has one, and prints the outcome. */
 #include <string.h>
 
 #include "common/base/time_text.h"
@@ -176,7 +176,7 @@ static int print_response(const struct query_call *call, struct json_writer *out
 
 /* ---- Requests ---- */
 
-enum { NAME = 1, VERSION = 2, TTL = 4, KEEP = 8, DRY_RUN = 16, WAIT = 32, LAYOUT = 1024 };
+enum { NAME = 1, VERSION = 2, TTL = 4, KEEP = 8, DRY_RUN = 16, WAIT = 32, LAYOUT = 64 };
 
 static const struct route {
     unsigned parameters;
@@ -298,22 +298,13 @@ static void propose(struct query_call *call)
     query_propose(call, &command);
 }
 
-static void on_barrier(struct consensus_request *request, int err,
-                       const struct apply_result *result)
+static int start(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
-    struct tg_errmsg msg = {{0}};
     const struct table *table = NULL;
+    int err = catalog_check_user_db(call->db, msg);
 
-    (void)result;
-    if (err == 0)
-        err = catalog_check_user_db(call->db, &msg);
-    if (err == 0)
-        err = query_find_table(call, &table, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
+    if (err != 0 || (err = query_find_table(call, &table, msg)) != 0)
+        return err;
     call->retention.target.table = table->id;
     if (call->retention.dry_run)
         query_wait(call, reports_are_stale, call->retention.wait_ms);
@@ -321,6 +312,7 @@ static void on_barrier(struct consensus_request *request, int err,
         propose(call);
     else
         query_finish(call);
+    return 0;
 }
 
 void query_retention(struct query_call *call, enum query_kind kind)
@@ -333,6 +325,5 @@ void query_retention(struct query_call *call, enum query_kind kind)
         return;
     }
     call->print = print_response;
-    call->request.done = on_barrier;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    query_after_barrier(call, start);
 }

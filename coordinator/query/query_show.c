@@ -38,7 +38,7 @@ static int print_names(const struct query_call *call, const char *column, const 
         json_writer_array_end(out);
         err = query_check_size(out, msg);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     free(names);
     return err;
 }
@@ -65,7 +65,7 @@ int query_print_tables(const struct query_call *call, struct json_writer *out,
     char column[sizeof "Tables_in_" + NAME_BYTES] = "Tables_in_";
     size_t count = 0;
 
-    if (ddl_is_information_schema(call->ddl.db[0] != '\0' ? call->ddl.db : call->db)) {
+    if (ddl_is_information_schema(call->db)) {
         const char **views = query_information_tables(&count);
 
         return print_names(call, "Tables_in_" INFORMATION_SCHEMA,
@@ -102,7 +102,7 @@ int query_print_create_database(const struct query_call *call, struct json_write
     json_writer_str(out, call->ddl.db);
     json_writer_slice(out, buf_slice(&text));
     json_writer_array_end(out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     err = text.err;
     buf_close(&text);
     return err;
@@ -129,7 +129,7 @@ int query_print_variables(const struct query_call *call, struct json_writer *out
         json_writer_str(out, value);
         json_writer_array_end(out);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     variables_close(&session);
     return 0;
 }
@@ -142,7 +142,7 @@ int query_print_warnings(const struct query_call *call, struct json_writer *out,
 
     (void)msg;
     query_result_begin(out, QUERY_COLUMNS(columns));
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
@@ -184,10 +184,10 @@ int query_print_partitions(const struct query_call *call, struct json_writer *ou
     if (err != 0)
         return err;
     const struct partition **sorted = table_sorted_partitions(table, &count);
-    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    query_result_begin(out, QUERY_COLUMNS(columns));
     for (uint32_t i = 0; i < count; i++)
         print_partition(table, sorted[i], out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     free(sorted);
     return 0;
 }
@@ -240,11 +240,11 @@ int query_print_indexes(const struct query_call *call, struct json_writer *out,
 
     if (err != 0)
         return err;
-    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    query_result_begin(out, QUERY_COLUMNS(columns));
     for (uint32_t i = 0; i < table->indexes.count; i++)
         if (index_applies(&table->indexes.list[i], &table->schema))
             print_index(table, &table->indexes.list[i], out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return query_check_size(out, msg);
 }
 
@@ -260,7 +260,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
 
     if (err != 0)
         return err;
-    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    query_result_begin(out, QUERY_COLUMNS(columns));
     for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++) {
         const struct schema_column *column = &table->schema.columns[i];
 
@@ -279,7 +279,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
                                  : "NONE");
         json_writer_array_end(out);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     buf_close(&text);
     return 0;
 }
@@ -295,12 +295,12 @@ int query_print_create_table(const struct query_call *call, struct json_writer *
     if (err != 0)
         return err;
     table_text_print(table, &text);
-    query_result_begin(out, columns, 2);
+    query_result_begin(out, QUERY_COLUMNS(columns));
     json_writer_array(out);
     json_writer_str(out, table->name);
     json_writer_slice(out, slice_of(text.data, text.len));
     json_writer_array_end(out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     err = text.err;
     buf_close(&text);
     return err;

@@ -39,8 +39,7 @@ static const char *state_name(const struct query_call *call, const struct load_j
 /* NULL selects all databases. */
 static const char *selected_db(const struct query_call *call)
 {
-    const char *name = call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
-    return name[0] == '\0' || ddl_is_information_schema(name) ? NULL : name;
+    return call->db[0] == '\0' || ddl_is_information_schema(call->db) ? NULL : call->db;
 }
 
 bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of)
@@ -394,6 +393,6 @@ int query_print_jobs(const struct query_call *call, struct json_writer *out, str
     }
     for (uint64_t i = ddl->offset; i < count && i - ddl->offset < ddl->limit; i++)
         print(&rows[ddl->newest_first ? count - 1 - i : i], out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }

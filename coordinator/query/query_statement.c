@@ -37,15 +37,14 @@ static struct retention_change retention_of(const struct ddl *ddl)
                                      .versions = ddl->retention_versions};
 }
 
-static void build_create_table(const struct query_call *call, const char *db,
-                               struct command *command)
+static void build_create_table(const struct query_call *call, struct command *command)
 {
     const struct ddl *ddl = &call->ddl;
     uint32_t members = members_active(&query_state(call)->members, 0);
     struct command_create_table *create = &command->create_table;
 
     create->key = call->key;
-    snprintf(create->db, sizeof create->db, "%s", db);
+    memcpy(create->db, call->db, sizeof create->db);
     memcpy(create->table, ddl->table, sizeof create->table);
     create->if_not_exists = ddl->if_exists;
     create->schema = ddl->schema; /* borrowed; propose encodes it immediately */
@@ -70,60 +69,51 @@ static void build_create_table(const struct query_call *call, const char *db,
     create->candidate_count = find_candidates(call, create->candidates);
 }
 
-static void build_alter_table(const struct query_call *call, const char *db,
-                              struct command *command)
+static void build_alter_table(const struct query_call *call, struct command *command)
 {
     struct command_alter_table *alter = &command->alter_table;
 
     alter->key = call->key;
-    snprintf(alter->db, sizeof alter->db, "%s", db);
+    memcpy(alter->db, call->db, sizeof alter->db);
     memcpy(alter->table, call->ddl.table, sizeof alter->table);
     alter->dynamic = call->ddl.dynamic;
     alter->retention = retention_of(&call->ddl);
 }
 
-static void build_alter_schema(const struct query_call *call, const char *db,
-                               struct command *command)
+static void build_alter_schema(const struct query_call *call, struct command *command)
 {
     struct command_alter_schema *alter = &command->alter_schema;
 
     alter->key = call->key;
-    snprintf(alter->db, sizeof alter->db, "%s", db);
+    memcpy(alter->db, call->db, sizeof alter->db);
     memcpy(alter->table, call->ddl.table, sizeof alter->table);
     alter->change = call->ddl.change;
     memcpy(alter->new_name, call->ddl.new_name, sizeof alter->new_name);
 }
 
-static void build_name(const struct query_call *call, const char *db, struct command *command)
+static void build_name(const struct query_call *call, struct command *command)
 {
     command->name.key = call->key;
-    snprintf(command->name.db, sizeof command->name.db, "%s", db);
+    memcpy(command->name.db, call->db, sizeof command->name.db);
     memcpy(command->name.table, call->ddl.table, sizeof command->name.table);
     command->name.if_exists = call->ddl.if_exists;
     command->name.force = call->ddl.force;
 }
 
-static void propose_indexes(struct consensus_request *request, int err,
-                            const struct apply_result *result)
+static int propose_indexes(struct query_call *call, struct tg_errmsg *msg)
 {
     static const enum index_change changes[] = {[DDL_CREATE_INDEX] = INDEX_CREATE,
                                                 [DDL_DROP_INDEX] = INDEX_DROP,
                                                 [DDL_BUILD_INDEX] = INDEX_BUILD,
                                                 [DDL_SET_BLOOM_FILTERS] = INDEX_SET_BLOOM_FILTERS};
-    struct query_call *call = request->data;
     struct ddl *ddl = &call->ddl;
     const struct table *table = NULL;
-    struct tg_errmsg msg = {{0}};
+    int err = query_find_table(call, &table, msg);
 
-    (void)result;
     if (err == 0)
-        err = query_find_table(call, &table, &msg);
-    if (err == 0)
-        err = ddl_index_resolve(&ddl->indexes, &table->schema, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
+        err = ddl_index_resolve(&ddl->indexes, &table->schema, msg);
+    if (err != 0)
+        return err;
     struct command command = {.type = COMMAND_INDEX_CHANGE,
                               .index = {.table = table->id,
                                         .key = call->key,
@@ -131,14 +121,9 @@ static void propose_indexes(struct consensus_request *request, int err,
                                         .if_exists = ddl->if_exists,
                                         .added = ddl->indexes}};
     memcpy(command.index.name, ddl->index, sizeof ddl->index);
-    request->done = query_applied;
+    call->request.done = query_applied;
     query_propose(call, &command);
-}
-
-static void change_indexes(struct query_call *call)
-{
-    call->request.done = propose_indexes;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    return 0;
 }
 
 static int parse_added(struct query_call *call, const struct table *table, struct tg_errmsg *msg)
@@ -157,23 +142,16 @@ static int parse_added(struct query_call *call, const struct table *table, struc
     return err;
 }
 
-static void propose_partitions(struct consensus_request *request, int err,
-                               const struct apply_result *result)
+static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
     const struct ddl *ddl = &call->ddl;
     const struct table *table = NULL;
-    struct tg_errmsg msg = {{0}};
+    int err = query_find_table(call, &table, msg);
 
-    (void)result;
-    if (err == 0)
-        err = query_find_table(call, &table, &msg);
     if (err == 0 && ddl->kind == DDL_ADD_PARTITIONS)
-        err = parse_added(call, table, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
+        err = parse_added(call, table, msg);
+    if (err != 0)
+        return err;
     struct command command = {.type = ddl->kind == DDL_ADD_PARTITIONS ? COMMAND_PARTITION_ADD
                                       : ddl->kind == DDL_DROP_PARTITIONS
                                           ? COMMAND_PARTITION_DROP
@@ -184,23 +162,18 @@ static void propose_partitions(struct consensus_request *request, int err,
                                              .if_exists = ddl->if_exists,
                                              .force = ddl->force}};
     command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
-    request->done = query_applied;
+    call->request.done = query_applied;
     query_propose(call, &command);
+    return 0;
 }
 
-/* The command depends on the table, so the state must be current first. */
-static void change_partitions(struct query_call *call)
-{
-    call->request.done = propose_partitions;
-    consensus_barrier(call->context.consensus, 0, &call->request);
-}
-
-/* A statement either builds a command or prints a result. */
+/* A statement has one of run, after_barrier, command with build, and print. */
 static const struct statement_handler {
     uint32_t need;                        /* on the database or table that it names */
     void (*run)(struct query_call *call); /* a statement that completes the call itself */
+    query_step *after_barrier;            /* one whose command depends on the state */
     enum command_type command;
-    void (*build)(const struct query_call *call, const char *db, struct command *command);
+    void (*build)(const struct query_call *call, struct command *command);
     query_printer *print;
 } handlers[] = {
     [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
@@ -214,14 +187,14 @@ static const struct statement_handler {
     [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
     [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_name},
     [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
-    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .run = change_partitions},
-    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .run = change_partitions},
-    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .run = change_partitions},
+    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = propose_partitions},
+    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = propose_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = propose_partitions},
     [DDL_SHOW_PARTITIONS] = {NEED_ANY, .print = query_print_partitions},
-    [DDL_CREATE_INDEX] = {PRIV_ALTER, .run = change_indexes},
-    [DDL_DROP_INDEX] = {PRIV_ALTER, .run = change_indexes},
-    [DDL_BUILD_INDEX] = {PRIV_ALTER, .run = change_indexes},
-    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .run = change_indexes},
+    [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
+    [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
+    [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = propose_indexes},
     [DDL_SHOW_INDEX] = {NEED_ANY, .print = query_print_indexes},
     [DDL_SHOW_DATABASES] = {NEED_LOGIN, .print = query_print_databases},
     [DDL_SHOW_TABLES] = {NEED_ANY, .print = query_print_tables},
@@ -246,27 +219,26 @@ static const struct statement_handler {
 };
 
 /* Grants follow names, so a rename must not give its user access to the table's rows. */
-static int authorize_rename(const struct query_call *call, const char *db, struct tg_errmsg *msg)
+static int authorize_rename(const struct query_call *call, struct tg_errmsg *msg)
 {
     const uint32_t after =
-        users_privileges(&query_state(call)->users, call->user, db, call->ddl.new_name);
-    int err = query_authorize(call, PRIV_CREATE, db, call->ddl.new_name, msg);
+        users_privileges(&query_state(call)->users, call->user, call->db, call->ddl.new_name);
+    int err = query_authorize(call, PRIV_CREATE, call->db, call->ddl.new_name, msg);
 
     return err != 0
                ? err
                : query_authorize(call, PRIV_ALTER | (after & (PRIV_SELECT | PRIV_LOAD | PRIV_DROP)),
-                                 db, call->ddl.table, msg);
+                                 call->db, call->ddl.table, msg);
 }
 
-static int authorize(const struct query_call *call, uint32_t need, const char *db,
-                     struct tg_errmsg *msg)
+static int authorize(const struct query_call *call, uint32_t need, struct tg_errmsg *msg)
 {
     const struct ddl *ddl = &call->ddl;
     const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
                                 !ddl->full && strcmp(ddl->user.name, call->user) == 0;
-    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, db, ddl->table, msg);
+    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, call->db, ddl->table, msg);
 
-    return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, db, msg) : err;
+    return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, msg) : err;
 }
 
 void query_statement(struct query_call *call)
@@ -281,19 +253,23 @@ void query_statement(struct query_call *call)
     call->has_ddl = true;
     TG_CHECK(call->ddl.kind < sizeof handlers / sizeof handlers[0]);
     const struct statement_handler *handler = &handlers[call->ddl.kind];
-    const char *db = call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
+    if (call->ddl.db[0] != '\0')
+        memcpy(call->db, call->ddl.db, sizeof call->db);
+    memcpy(call->table, call->ddl.table, sizeof call->table);
     if (call->ddl.user.name[0] == '\0')
         memcpy(call->ddl.user.name, call->user, sizeof call->user);
-    err = authorize(call, handler->need, db, &msg);
+    err = authorize(call, handler->need, &msg);
     if (err != 0) {
         query_fail(call, err, msg.text);
     } else if (handler->run != NULL) {
         handler->run(call);
+    } else if (handler->after_barrier != NULL) {
+        query_after_barrier(call, handler->after_barrier);
     } else if (handler->print != NULL) {
         query_read(call, handler->print);
     } else {
         struct command command = {.type = handler->command};
-        handler->build(call, db, &command);
+        handler->build(call, &command);
         call->request.done = query_applied;
         query_propose(call, &command);
         if (command.type == COMMAND_CREATE_TABLE)

@@ -40,13 +40,10 @@ static void print_replicas(const struct query_call *call, const struct table *ta
 static void print_table(const struct query_call *call, const struct database *db,
                         const struct table *table, struct json_writer *out)
 {
-    static const char *const models[] = {
-        [KEY_DUPLICATE] = "DUPLICATE", [KEY_UNIQUE] = "UNIQUE", [KEY_AGGREGATE] = "AGGREGATE"};
-
     json_writer_object(out);
     json_member_str(out, "db", db->name);
     json_member_str(out, "table", table->name);
-    json_member_str(out, "key_model", models[table->schema.key_model]);
+    json_member_str(out, "key_model", key_model_name(table->schema.key_model));
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "earliest_version", table->retention.horizon);
     json_member_uint(out, "changed_us", table_version_time(table, table->visible));

@@ -470,26 +470,19 @@ static void add_completed(struct listing *listing, db_id db)
     timeline_scan_start(&listing->scan, &query_state(call)->timeline);
 }
 
-static void barrier_passed(struct consensus_request *request, int err,
-                           const struct apply_result *result)
+static int start_listing(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
     const struct database *db = NULL;
     const struct table *table = NULL;
-    struct tg_errmsg msg = {{0}};
     struct filter filter;
+    int err = parse_filter(call, &filter, msg);
 
-    (void)result;
     if (err == 0)
-        err = parse_filter(call, &filter, &msg);
-    if (err == 0)
-        err = query_find_db(call, &db, &msg);
+        err = query_find_db(call, &db, msg);
     if (err == 0 && call->table[0] != '\0')
-        err = query_find_table(call, &table, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
+        err = query_find_table(call, &table, msg);
+    if (err != 0)
+        return err;
     if (table != NULL && filter.version > table->retention.horizon &&
         filter.version <= table->visible)
         filter.to_us = MIN(filter.to_us, table_version_time(table, filter.version));
@@ -504,10 +497,10 @@ static void barrier_passed(struct consensus_request *request, int err,
         add_completed(listing, db->id);
     else
         end_response(listing, (struct position){PART_INCOMPLETE, next_us});
+    return 0;
 }
 
 void query_timeline(struct query_call *call)
 {
-    call->request.done = barrier_passed;
-    consensus_barrier(call->context.consensus, 0, &call->request);
+    query_after_barrier(call, start_listing);
 }

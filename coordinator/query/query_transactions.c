@@ -122,7 +122,7 @@ static int print_transactions(const struct query_call *call, struct json_writer 
     if (call->ddl.filter == DDL_FILTER_ID && call->txns == NULL)
         return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction with id %" PRIu64 " does not exist",
                        call->ddl.filter_id);
-    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    query_result_begin(out, QUERY_COLUMNS(columns));
     for (const struct txn *txn = call->txns; txn != NULL && err == 0; txn = txn->older_label) {
         if (++rows > QUERY_ROWS_MAX)
             return tg_fail(msg, TG_TOO_LARGE,
@@ -130,7 +130,7 @@ static int print_transactions(const struct query_call *call, struct json_writer 
         print_txn(call, txn, out);
         err = query_check_size(out, msg);
     }
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return err;
 }
 

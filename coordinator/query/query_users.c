@@ -195,6 +195,6 @@ int query_print_grants(const struct query_call *call, struct json_writer *out,
     print_user(first, out);
     for (uint32_t i = 0; call->ddl.full && i < users->count; i++)
         print_user(&users->list[i], out);
-    query_result_end(out, query_now_ms(call) - call->started_ms);
+    query_result_end(out, query_took_ms(call));
     return 0;
 }

@@ -7,7 +7,7 @@
 
 #include "common/proto/msg_query.h"
 
-enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a TRUNCATE succeeds anyway */
+enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a committed statement succeeds anyway */
 
 struct query_call;
 

@@ -208,14 +208,12 @@ static void print_definition(const struct table *table, bool for_restore, struct
     }
     print_indexes(table, out);
     buf_append_str(out, "\n) ENGINE=OLAP\n");
-    if (schema->key_count > 0) {
-        buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
-        for (uint32_t i = 0; i < schema->key_count; i++) {
-            buf_append_str(out, i > 0 ? ", " : "");
-            ddl_print_name(out, schema->columns[i].name);
-        }
-        buf_append_str(out, ")\n");
+    buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
+    for (uint32_t i = 0; i < schema->key_count; i++) {
+        buf_append_str(out, i > 0 ? ", " : "");
+        ddl_print_name(out, schema->columns[i].name);
     }
+    buf_append_str(out, ")\n");
     if (table->comment != NULL) {
         buf_append_str(out, "COMMENT ");
         print_string(out, table->comment);
