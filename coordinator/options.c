@@ -6,36 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/config_rows.h"
 #include "common/login/http_login.h"
 #include "common/net/auth.h"
 
-#define FIELD(name) offsetof(struct coordinator_options, name)
-#define TEXT(name, initial, help, section)                                                        \
-    {                                                                                             \
-#name, CONFIG_STRING, FIELD(name), sizeof(((struct coordinator_options *)0)->name), 0, 0, \
-            initial, help, section                                                                \
-    }
-#define NUMBER(name, min, max, initial, help, section)                       \
-    {                                                                        \
-#name, CONFIG_UINT, FIELD(name), 0, min, max, initial, help, section \
-    }
-#define BYTES(name, min, max, initial, help, section)                         \
-    {                                                                         \
-#name, CONFIG_BYTES, FIELD(name), 0, min, max, initial, help, section \
-    }
-#define FLAG(name, initial, help, section)                               \
-    {                                                                    \
-#name, CONFIG_BOOL, FIELD(name), 0, 0, 0, initial, help, section \
-    }
-
-#define MIB (1024ull * 1024)
-#define GIB (1024ull * MIB)
+#define OPTIONS struct coordinator_options
 
 const struct config_option coordinator_option_table[] = {
     NUMBER(coordinator_id, 1, UINT32_MAX, "1",
            "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
-    {"data_dir", CONFIG_PATH, FIELD(data_dir), OPTION_PATH_BYTES, 0, 0, "",
-     "Data directory; created if its parent exists. Required.", NULL},
+    PATH(data_dir, "Data directory; created if its parent exists. Required."),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
 
     TEXT(host, "127.0.0.1",
@@ -69,25 +49,9 @@ const struct config_option coordinator_option_table[] = {
          NULL),
     FLAG(hold_feature_level, "false",
          "Keep the cluster at its feature level, so that an upgrade can be rolled back.", NULL),
-    {"cluster_secret", CONFIG_SECRET, FIELD(cluster_secret), OPTION_TEXT_BYTES, 0, 0,
-     AUTH_DEFAULT_SECRET,
-     "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL},
-    {"cluster_secret_file", CONFIG_PATH, FIELD(cluster_secret_file), OPTION_PATH_BYTES, 0, 0, "",
-     "File that holds cluster_secret, or - to prompt. Alternatively, set TIDEGATE_CLUSTER_SECRET.",
-     NULL},
-    {"root_password", CONFIG_SECRET, FIELD(root_password), OPTION_TEXT_BYTES, 0, 0, "",
-     "Password of the root user, or its hash; must be the same on all nodes.", NULL},
-    {"root_password_file", CONFIG_PATH, FIELD(root_password_file), OPTION_PATH_BYTES, 0, 0, "",
-     "File that holds root_password, or - to prompt. Alternatively, set TIDEGATE_ROOT_PASSWORD.",
-     NULL},
-    FLAG(allow_empty_password, "false",
-         "Allow an empty root_password when host is not a loopback address.", NULL),
-    TEXT(trusted_proxies, "",
-         "Comma-separated IP addresses of proxies whose X-Forwarded-For names the client of a "
-         "login.",
-         NULL),
+    LOGIN_ROWS(AUTH_DEFAULT_SECRET),
 
-    TLS_OPTION_TABLE(struct coordinator_options),
+    TLS_OPTION_TABLE(OPTIONS),
     NUMBER(plain_http_port, 0, 65535, "0",
            "Additional HTTP port for clients that cannot use TLS; 0 disables it.", NULL),
     FLAG(allow_plain_mysql, "false", "Accept MySQL logins without TLS although TLS is on.", NULL),
@@ -157,16 +121,21 @@ const size_t coordinator_option_count =
 
 /* ---- the list of coordinators ---- */
 
+static int fail_entry(const char *entry, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_INVALID,
+                   "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
+                   "an IPv6 host in brackets)",
+                   entry);
+}
+
 static int take_port(char **at, const char *entry, char end, unsigned *port, struct tg_errmsg *msg)
 {
     char *stop;
     unsigned long value = strtoul(*at, &stop, 10);
 
     if (stop == *at || *stop != end || value == 0 || value > 65535)
-        return tg_fail(msg, TG_INVALID,
-                       "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
-                       "an IPv6 host in brackets)",
-                       entry);
+        return fail_entry(entry, msg);
     *port = (unsigned)value;
     *at = stop + (end != '\0');
     return 0;
@@ -200,10 +169,7 @@ static int parse_address(const char *entry, struct coordinator_address *out, str
     char *bracket = strchr(at, ']');
     char *colon = strchr(bracket != NULL ? bracket : at, ':');
     if (at == copy || *at != '=' || id == 0 || colon == NULL || colon == at + 1)
-        return tg_fail(msg, TG_INVALID,
-                       "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
-                       "an IPv6 host in brackets)",
-                       entry);
+        return fail_entry(entry, msg);
     char host[HOST_BYTES];
     if (address_parse_host(at + 1, (size_t)(colon - at - 1), host, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "coordinators");

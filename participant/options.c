@@ -5,36 +5,17 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "common/base/config_rows.h"
 #include "common/login/http_login.h"
 #include "common/model/ids.h"
 #include "common/net/auth.h"
 
-#define FIELD(name) offsetof(struct participant_options, name)
-#define TEXT(name, initial, help, section)                                                        \
-    {                                                                                             \
-#name, CONFIG_STRING, FIELD(name), sizeof(((struct participant_options *)0)->name), 0, 0, \
-            initial, help, section                                                                \
-    }
-#define NUMBER(name, min, max, initial, help, section)                       \
-    {                                                                        \
-#name, CONFIG_UINT, FIELD(name), 0, min, max, initial, help, section \
-    }
-#define BYTES(name, min, max, initial, help, section)                         \
-    {                                                                         \
-#name, CONFIG_BYTES, FIELD(name), 0, min, max, initial, help, section \
-    }
-#define FLAG(name, initial, help, section)                               \
-    {                                                                    \
-#name, CONFIG_BOOL, FIELD(name), 0, 0, 0, initial, help, section \
-    }
-
-#define GIB (1024ull * 1024 * 1024)
+#define OPTIONS struct participant_options
 
 const struct config_option participant_option_table[] = {
     NUMBER(participant_id, 0, NODE_ID_MAX, "0",
            "Id of this participant; 0 assigns the next free id at the first start.", "Node"),
-    {"data_dir", CONFIG_PATH, FIELD(data_dir), OPTION_PATH_BYTES, 0, 0, "",
-     "Data directory; must exist. Required.", NULL},
+    PATH(data_dir, "Data directory; must exist. Required."),
     TEXT(zone, "",
          "Rack or availability zone of this node; the replicas of a tablet are spread over zones.",
          NULL),
@@ -63,27 +44,11 @@ const struct config_option participant_option_table[] = {
 
     TEXT(coordinators, "127.0.0.1:9020", "Comma-separated RPC addresses of the coordinators.",
          "Cluster"),
-    {"cluster_secret", CONFIG_SECRET, FIELD(cluster_secret), OPTION_TEXT_BYTES, 0, 0,
-     AUTH_DEFAULT_SECRET,
-     "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL},
-    {"cluster_secret_file", CONFIG_PATH, FIELD(cluster_secret_file), OPTION_PATH_BYTES, 0, 0, "",
-     "File that holds cluster_secret, or - to prompt. Alternatively, set TIDEGATE_CLUSTER_SECRET.",
-     NULL},
-    {"root_password", CONFIG_SECRET, FIELD(root_password), OPTION_TEXT_BYTES, 0, 0, "",
-     "Password of the root user, or its hash; must be the same on all nodes.", NULL},
-    {"root_password_file", CONFIG_PATH, FIELD(root_password_file), OPTION_PATH_BYTES, 0, 0, "",
-     "File that holds root_password, or - to prompt. Alternatively, set TIDEGATE_ROOT_PASSWORD.",
-     NULL},
-    FLAG(allow_empty_password, "false",
-         "Allow an empty root_password when host is not a loopback address.", NULL),
-    TEXT(trusted_proxies, "",
-         "Comma-separated IP addresses of proxies whose X-Forwarded-For names the client of a "
-         "login.",
-         NULL),
+    LOGIN_ROWS(AUTH_DEFAULT_SECRET),
     NUMBER(heartbeat_ms, 50, 60000, "500", "Milliseconds between heartbeats to the coordinator.",
            NULL),
 
-    TLS_OPTION_TABLE(struct participant_options),
+    TLS_OPTION_TABLE(OPTIONS),
     NUMBER(plain_http_port, 0, 65535, "0",
            "Additional HTTP port for clients that cannot use TLS; 0 disables it.", NULL),
 

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shorthand for the rows of a server's table of options. The names are short, so include this only in
+ * the file with the table, which defines OPTIONS as the type of its struct. */
+#ifndef TG_COMMON_BASE_CONFIG_ROWS_H
+#define TG_COMMON_BASE_CONFIG_ROWS_H
+
+#include "common/base/config.h"
+
+#define GIB (1024ull * 1024 * 1024)
+
+/* clang-format off */
+#define FIELD(name) offsetof(OPTIONS, name)
+#define STRING(kind, name, initial, help, section) \
+    {#name, kind, FIELD(name), sizeof(((OPTIONS *)0)->name), 0, 0, initial, help, section}
+#define TEXT(name, initial, help, section) STRING(CONFIG_STRING, name, initial, help, section)
+#define PATH(name, help) STRING(CONFIG_PATH, name, "", help, NULL)
+#define NUMBER(name, min, max, initial, help, section) \
+    {#name, CONFIG_UINT, FIELD(name), 0, min, max, initial, help, section}
+#define BYTES(name, min, max, initial, help, section) \
+    {#name, CONFIG_BYTES, FIELD(name), 0, min, max, initial, help, section}
+#define FLAG(name, initial, help, section) \
+    {#name, CONFIG_BOOL, FIELD(name), 0, 0, 0, initial, help, section}
+
+/* The options for authentication, which are the same on all nodes. */
+#define LOGIN_ROWS(default_secret)                                                                 \
+    STRING(CONFIG_SECRET, cluster_secret, default_secret,                                          \
+           "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL), \
+    PATH(cluster_secret_file, "File that holds cluster_secret, or - to prompt. Alternatively, "    \
+                              "set TIDEGATE_CLUSTER_SECRET."),                                     \
+    STRING(CONFIG_SECRET, root_password, "",                                                       \
+           "Password of the root user, or its hash; must be the same on all nodes.", NULL),        \
+    PATH(root_password_file, "File that holds root_password, or - to prompt. Alternatively, "      \
+                             "set TIDEGATE_ROOT_PASSWORD."),                                       \
+    FLAG(allow_empty_password, "false",                                                            \
+         "Allow an empty root_password when host is not a loopback address.", NULL),               \
+    TEXT(trusted_proxies, "", "Comma-separated IP addresses of proxies whose X-Forwarded-For "     \
+                              "names the client of a login.", NULL)
+/* clang-format on */
+
+#endif
