@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/model/partition_key.h"
 #include "coordinator/apply/batch.h"
 #include "coordinator/state/replica.h"
 
@@ -153,6 +154,23 @@ int state_builder_db(struct state_builder *builder, const char *db)
     return state_builder_name(builder, COMMAND_CREATE_DB, db, NULL, false, false);
 }
 
+static void add_partitions(const struct state_builder_table *table, struct partition_map *map)
+{
+    *map = (struct partition_map){.kind = PARTITION_LIST, .column_count = 1};
+    for (int32_t i = 0; table->partitions[i] != '\0'; i++) {
+        TG_CHECK(i < STATE_BUILDER_PARTITIONS_MAX);
+        struct partition *partition = partition_map_append(
+            map, &(struct partition){.name = {table->partitions[i]},
+                                     .bucket_count = table->partition_buckets[i]});
+        struct buf key = BUF_INIT;
+
+        partition_key_add((struct column_type){.kind = TYPE_INT}, &(union type_value){.i32 = i},
+                          &key);
+        TG_CHECK(partition != NULL && partition_add_value(partition, buf_slice(&key)) == 0);
+        buf_close(&key);
+    }
+}
+
 int state_builder_table(struct state_builder *builder, const struct state_builder_table *table)
 {
     struct command command = {.type = COMMAND_CREATE_TABLE};
@@ -171,6 +189,8 @@ int state_builder_table(struct state_builder *builder, const struct state_builde
     create->replication = table->replication;
     create->write_all = table->write_all;
     create->occ = table->occ;
+    if (table->partitions != NULL)
+        add_partitions(table, &create->partitions);
     const struct members *members = &builder->state.members;
     for (uint32_t i = 0; i < members->count; i++)
         create->candidates[create->candidate_count++] = members->list[i].node;

@@ -42,6 +42,8 @@ void state_builder_members(struct state_builder *builder, node_id first, node_id
 uint64_t state_builder_epoch(const struct state_builder *builder, node_id node);
 int state_builder_db(struct state_builder *builder, const char *db);
 
+enum { STATE_BUILDER_PARTITIONS_MAX = 4 };
+
 struct state_builder_table {
     const char *db;
     const char *table;
@@ -49,6 +51,10 @@ struct state_builder_table {
     uint8_t replication;
     bool write_all;
     bool occ;
+    /* If not NULL, the table is partitioned by LIST(k). Partition i is named by the i-th letter, holds
+     * the value i and has partition_buckets[i] buckets, or `buckets` if that is 0. */
+    const char *partitions;
+    uint32_t partition_buckets[STATE_BUILDER_PARTITIONS_MAX];
 };
 /* T(k INT, v VARCHAR(20)) DUPLICATE KEY(k), on all members. */
 int state_builder_table(struct state_builder *builder, const struct state_builder_table *table);

@@ -8,7 +8,6 @@
 
 #include <cmocka.h>
 
-#include "common/model/row_key.h"
 #include "coordinator/state/rebucket.h"
 #include "coordinator/txn/txn_plan.h"
 #include "tests/lib/state_builder.h"
@@ -58,39 +57,15 @@ static int finish(struct apply_result load, uint64_t tablets)
 
 static void create_table(void)
 {
-    struct command command = {
-        .type = COMMAND_CREATE_TABLE,
-        .create_table = {.db = "d",
-                         .table = "t",
-                         .bucket_count = 2,
-                         .replication = 3,
-                         .occ = true,
-                         .candidate_count = 3,
-                         .candidates = {1, 2, 3},
-                         .partitions = {.kind = PARTITION_LIST, .column_count = 1}}};
-    struct command_create_table *create = &command.create_table;
-    struct vector keys;
+    const struct state_builder_table definition = {.db = "d",
+                                                   .table = "t",
+                                                   .buckets = 2,
+                                                   .replication = 3,
+                                                   .occ = true,
+                                                   .partitions = "pq",
+                                                   .partition_buckets = {2, 1}};
 
-    assert_int_equal(state_builder_table(&b, &(struct state_builder_table){.db = "d",
-                                                                           .table = "like",
-                                                                           .buckets = 1,
-                                                                           .replication = 1}),
-                     0);
-    assert_int_equal(schema_copy(&state_builder_find(&b, "d", "like")->schema, &create->schema), 0);
-    vector_init(&keys, create->schema.columns[0].type);
-    for (uint32_t i = 0; i < 2; i++) {
-        struct partition *partition = partition_map_append(
-            &create->partitions, &(struct partition){.name = {"pq"[i]}, .bucket_count = 2 - i});
-        struct buf key = BUF_INIT;
-
-        assert_int_equal(vector_append_fixed(&keys, &i), 0);
-        row_key_encode((const struct vector *[]){&keys}, 1, i, &key);
-        assert_int_equal(partition_add_value(partition, buf_slice(&key)), 0);
-        buf_close(&key);
-    }
-    assert_int_equal(state_builder_apply(&b, &command), 0);
-    vector_close(&keys);
-    command_close(&command);
+    assert_int_equal(state_builder_table(&b, &definition), 0);
 }
 
 static int setup(void **state)
@@ -208,7 +183,8 @@ static void test_waits_for_earlier_loads_but_not_forever(void **state)
 
 static void test_tables_take_turns(void **state)
 {
-    table_id other = state_builder_find(&b, "d", "like")->id;
+    state_builder_table(&b, &(struct state_builder_table){"d", "u", 1, .replication = 1});
+    table_id other = state_builder_find(&b, "d", "u")->id;
     struct command request = {.type = COMMAND_JOB_REQUEST,
                               .job_request = {.table = other, .kind = JOB_REBUCKET, .buckets = 2}};
     struct command stage = {.type = COMMAND_REBUCKET_STEP,
@@ -223,7 +199,7 @@ static void test_tables_take_turns(void **state)
         struct rebucket_order order = {0};
 
         rebucket_offer(&b.state, &previous, &order);
-        assert_string_equal(order.table, i % 2 == 0 ? "like" : "t");
+        assert_string_equal(order.table, i % 2 == 0 ? "t" : "u");
     }
 }
 

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/model/row_key.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/state/database_point.h"
 #include "coordinator/state/read_point.h"
@@ -302,33 +301,10 @@ static void test_ttl_is_evaluated_at_the_time_of_the_read(void **state)
 /* d.p has the LIST partitions 0 to 3, of 40 buckets each. */
 static void create_partitioned_table(struct state_builder *b)
 {
-    struct command command = {
-        .type = COMMAND_CREATE_TABLE,
-        .create_table = {.db = "d",
-                         .table = "p",
-                         .bucket_count = 40,
-                         .replication = 1,
-                         .candidate_count = 1,
-                         .candidates = {1},
-                         .partitions = {.kind = PARTITION_LIST, .column_count = 1}}};
-    struct command_create_table *create = &command.create_table;
-    struct vector keys;
+    const struct state_builder_table table = {
+        .db = "d", .table = "p", .buckets = 40, .replication = 1, .partitions = "abcd"};
 
-    assert_int_equal(schema_copy(&state_builder_find(b, "d", "t")->schema, &create->schema), 0);
-    vector_init(&keys, create->schema.columns[0].type);
-    for (uint32_t i = 0; i < 4; i++) {
-        struct partition *partition =
-            partition_map_append(&create->partitions, &(struct partition){.name = {"abcd"[i]}});
-        struct buf key = BUF_INIT;
-
-        assert_int_equal(vector_append_fixed(&keys, &i), 0);
-        row_key_encode((const struct vector *[]){&keys}, 1, i, &key);
-        assert_int_equal(partition_add_value(partition, buf_slice(&key)), 0);
-        buf_close(&key);
-    }
-    assert_int_equal(state_builder_apply(b, &command), 0);
-    vector_close(&keys);
-    command_close(&command);
+    assert_int_equal(state_builder_table(b, &table), 0);
 }
 
 static void test_keys_select_partitions_of_a_large_table(void **state)

@@ -841,15 +841,22 @@ static void test_helpers_parse_the_same_rows(void **state)
 }
 
 /* The load changes the rules in its schema, which the helpers' expressions must not see. */
-static void test_helpers_with_changed_rules(void **state)
+static struct buf thousand_pairs(void)
 {
     struct buf body = BUF_INIT;
+
+    for (unsigned i = 0; i < 1000; i++)
+        buf_printf(&body, "%u\t%u\n", i, i);
+    return body;
+}
+
+static void test_helpers_with_changed_rules(void **state)
+{
+    struct buf body = thousand_pairs();
     struct fixture f;
     (void)state;
     setup(&f, KEY_AGGREGATE, 1, "k INT, v INT", 2);
     f.world.schema.columns[1].rule = RULE_SUM;
-    for (unsigned i = 0; i < 1000; i++)
-        buf_printf(&body, "%u\t%u\n", i, i);
     f.context.chunk_bytes = 100;
     assert_true(compare_with_helpers(&f, "negative: true; where: k > 5", buf_cstr(&body)));
     check_counts(&f, 1000, 994, 0);
@@ -859,12 +866,10 @@ static void test_helpers_with_changed_rules(void **state)
 
 static void test_helpers_are_optional(void **state)
 {
-    struct buf body = BUF_INIT;
+    struct buf body = thousand_pairs();
     struct fixture f;
     (void)state;
     setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
-    for (unsigned i = 0; i < 1000; i++)
-        buf_printf(&body, "%u\t%u\n", i, i);
     f.context.chunk_bytes = body.len / 4;
     assert_false(compare_with_helpers(&f, "", buf_cstr(&body))); /* too few chunks */
     f.context.chunk_bytes = 100;
@@ -881,12 +886,10 @@ static void test_helpers_are_optional(void **state)
 
 static void test_timeout_with_helpers(void **state)
 {
-    struct buf body = BUF_INIT;
+    struct buf body = thousand_pairs();
     struct fixture f;
     (void)state;
     setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
-    for (unsigned i = 0; i < 1000; i++)
-        buf_printf(&body, "%u\t%u\n", i, i);
     assert_int_equal(
         thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 8},
                          &f.context.helpers),
