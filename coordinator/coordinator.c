@@ -126,12 +126,10 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
                                     .participants = rpc_participants_calls(c->participants),
                                     .clock = clock,
                                     .interval_ms = c->options->compare_interval_s * 1000};
-    c->dispatch.consensus = consensus;
     c->dispatch.txns = c->txns;
     c->dispatch.feature_level = c->options->hold_feature_level ? 1 : FEATURE_LEVEL_MAX;
     c->dispatch.peer_status = peer_watch_table(c->peer_watch);
     c->dispatch.health = &c->health;
-    c->dispatch.clock = clock;
     if (err == 0)
         c->dispatch.jobs = job_daemon_open(consensus, rpc_participants_calls(c->participants),
                                            &c->health, clock, random_system());

@@ -37,12 +37,9 @@ static void close_raft(struct coordinator *c)
 {
     c->handlers.phase = STATUS_DISCOVERING; /* redirect further requests */
     c->handlers.hide_status = true;         /* and stop reporting cluster status */
-    if (c->tick != NULL)
-        loop_timer_close(c->tick);
-    if (c->sweep != NULL)
-        loop_timer_close(c->sweep);
-    if (c->transfer_timer != NULL)
-        loop_timer_close(c->transfer_timer);
+    loop_timer_close(c->tick);
+    loop_timer_close(c->sweep);
+    loop_timer_close(c->transfer_timer);
     user_sync_stop(&c->user_sync);
     /* A retried call would be dispatched locally, to the components freed below. */
     if (c->link.client != NULL)

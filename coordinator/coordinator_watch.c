@@ -28,14 +28,10 @@ static void on_cluster_init(struct consensus_request *request, int err,
 static void form_cluster(struct coordinator *c)
 {
     struct command command = {.type = COMMAND_CLUSTER_INIT};
-    uint8_t bytes[16];
-    struct uuid uuid;
 
     if (c->init_in_flight || consensus_state(c->dispatch.consensus)->cluster_uuid[0] != '\0')
         return;
-    random_fill(random_system(), bytes, sizeof bytes);
-    uuid = uuid_v4(bytes);
-    uuid_print(&uuid, command.cluster_init.uuid);
+    uuid_generate(random_system(), command.cluster_init.uuid);
     c->init_in_flight = true;
     c->init.done = on_cluster_init;
     c->init.data = c;
@@ -246,16 +242,6 @@ void coordinator_watch_sweep(void *data)
 
 /* ---- metrics ---- */
 
-static void set(const char *name, const char *help, uint64_t value)
-{
-    metric_set(metric_gauge(name, help, NULL, 0), (int64_t)value);
-}
-
-static void set_count(const char *name, const char *help, uint64_t value)
-{
-    metric_set_count(metric_counter(name, help, NULL, 0), value);
-}
-
 static void set_duration(const char *name, const char *help, uint64_t us)
 {
     metric_set(metric_duration(name, help), (int64_t)us);
@@ -282,13 +268,15 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
         under_replicated += usable < tablet->table->replication;
         without_quorum += 2 * usable <= tablet->table->replication;
     }
-    set("tidegate_participants_offline", "participants that are down or unreachable (leader only)",
-        offline);
-    set("tidegate_tablets_under_replicated",
+    metrics_set_gauge("tidegate_participants_offline",
+                      "participants that are down or unreachable (leader only)", offline);
+    metrics_set_gauge(
+        "tidegate_tablets_under_replicated",
         "tablets with fewer healthy, online replicas than replication_num (leader only)",
         under_replicated);
-    set("tidegate_tablets_without_quorum",
-        "tablets without a majority of healthy, online replicas (leader only)", without_quorum);
+    metrics_set_gauge("tidegate_tablets_without_quorum",
+                      "tablets without a majority of healthy, online replicas (leader only)",
+                      without_quorum);
 }
 
 static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
@@ -308,13 +296,14 @@ static void set_comparison_metrics(const struct compare_daemon *daemon,
 
     for (const struct tablet *tablet = catalog->tablets; tablet != NULL; tablet = tablet->hh.next)
         disputed += tablet->disputed;
-    set("tidegate_tablets_disputed", "tablets whose replicas differ without a majority", disputed);
-    set_count("tidegate_comparisons_total", "tablets whose replicas were compared",
-              daemon->compared);
-    set_count("tidegate_comparisons_skipped_total", "comparisons that could not finish",
-              daemon->skipped);
-    set_count("tidegate_comparison_mismatches_total", "comparisons that found different rows",
-              daemon->mismatches);
+    metrics_set_gauge("tidegate_tablets_disputed",
+                      "tablets whose replicas differ without a majority", disputed);
+    metrics_set_counter("tidegate_comparisons_total", "tablets whose replicas were compared",
+                        daemon->compared);
+    metrics_set_counter("tidegate_comparisons_skipped_total", "comparisons that could not finish",
+                        daemon->skipped);
+    metrics_set_counter("tidegate_comparison_mismatches_total",
+                        "comparisons that found different rows", daemon->mismatches);
 }
 
 void coordinator_watch_metrics(void *data)
@@ -327,59 +316,69 @@ void coordinator_watch_metrics(void *data)
     metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
                             &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
                1);
-    set("tidegate_feature_level", "feature level of the cluster", state->feature_level);
-    set("tidegate_raft_is_leader", "1 if this coordinator is the leader", raft.is_leader);
-    set("tidegate_raft_leader", "raft id of the leader, 0 if unknown", raft.leader);
-    set("tidegate_raft_term", "raft term", raft.term);
-    set("tidegate_raft_applied_index", "index of the last applied entry", raft.applied_index);
-    set("tidegate_raft_last_index", "index of the last log entry", raft.last_index);
-    set_count("tidegate_raft_times_led_total", "times this coordinator became leader",
-              raft.times_led);
-    set_count("tidegate_raft_batches_proposed_total", "log entries proposed",
-              raft.batches_proposed);
-    set_count("tidegate_raft_commands_proposed_total", "commands proposed", raft.commands_proposed);
-    set_count("tidegate_raft_bytes_proposed_total", "bytes proposed", raft.bytes_proposed);
-    set_count("tidegate_raft_snapshots_taken_total", "snapshots taken", raft.snapshots_taken);
-    set_count("tidegate_raft_links_refused_total", "inbound Raft connections rejected",
-              raft.links_refused);
-    set_count("tidegate_raft_stalls_total", "event loop stalls longer than the heartbeat interval",
-              raft.stalls);
+    metrics_set_gauge("tidegate_feature_level", "feature level of the cluster",
+                      state->feature_level);
+    metrics_set_gauge("tidegate_raft_is_leader", "1 if this coordinator is the leader",
+                      raft.is_leader);
+    metrics_set_gauge("tidegate_raft_leader", "raft id of the leader, 0 if unknown", raft.leader);
+    metrics_set_gauge("tidegate_raft_term", "raft term", raft.term);
+    metrics_set_gauge("tidegate_raft_applied_index", "index of the last applied entry",
+                      raft.applied_index);
+    metrics_set_gauge("tidegate_raft_last_index", "index of the last log entry", raft.last_index);
+    metrics_set_counter("tidegate_raft_times_led_total", "times this coordinator became leader",
+                        raft.times_led);
+    metrics_set_counter("tidegate_raft_batches_proposed_total", "log entries proposed",
+                        raft.batches_proposed);
+    metrics_set_counter("tidegate_raft_commands_proposed_total", "commands proposed",
+                        raft.commands_proposed);
+    metrics_set_counter("tidegate_raft_bytes_proposed_total", "bytes proposed",
+                        raft.bytes_proposed);
+    metrics_set_counter("tidegate_raft_snapshots_taken_total", "snapshots taken",
+                        raft.snapshots_taken);
+    metrics_set_counter("tidegate_raft_links_refused_total", "inbound Raft connections rejected",
+                        raft.links_refused);
+    metrics_set_counter("tidegate_raft_stalls_total",
+                        "event loop stalls longer than the heartbeat interval", raft.stalls);
     set_duration("tidegate_raft_append_seconds",
                  "age of the oldest in-flight write to the local log", raft.append_ms * 1000);
-    set("tidegate_disk_free_bytes", "free space for the log", raft.disk_free_bytes);
-    set("tidegate_transactions_open", "PREPARE and PRECOMMITTED transactions",
-        state->txns.open.count);
-    set("tidegate_transactions_publishing", "transactions not yet published on all replicas",
-        state->txns.publishing.count);
-    set("tidegate_transactions_finished", "finished transactions in memory",
-        state->txns.finished.count);
-    set("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
-    set("tidegate_state_limit_bytes", "the option state_memory_max", c->options->state_memory_max);
-    set("tidegate_labels_bytes", "memory accounted to finished transactions",
-        state->txns.finished_bytes);
-    set("tidegate_label_filter_bytes", "memory of the filter of archived labels",
-        label_filter_bytes(&state->txns.evicted_labels));
-    set_count("tidegate_transactions_archived_total", "transactions moved to the archive",
-              state->txns.evicted);
+    metrics_set_gauge("tidegate_disk_free_bytes", "free space for the log", raft.disk_free_bytes);
+    metrics_set_gauge("tidegate_transactions_open", "PREPARE and PRECOMMITTED transactions",
+                      state->txns.open.count);
+    metrics_set_gauge("tidegate_transactions_publishing",
+                      "transactions not yet published on all replicas",
+                      state->txns.publishing.count);
+    metrics_set_gauge("tidegate_transactions_finished", "finished transactions in memory",
+                      state->txns.finished.count);
+    metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
+    metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
+                      c->options->state_memory_max);
+    metrics_set_gauge("tidegate_labels_bytes", "memory accounted to finished transactions",
+                      state->txns.finished_bytes);
+    metrics_set_gauge("tidegate_label_filter_bytes", "memory of the filter of archived labels",
+                      label_filter_bytes(&state->txns.evicted_labels));
+    metrics_set_counter("tidegate_transactions_archived_total", "transactions moved to the archive",
+                        state->txns.evicted);
     if (c->txns != NULL) {
-        set_count("tidegate_loads_delayed_total",
-                  "loads delayed because compaction or archiving lagged",
-                  txn_manager_stats(c->txns).delayed);
-        set_count("tidegate_loads_refused_total",
-                  "loads refused because compaction or archiving lagged",
-                  txn_manager_stats(c->txns).refused);
+        metrics_set_counter("tidegate_loads_delayed_total",
+                            "loads delayed because compaction or archiving lagged",
+                            txn_manager_stats(c->txns).delayed);
+        metrics_set_counter("tidegate_loads_refused_total",
+                            "loads refused because compaction or archiving lagged",
+                            txn_manager_stats(c->txns).refused);
     }
-    set("tidegate_timeline_bytes", "memory of the completed instants that are not archived",
-        state->timeline.bytes);
-    set_count("tidegate_timeline_archived_pages_total", "timeline pages moved to the archive",
-              state->timeline.archived_pages);
-    set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
-        state->catalog.lagging_count);
+    metrics_set_gauge("tidegate_timeline_bytes",
+                      "memory of the completed instants that are not archived",
+                      state->timeline.bytes);
+    metrics_set_counter("tidegate_timeline_archived_pages_total",
+                        "timeline pages moved to the archive", state->timeline.archived_pages);
+    metrics_set_gauge("tidegate_replicas_behind",
+                      "lagging replicas, under repair or waiting for it",
+                      state->catalog.lagging_count);
     set_comparison_metrics(&c->comparer, &state->catalog);
-    set("tidegate_clones", "clones in flight (leader only)",
-        c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
-    set_count("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
-              c->clock_watch.jumps);
+    metrics_set_gauge("tidegate_clones", "clones in flight (leader only)",
+                      c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
+    metrics_set_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
+                        c->clock_watch.jumps);
     uint64_t wall = clock_wall_us(c->dispatch.clock);
     set_duration("tidegate_clock_behind_seconds",
                  "how far the wall clock is behind the last log timestamp",
@@ -387,8 +386,9 @@ void coordinator_watch_metrics(void *data)
     set_duration("tidegate_transaction_oldest_seconds", "age of the oldest open transaction",
                  oldest_open_age_us(state, wall));
     set_health_metrics(c, state, raft.is_leader);
-    set("tidegate_participants", "registered participants", state->members.count);
-    set("tidegate_http_connections", "open HTTP connections", http_server_connections(c->http));
-    set_count("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
-              rpc_server_bad_frames(c->rpc));
+    metrics_set_gauge("tidegate_participants", "registered participants", state->members.count);
+    metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
+                      http_server_connections(c->http));
+    metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
+                        rpc_server_bad_frames(c->rpc));
 }

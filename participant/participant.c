@@ -397,61 +397,42 @@ static void refresh_compaction_metrics(struct participant *p)
 
     compactor_stats(p->compactor, &stats);
     struct run_stats runs = tablet_set_run_stats(p->tablets);
-    metric_set_count(
-        metric_counter("tidegate_compaction_flushes_total", "completed flushes", NULL, 0),
-        stats.flushes);
-    metric_set_count(
-        metric_counter("tidegate_compaction_merges_total", "completed merges of runs", NULL, 0),
-        stats.merges);
-    metric_set_count(
-        metric_counter("tidegate_compaction_failures_total", "failed compaction jobs", NULL, 0),
-        stats.failures);
-    metric_set_count(metric_counter("tidegate_compaction_flushed_bytes_total",
-                                    "bytes of load rowsets copied into runs", NULL, 0),
-                     stats.flushed_bytes);
-    metric_set_count(metric_counter("tidegate_compaction_written_bytes_total",
-                                    "bytes written by flushes and merges", NULL, 0),
-                     stats.written_bytes);
-    metric_set_count(metric_counter("tidegate_run_discards_total",
-                                    "times that corrupt runs were discarded", NULL, 0),
-                     runs.discards);
-    metric_set_count(
-        metric_counter("tidegate_logcompaction_jobs_total", "completed packing jobs", NULL, 0),
-        stats.packs);
-    metric_set_count(metric_counter("tidegate_logcompaction_read_bytes_total",
-                                    "bytes of changelog entries that were packed", NULL, 0),
-                     stats.packed_bytes);
-    metric_set_count(metric_counter("tidegate_logcompaction_written_bytes_total",
-                                    "bytes of packs written", NULL, 0),
-                     stats.pack_bytes);
-    metric_set(metric_gauge("tidegate_compaction_tablets",
-                            "tablets that are not yet idle and compacted", NULL, 0),
-               (int64_t)stats.tablets);
-    metric_set(metric_gauge("tidegate_compaction_tail_max",
-                            "most rowsets that await a flush in one tablet", NULL, 0),
-               (int64_t)stats.tail_max);
-    metric_set(metric_gauge("tidegate_compaction_runs_max",
-                            "most runs that await a merge in one tablet", NULL, 0),
-               (int64_t)stats.runs_max);
-    metric_set_count(
-        metric_counter("tidegate_clean_freed_bytes_total", "bytes freed by cleaning", NULL, 0),
-        stats.freed_bytes);
-    metric_set(
-        metric_gauge("tidegate_live_bytes", "estimated bytes that retained versions need", NULL, 0),
-        (int64_t)stats.live_bytes);
-    metric_set(metric_gauge("tidegate_reclaimable_bytes",
-                            "estimated bytes that only expired versions need", NULL, 0),
-               (int64_t)stats.reclaimable_bytes);
-    metric_set(
-        metric_gauge("tidegate_store_free_bytes", "free pages inside the store's files", NULL, 0),
-        (int64_t)atomic_load(&p->reusable_bytes));
-    metric_set(metric_gauge("tidegate_disk_free_bytes",
-                            "free space on the disk and inside the store's files", NULL, 0),
-               (int64_t)atomic_load(&p->disk_free_bytes));
-    metric_set(metric_gauge("tidegate_run_bytes", "size of all current runs", NULL, 0),
-               (int64_t)runs.bytes);
-    metric_set(metric_gauge("tidegate_run_garbage_parts", "run parts that await deletion", NULL, 0),
-               (int64_t)runs.garbage_parts);
+    metrics_set_counter("tidegate_compaction_flushes_total", "completed flushes", stats.flushes);
+    metrics_set_counter("tidegate_compaction_merges_total", "completed merges of runs",
+                        stats.merges);
+    metrics_set_counter("tidegate_compaction_failures_total", "failed compaction jobs",
+                        stats.failures);
+    metrics_set_counter("tidegate_compaction_flushed_bytes_total",
+                        "bytes of load rowsets copied into runs", stats.flushed_bytes);
+    metrics_set_counter("tidegate_compaction_written_bytes_total",
+                        "bytes written by flushes and merges", stats.written_bytes);
+    metrics_set_counter("tidegate_run_discards_total", "times that corrupt runs were discarded",
+                        runs.discards);
+    metrics_set_counter("tidegate_logcompaction_jobs_total", "completed packing jobs", stats.packs);
+    metrics_set_counter("tidegate_logcompaction_read_bytes_total",
+                        "bytes of changelog entries that were packed", stats.packed_bytes);
+    metrics_set_counter("tidegate_logcompaction_written_bytes_total", "bytes of packs written",
+                        stats.pack_bytes);
+    metrics_set_gauge("tidegate_compaction_tablets", "tablets that are not yet idle and compacted",
+                      stats.tablets);
+    metrics_set_gauge("tidegate_compaction_tail_max",
+                      "most rowsets that await a flush in one tablet", stats.tail_max);
+    metrics_set_gauge("tidegate_compaction_runs_max", "most runs that await a merge in one tablet",
+                      stats.runs_max);
+    metrics_set_counter("tidegate_clean_freed_bytes_total", "bytes freed by cleaning",
+                        stats.freed_bytes);
+    metrics_set_gauge("tidegate_live_bytes", "estimated bytes that retained versions need",
+                      stats.live_bytes);
+    metrics_set_gauge("tidegate_reclaimable_bytes",
+                      "estimated bytes that only expired versions need", stats.reclaimable_bytes);
+    metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's files",
+                      atomic_load(&p->reusable_bytes));
+    metrics_set_gauge("tidegate_disk_free_bytes",
+                      "free space on the disk and inside the store's files",
+                      atomic_load(&p->disk_free_bytes));
+    metrics_set_gauge("tidegate_run_bytes", "size of all current runs", runs.bytes);
+    metrics_set_gauge("tidegate_run_garbage_parts", "run parts that await deletion",
+                      runs.garbage_parts);
 }
 
 /* Runs on the loop before each GET /metrics, so it must not block. */
@@ -459,66 +440,49 @@ static void refresh_metrics(void *data)
 {
     struct participant *p = data;
 
-    metric_set(metric_gauge("tidegate_http_connections", "open HTTP connections", NULL, 0),
-               (int64_t)http_server_connections(p->http));
-    metric_set_count(metric_counter("tidegate_rpc_bad_frames_total",
-                                    "invalid RPC frames and failed handshakes", NULL, 0),
-                     rpc_server_bad_frames(p->rpc));
-    metric_set_count(metric_counter("tidegate_clone_rounds_total", "successful clones", NULL, 0),
-                     cloner_rounds(p->cloner));
-    metric_set_count(
-        metric_counter("tidegate_clone_bytes_total", "bytes fetched by clones", NULL, 0),
-        cloner_bytes(p->cloner));
-    metric_set_count(
-        metric_counter("tidegate_clone_snapshots_total", "snapshots installed by clones", NULL, 0),
-        cloner_snapshots(p->cloner));
-    metric_set_count(
-        metric_counter("tidegate_range_repairs_total", "repairs that rebuilt runs", NULL, 0),
-        cloner_range_repairs(p->cloner));
+    metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
+                      http_server_connections(p->http));
+    metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
+                        rpc_server_bad_frames(p->rpc));
+    metrics_set_counter("tidegate_clone_rounds_total", "successful clones",
+                        cloner_rounds(p->cloner));
+    metrics_set_counter("tidegate_clone_bytes_total", "bytes fetched by clones",
+                        cloner_bytes(p->cloner));
+    metrics_set_counter("tidegate_clone_snapshots_total", "snapshots installed by clones",
+                        cloner_snapshots(p->cloner));
+    metrics_set_counter("tidegate_range_repairs_total", "repairs that rebuilt runs",
+                        cloner_range_repairs(p->cloner));
     struct load_memory *memory = &api_load_context(p->api.load)->memory;
-    metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory used by loads", NULL, 0),
-               (int64_t)atomic_load(&memory->used));
-    metric_set_count(metric_counter("tidegate_loads_memory_refused_total",
-                                    "loads rejected by the memory limit", NULL, 0),
-                     atomic_load(&memory->rejected));
-    metric_set(
-        metric_gauge("tidegate_read_pins", "reads that protect a version from clean", NULL, 0),
-        read_pins_count(&p->pins));
+    metrics_set_gauge("tidegate_loads_memory_bytes", "memory used by loads",
+                      atomic_load(&memory->used));
+    metrics_set_counter("tidegate_loads_memory_refused_total", "loads rejected by the memory limit",
+                        atomic_load(&memory->rejected));
+    metrics_set_gauge("tidegate_read_pins", "reads that protect a version from clean",
+                      read_pins_count(&p->pins));
     uint64_t open_rowsets;
     uint64_t open_bytes;
     rowset_store_open_count(p->store, &open_rowsets, &open_bytes);
-    metric_set(metric_gauge("tidegate_rowsets_open", "rowsets being written", NULL, 0),
-               (int64_t)open_rowsets);
-    metric_set(metric_gauge("tidegate_staged_transactions",
-                            "transactions with staged rowsets, in the last heartbeat", NULL, 0),
-               p->staged);
-    metric_set_count(
-        metric_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock", NULL, 0),
-        p->clock_watch.jumps);
+    metrics_set_gauge("tidegate_rowsets_open", "rowsets being written", open_rowsets);
+    metrics_set_gauge("tidegate_staged_transactions",
+                      "transactions with staged rowsets, in the last heartbeat", p->staged);
+    metrics_set_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
+                        p->clock_watch.jumps);
     refresh_compaction_metrics(p);
     indexer_refresh_metrics(p->indexer);
     sql_service_update_metrics(p->sql);
-    metric_set_count(
-        metric_counter("tidegate_rebucketed_rows_total", "rows copied into new buckets", NULL, 0),
-        p->rebucketer.rows);
+    metrics_set_counter("tidegate_rebucketed_rows_total", "rows copied into new buckets",
+                        p->rebucketer.rows);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
-    metric_set_count(
-        metric_counter("tidegate_scrub_passes_total", "completed scrub passes", NULL, 0),
-        scrub.passes);
-    metric_set_count(
-        metric_counter("tidegate_scrub_bytes_total", "bytes read by the scrubber", NULL, 0),
-        scrub.bytes);
-    metric_set_count(metric_counter("tidegate_scrub_damaged_total",
-                                    "corrupt tablets found by the scrubber", NULL, 0),
-                     scrub.corrupt);
-    metric_set(metric_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", NULL, 0),
-               (int64_t)scrub.tablet);
+    metrics_set_counter("tidegate_scrub_passes_total", "completed scrub passes", scrub.passes);
+    metrics_set_counter("tidegate_scrub_bytes_total", "bytes read by the scrubber", scrub.bytes);
+    metrics_set_counter("tidegate_scrub_damaged_total", "corrupt tablets found by the scrubber",
+                        scrub.corrupt);
+    metrics_set_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", scrub.tablet);
     metric_set(metric_gauge("tidegate_build_info", "always 1; the label is the program's version",
                             &(struct metric_label){"version", TIDEGATE_VERSION}, 1),
                1);
-    metric_set(metric_gauge("tidegate_joined", "1 while this node serves its cluster", NULL, 0),
-               p->api.joined);
+    metrics_set_gauge("tidegate_joined", "1 while this node serves its cluster", p->api.joined);
 }
 
 /* Connectors learn the port from a plan, so any port will do unless the operator chose one. */
@@ -706,8 +670,7 @@ static void stop(void *data)
         return;
     p->stopping = true;
     atomic_store(&p->handlers.stopping, true);
-    if (p->clock_timer != NULL)
-        loop_timer_close(p->clock_timer);
+    loop_timer_close(p->clock_timer);
     p->clock_timer = NULL;
     log_info("participant", "stopping");
     task_service_stop(p->tasks);

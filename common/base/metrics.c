@@ -183,6 +183,16 @@ void metric_observe(struct metric *metric, uint64_t value)
     atomic_fetch_add_explicit(&metric->value, 1, memory_order_relaxed);
 }
 
+void metrics_set_gauge(const char *name, const char *help, uint64_t value)
+{
+    metric_set(metric_gauge(name, help, NULL, 0), (int64_t)value);
+}
+
+void metrics_set_counter(const char *name, const char *help, uint64_t total)
+{
+    metric_set_count(metric_counter(name, help, NULL, 0), total);
+}
+
 int64_t metric_value(const struct metric *metric)
 {
     return atomic_load_explicit(&metric->value, memory_order_relaxed);

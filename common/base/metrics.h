@@ -55,6 +55,9 @@ void metric_set_count(struct metric *metric, uint64_t n);
 void metric_set(struct metric *metric, int64_t value);      /* gauge */
 void metric_gauge_add(struct metric *metric, int64_t by);   /* adds to a gauge */
 void metric_observe(struct metric *metric, uint64_t value); /* histogram */
+/* Set an unlabeled gauge or counter by name, for values that are copied before each print. */
+void metrics_set_gauge(const char *name, const char *help, uint64_t value);
+void metrics_set_counter(const char *name, const char *help, uint64_t total);
 /* A counter's or gauge's value; a histogram's number of observations. */
 int64_t metric_value(const struct metric *metric);
 

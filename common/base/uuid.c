@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
+#include "common/base/random.h"
 
 struct uuid uuid_v4(const uint8_t random[16])
 {
@@ -31,6 +32,15 @@ void uuid_print(const struct uuid *uuid, char out[UUID_TEXT_SIZE])
         *out++ = hex[uuid->bytes[i] & 15];
     }
     *out = '\0';
+}
+
+void uuid_generate(struct random_source *random, char out[UUID_TEXT_SIZE])
+{
+    uint8_t bytes[16];
+
+    random_fill(random, bytes, sizeof bytes);
+    const struct uuid uuid = uuid_v4(bytes);
+    uuid_print(&uuid, out);
 }
 
 static int digit_of(char c)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/{db}/{table}/_compact, _clean, _savepoint and _hold. Doris has no such routes, so errors have
+/* The routes for retention, clustering, restore and backup. Doris has no such routes, so errors have
  * real HTTP statuses. */
 #ifndef TG_COORDINATOR_API_API_RETENTION_H
 #define TG_COORDINATOR_API_API_RETENTION_H

@@ -232,7 +232,6 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
 static void on_backend(struct backend_wait *wait, const struct backend *backend)
 {
     struct sql_call *call = (struct sql_call *)wait;
-    uint8_t random[16];
 
     if (backend == NULL)
         dml_fail(&call->ctx, TG_UNREACHABLE, "no participant is alive");
@@ -240,9 +239,7 @@ static void on_backend(struct backend_wait *wait, const struct backend *backend)
         call->backend = *backend;
     if (finish_if_stopped(call))
         return;
-    random_fill(call->api->random, random, sizeof random);
-    const struct uuid id = uuid_v4(random);
-    uuid_print(&id, call->open.id);
+    uuid_generate(call->api->random, call->open.id);
     call->tried++;
     call->is_open = true;
     send_request(call, MSG_SQL_OPEN, on_participant_reply);

@@ -8,6 +8,7 @@
 
 #include "common/base/json.h"
 #include "common/dml/row_buffer.h"
+#include "coordinator/sql/ddl.h"
 
 bool sql_is_local(struct dml_context *ctx, const struct dml_statement *statement)
 {
@@ -15,7 +16,7 @@ bool sql_is_local(struct dml_context *ctx, const struct dml_statement *statement
     bool has_clause = false;
 
     for (uint32_t i = 0; i < statement->table_count; i++) {
-        local += strcasecmp(statement->tables[i].db, "information_schema") == 0;
+        local += ddl_is_information_schema(statement->tables[i].db);
         has_clause |= statement->tables[i].bound.at != READ_LATEST;
     }
     for (uint32_t i = 0; i < statement->select_count; i++)

@@ -10,8 +10,8 @@
 
 /* ---- Readers ---- */
 
-/* A participant whose lease has expired
- * is not awaited: replicas fail its reads rather than return fewer rows. */
+/* A participant whose lease has expired is not awaited: replicas fail its reads rather than return
+ * fewer rows. */
 bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch)
 {
     const struct members *members = &view->state->members;

@@ -10,15 +10,14 @@
 #include "common/http/http_router.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_query.h"
+#include "participant/api/api_read.h"
 #include "participant/api/api_tablets.h"
-
-#define JSON_TYPE "application/json;charset=utf-8"
 
 enum { TIMELINE_TIMEOUT_MS = 10000 };
 
 static void respond_buf(struct http_exchange *exchange, int status, struct buf *body)
 {
-    http_exchange_respond(exchange, status, JSON_TYPE, NULL, body->data, body->len);
+    http_exchange_respond(exchange, status, API_JSON, NULL, body->data, body->len);
     buf_close(body);
 }
 
@@ -164,7 +163,7 @@ static void get_health(void *ctx, struct http_exchange *exchange, const struct h
     const char *body = api->joined ? ok : not_yet;
 
     (void)params;
-    http_exchange_respond(exchange, api->joined ? 200 : 503, JSON_TYPE, NULL, body, strlen(body));
+    http_exchange_respond(exchange, api->joined ? 200 : 503, API_JSON, NULL, body, strlen(body));
 }
 
 static void get_tablets(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -72,8 +72,8 @@ static bool respond(struct sql_cursor *cursor, bool is_last)
     buf_append_str(&out, ",\"count\":0}\n");
     http_exchange_on_close(r->exchange, NULL, NULL);
     /* They retry only after other statuses. */
-    http_exchange_respond(r->exchange, tg_err_retry_at_leader(ctx->err) ? 503 : 200,
-                          "application/json;charset=utf-8", NULL, out.data, out.len);
+    http_exchange_respond(r->exchange, tg_err_retry_at_leader(ctx->err) ? 503 : 200, API_JSON, NULL,
+                          out.data, out.len);
     buf_close(&out);
     return true;
 }

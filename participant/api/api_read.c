@@ -47,8 +47,7 @@ void api_respond_error(struct http_exchange *exchange, int err, const char *mess
     struct buf body = BUF_INIT;
 
     print_error(err, message, &body);
-    http_exchange_respond(exchange, tg_err_http_status(err), "application/json;charset=utf-8", NULL,
-                          body.data, body.len);
+    http_exchange_respond(exchange, tg_err_http_status(err), API_JSON, NULL, body.data, body.len);
     buf_close(&body);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET _scan, _get, _range and _changes.
+/* GET _scan, _get, _range, _changes and _history.
  *
  * A result larger than READ_CHUNK_BYTES is streamed. If the read then fails, the connection is
  * aborted, so that the client cannot mistake a partial result for a complete one. */
@@ -10,13 +10,15 @@
 #include "common/login/guard.h"
 #include "participant/read/read_service.h"
 
+#define API_JSON "application/json;charset=utf-8"
+
 /* Handles an authenticated request, on the loop. params: database, table. Unless guard is NULL, a
  * feed checks the privilege again before it sends changes. */
 void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
               enum read_kind kind, struct http_exchange *exchange,
               const struct http_params *params);
 
-/* Responds with err's HTTP status and {"msg":"Error","code":status,"data":message,"count":0}. */
+/* Responds with err's HTTP status and {"msg":title,"code":status,"data":message,"count":0}. */
 void api_respond_error(struct http_exchange *exchange, int err, const char *message);
 
 #endif

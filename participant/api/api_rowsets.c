@@ -10,8 +10,6 @@
 #include "participant/api/api_read.h"
 #include "participant/store/rowset_list.h"
 
-#define JSON_TYPE "application/json;charset=utf-8"
-
 struct api_rowsets {
     struct loop *loop;
     struct store *store;
@@ -75,12 +73,6 @@ static void end(struct api_rowsets *rowsets)
     pthread_mutex_unlock(&rowsets->lock);
 }
 
-static void member(struct json_writer *json, const char *name, uint64_t value)
-{
-    json_writer_key(json, name);
-    json_writer_uint(json, value);
-}
-
 static void print(const struct rowset_listed *list, uint32_t count, bool all, struct buf *out)
 {
     uint64_t counts[STATUS_COUNT] = {0};
@@ -92,13 +84,12 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
         counts[list[i].status]++;
     json_writer_init(&json, out, 0);
     json_writer_object(&json);
-    json_writer_key(&json, "msg");
-    json_writer_str(&json, "success");
-    member(&json, "code", 0);
+    json_member_str(&json, "msg", "success");
+    json_member_uint(&json, "code", 0);
     json_writer_key(&json, "data");
     json_writer_object(&json);
     for (unsigned i = 1; i < STATUS_COUNT; i++)
-        member(&json, status_names[i], counts[i]);
+        json_member_uint(&json, status_names[i], counts[i]);
     json_writer_key(&json, "rowsets");
     json_writer_array(&json);
     for (uint32_t i = 0; i < count; i++) {
@@ -109,18 +100,16 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
             break;
         }
         json_writer_object(&json);
-        member(&json, "tablet", list[i].tablet);
-        member(&json, "rowset", list[i].rowset);
-        member(&json, "txn", list[i].txn);
-        json_writer_key(&json, "standing");
-        json_writer_str(&json, status_names[list[i].status]);
+        json_member_uint(&json, "tablet", list[i].tablet);
+        json_member_uint(&json, "rowset", list[i].rowset);
+        json_member_uint(&json, "txn", list[i].txn);
+        json_member_str(&json, "standing", status_names[list[i].status]);
         json_writer_object_end(&json);
     }
     json_writer_array_end(&json);
-    json_writer_key(&json, "more");
-    json_writer_bool(&json, more);
+    json_member_bool(&json, "more", more);
     json_writer_object_end(&json);
-    member(&json, "count", 0);
+    json_member_uint(&json, "count", 0);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");
 }
@@ -149,7 +138,7 @@ static void respond(struct listing *listing)
     if (listing->err != 0)
         api_respond_error(listing->exchange, listing->err, tg_strerror(listing->err));
     else
-        http_exchange_respond(listing->exchange, 200, JSON_TYPE, NULL, listing->body.data,
+        http_exchange_respond(listing->exchange, 200, API_JSON, NULL, listing->body.data,
                               listing->body.len);
 }
 
@@ -197,22 +186,20 @@ void api_scrub_print(struct scrubber *scrubber, struct buf *out)
     scrubber_get_state(scrubber, &state);
     json_writer_init(&json, out, 0);
     json_writer_object(&json);
-    json_writer_key(&json, "msg");
-    json_writer_str(&json, "success");
-    member(&json, "code", 0);
+    json_member_str(&json, "msg", "success");
+    json_member_uint(&json, "code", 0);
     json_writer_key(&json, "data");
     json_writer_object(&json);
-    json_writer_key(&json, "under_way");
-    json_writer_bool(&json, state.running);
-    member(&json, "tablet", state.tablet);
-    member(&json, "passes", state.passes);
-    member(&json, "bytes", state.bytes);
-    member(&json, "rowsets", state.rowsets);
-    member(&json, "damaged", state.corrupt);
-    member(&json, "last_pass_ms", state.pass_ms);
-    member(&json, "last_pass_bytes", state.pass_bytes);
+    json_member_bool(&json, "under_way", state.running);
+    json_member_uint(&json, "tablet", state.tablet);
+    json_member_uint(&json, "passes", state.passes);
+    json_member_uint(&json, "bytes", state.bytes);
+    json_member_uint(&json, "rowsets", state.rowsets);
+    json_member_uint(&json, "damaged", state.corrupt);
+    json_member_uint(&json, "last_pass_ms", state.pass_ms);
+    json_member_uint(&json, "last_pass_bytes", state.pass_bytes);
     json_writer_object_end(&json);
-    member(&json, "count", 0);
+    json_member_uint(&json, "count", 0);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");
 }

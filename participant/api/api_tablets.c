@@ -21,12 +21,9 @@ static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *
         snprintf(text + 2 * i, 3, "%02x", chain.bytes[i]);
     if (err == 0) {
         json_writer_object(json);
-        json_writer_key(json, "tablet");
-        json_writer_uint(json, tablet);
-        json_writer_key(json, "version");
-        json_writer_uint(json, version_map_last(&map));
-        json_writer_key(json, "digest");
-        json_writer_str(json, text);
+        json_member_uint(json, "tablet", tablet);
+        json_member_uint(json, "version", version_map_last(&map));
+        json_member_str(json, "digest", text);
         json_writer_object_end(json);
     }
     *scanned += map.version_count;
@@ -63,10 +60,8 @@ int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf 
     uint32_t printed = 0;
     json_writer_init(&json, out, 0);
     json_writer_object(&json);
-    json_writer_key(&json, "msg");
-    json_writer_str(&json, "success");
-    json_writer_key(&json, "code");
-    json_writer_uint(&json, 0);
+    json_member_str(&json, "msg", "success");
+    json_member_uint(&json, "code", 0);
     json_writer_key(&json, "data");
     json_writer_object(&json);
     json_writer_key(&json, "tablets");
@@ -74,11 +69,9 @@ int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf 
     while (printed < count && err == 0 && scanned < API_TABLETS_VERSIONS_MAX)
         err = print_tablet(tablets, ids[printed++], &scanned, &json);
     json_writer_array_end(&json);
-    json_writer_key(&json, "more");
-    json_writer_bool(&json, printed < count || count == API_TABLETS_MAX);
+    json_member_bool(&json, "more", printed < count || count == API_TABLETS_MAX);
     json_writer_object_end(&json);
-    json_writer_key(&json, "count");
-    json_writer_uint(&json, 0);
+    json_member_uint(&json, "count", 0);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");
     free(ids);

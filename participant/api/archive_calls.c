@@ -67,14 +67,11 @@ void archive_call_put(struct load_context *loads, struct rpc_request *request)
     struct put *put = tg_must_calloc(1, sizeof *put);
     struct tg_errmsg msg = {{0}};
     char label[LABEL_BYTES];
-    uint8_t random[16];
 
     put->request = request;
     put->rows = rpc_request_payload(request);
     put->source = (struct load_source){.read = read_text, .ctx = put};
-    random_fill(random_system(), random, sizeof random);
-    struct uuid uuid = uuid_v4(random);
-    uuid_print(&uuid, label);
+    uuid_generate(random_system(), label);
     int err = load_options_parse(load_header, NULL, label, &put->options, &msg);
     if (err != 0) {
         end_put(put, err, msg.text);

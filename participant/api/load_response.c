@@ -24,22 +24,10 @@ static const char *status_text(enum load_status status)
     TG_UNREACHABLE();
 }
 
-static void number(struct json_writer *json, const char *key, uint64_t value)
-{
-    json_writer_key(json, key);
-    json_writer_uint(json, value);
-}
-
 /* Connectors read times as 32-bit numbers. */
 static void milliseconds(struct json_writer *json, const char *key, uint64_t value)
 {
-    number(json, key, value < INT32_MAX ? value : INT32_MAX);
-}
-
-static void text(struct json_writer *json, const char *key, const char *value)
-{
-    json_writer_key(json, key);
-    json_writer_str(json, value);
+    json_member_uint(json, key, value < INT32_MAX ? value : INT32_MAX);
 }
 
 void load_response_print(const struct load_options *options, const struct load_result *result,
@@ -52,21 +40,21 @@ void load_response_print(const struct load_options *options, const struct load_r
     json_writer_object(&json);
     json_writer_key(&json, "TxnId");
     json_writer_int(&json, result->txn != 0 ? (int64_t)result->txn : -1);
-    text(&json, "Label", options->label[0] != 0 ? options->label : result->label);
-    text(&json, "Comment", options->comment);
+    json_member_str(&json, "Label", options->label[0] != 0 ? options->label : result->label);
+    json_member_str(&json, "Comment", options->comment);
     if (options->group_commit)
         json_member_bool(&json, "GroupCommit", true);
     else
-        text(&json, "TwoPhaseCommit", options->two_phase_commit ? "true" : "false");
-    text(&json, "Status", status_text(result->status));
+        json_member_str(&json, "TwoPhaseCommit", options->two_phase_commit ? "true" : "false");
+    json_member_str(&json, "Status", status_text(result->status));
     if (result->status == LOAD_LABEL_EXISTS)
-        text(&json, "ExistingJobStatus", txn_state_job_status(result->existing));
-    text(&json, "Message", result->message);
-    number(&json, "NumberTotalRows", result->total_rows);
-    number(&json, "NumberLoadedRows", result->loaded_rows);
-    number(&json, "NumberFilteredRows", result->filtered_rows);
-    number(&json, "NumberUnselectedRows", result->unselected_rows);
-    number(&json, "LoadBytes", result->bytes);
+        json_member_str(&json, "ExistingJobStatus", txn_state_job_status(result->existing));
+    json_member_str(&json, "Message", result->message);
+    json_member_uint(&json, "NumberTotalRows", result->total_rows);
+    json_member_uint(&json, "NumberLoadedRows", result->loaded_rows);
+    json_member_uint(&json, "NumberFilteredRows", result->filtered_rows);
+    json_member_uint(&json, "NumberUnselectedRows", result->unselected_rows);
+    json_member_uint(&json, "LoadBytes", result->bytes);
     milliseconds(&json, "LoadTimeMs", result->load_ms);
     if (!options->group_commit)
         milliseconds(&json, "BeginTxnTimeMs", result->begin_ms);
@@ -78,10 +66,10 @@ void load_response_print(const struct load_options *options, const struct load_r
         milliseconds(&json, "CommitAndPublishTimeMs", result->commit_ms);
     if (result->error_file[0] != 0) {
         snprintf(url, sizeof url, "%s/_load_error_log?file=%s", base_url, result->error_file);
-        text(&json, "ErrorURL", url);
+        json_member_str(&json, "ErrorURL", url);
     }
     if (result->status == LOAD_FAIL && result->first_error[0] != 0)
-        text(&json, "FirstErrorMsg", result->first_error);
+        json_member_str(&json, "FirstErrorMsg", result->first_error);
     if (options->report_conversions)
         conversion_report_print(&result->conversions, &json);
     json_writer_object_end(&json);

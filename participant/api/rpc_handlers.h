@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The participant's RPC handlers: publish, clone and archive from the leader; replication, reads and clone
- * data requests from other participants. */
+/* The participant's RPC handlers. Coordinators send publish, clone, archive, task, SQL and load history
+ * requests; other participants send replication, read and clone data requests. */
 #ifndef TG_PARTICIPANT_API_RPC_HANDLERS_H
 #define TG_PARTICIPANT_API_RPC_HANDLERS_H
 

@@ -219,7 +219,6 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
     struct thrift_server *server = c->server;
     char user[NAME_BYTES];
     struct tg_errmsg msg;
-    uint8_t random[16];
 
     if (log_in(c, request, user, &msg) != 0) {
         fail(c, msg.text);
@@ -237,9 +236,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         free(s);
         return;
     }
-    random_fill(random_system(), random, sizeof random);
-    const struct uuid id = uuid_v4(random);
-    uuid_print(&id, s->id);
+    uuid_generate(random_system(), s->id);
     s->server = server;
     s->owner = c;
     c->awaited = s;

@@ -224,13 +224,10 @@ void indexer_on_heartbeat_response(struct indexer *x, const struct msg_heartbeat
 
 void indexer_refresh_metrics(struct indexer *x)
 {
-    metric_set_count(
-        metric_counter("tidegate_index_blocks_total", "block summaries written", NULL, 0),
-        atomic_load(&x->build.written_blocks));
-    metric_set_count(metric_counter("tidegate_index_written_bytes_total",
-                                    "bytes of block summaries written", NULL, 0),
-                     atomic_load(&x->build.written_bytes));
-    metric_set_count(metric_counter("tidegate_index_failures_total",
-                                    "failed updates of a replica's indexes", NULL, 0),
-                     atomic_load(&x->failures));
+    metrics_set_counter("tidegate_index_blocks_total", "block summaries written",
+                        atomic_load(&x->build.written_blocks));
+    metrics_set_counter("tidegate_index_written_bytes_total", "bytes of block summaries written",
+                        atomic_load(&x->build.written_bytes));
+    metrics_set_counter("tidegate_index_failures_total", "failed updates of a replica's indexes",
+                        atomic_load(&x->failures));
 }

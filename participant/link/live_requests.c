@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <utlist.h>
 
 #include "common/proto/msg_member.h"
 
@@ -37,7 +38,6 @@ int live_requests_begin(struct live_requests *requests, struct live_request *req
     int err = 0;
 
     atomic_store(&request->stopped, false);
-    request->prev = NULL;
     pthread_mutex_lock(&requests->lock);
     if (requests->closing) {
         err = TG_CLOSED;
@@ -45,10 +45,7 @@ int live_requests_begin(struct live_requests *requests, struct live_request *req
         err = TG_LIMIT;
     } else {
         request->id = ++requests->last_id;
-        request->next = requests->first;
-        if (requests->first != NULL)
-            requests->first->prev = request;
-        requests->first = request;
+        DL_PREPEND(requests->first, request);
         requests->count++;
     }
     pthread_mutex_unlock(&requests->lock);
@@ -58,12 +55,7 @@ int live_requests_begin(struct live_requests *requests, struct live_request *req
 void live_requests_end(struct live_requests *requests, struct live_request *request)
 {
     pthread_mutex_lock(&requests->lock);
-    if (request->prev != NULL)
-        request->prev->next = request->next;
-    else
-        requests->first = request->next;
-    if (request->next != NULL)
-        request->next->prev = request->prev;
+    DL_DELETE(requests->first, request);
     requests->count--;
     pthread_mutex_unlock(&requests->lock);
 }

@@ -66,14 +66,8 @@ int membership_open(struct loop *loop, struct leader_client *coordinators,
     m->hooks = *hooks;
     m->random = random;
     m->identity = identity;
-    if (m->record.node_uuid[0] == 0) {
-        uint8_t bytes[16];
-        struct uuid uuid;
-
-        random_fill(random, bytes, sizeof bytes);
-        uuid = uuid_v4(bytes);
-        uuid_print(&uuid, m->record.node_uuid);
-    }
+    if (m->record.node_uuid[0] == 0)
+        uuid_generate(random, m->record.node_uuid);
     *membership = m;
     return 0;
 }

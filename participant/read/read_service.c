@@ -365,13 +365,12 @@ static bool pin(struct read_job *job)
 {
     struct read_pins *pins = job->service->pins;
     bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
-    size_t bytes = job->database.table_count * sizeof *job->table_pins;
 
     if (!job->request->of_database)
         return read_pins_acquire(pins, &job->point, with_history,
                                  job->snapshot != NULL ? &job->snapshot->pin : &job->pin);
-    if (bytes > 0)
-        job->table_pins = memset(tg_must_malloc(bytes), 0, bytes);
+    if (job->database.table_count > 0)
+        job->table_pins = tg_must_calloc(job->database.table_count, sizeof *job->table_pins);
     for (uint32_t i = 0; i < job->database.table_count; i++)
         if (!read_pins_acquire(pins, &job->database.tables[i].point, true, &job->table_pins[i]))
             return false;

@@ -26,7 +26,7 @@ struct result_slot {
     bool is_bare;  /* JSON: without quotes */
     bool is_json;  /* the value is JSON text */
     uint8_t *lead; /* JSON: key and colon, padded by COPY_BYTES */
-    size_t before;
+    size_t lead_len;
 };
 
 /* ---- Lifecycle ---- */
@@ -38,7 +38,7 @@ static int make_lead(struct result_slot *slot, const char *name)
 
     json_append_cstr(&lead, name);
     buf_append_u8(&lead, ':');
-    slot->before = lead.len;
+    slot->lead_len = lead.len;
     buf_append(&lead, padding, sizeof padding);
     if (lead.err != 0) {
         buf_close(&lead);
@@ -71,7 +71,7 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
             result_writer_close(writer);
             return TG_NOMEM;
         }
-        writer->row_bytes += slot->before + COPY_BYTES + TYPE_TEXT_MAX;
+        writer->row_bytes += slot->lead_len + COPY_BYTES + TYPE_TEXT_MAX;
     }
     return 0;
 }
@@ -128,9 +128,9 @@ static inline uint8_t *put_bytes(uint8_t *to, const uint8_t *from, size_t len)
 /* Copies a key prefix. May overrun by COPY_BYTES. */
 static inline uint8_t *put_lead(uint8_t *to, const struct result_slot *slot)
 {
-    for (size_t at = 0; at < slot->before; at += COPY_BYTES)
+    for (size_t at = 0; at < slot->lead_len; at += COPY_BYTES)
         memcpy(to + at, slot->lead + at, COPY_BYTES);
-    return to + slot->before;
+    return to + slot->lead_len;
 }
 
 /* Copies a JSON value verbatim. Newlines can occur only between tokens, and become spaces to keep

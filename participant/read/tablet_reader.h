@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a local replica on behalf of a peer (MSG_READ_TABLET, one block per
- * request). */
+/* Reads a local replica on behalf of a peer (MSG_READ_TABLET, one block per request). */
 #ifndef TG_PARTICIPANT_READ_TABLET_READER_H
 #define TG_PARTICIPANT_READ_TABLET_READER_H
 

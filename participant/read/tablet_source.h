@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads one tablet from the local store or a peer. A position is valid on every replica, so a read can fail over midway. */
+/* Reads one tablet from the local store or a peer. A position is valid on every replica, so a read can
+ * fail over midway. */
 #ifndef TG_PARTICIPANT_READ_TABLET_SOURCE_H
 #define TG_PARTICIPANT_READ_TABLET_SOURCE_H
 

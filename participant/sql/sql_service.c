@@ -255,11 +255,11 @@ void sql_service_close(struct sql_service *service)
 
 void sql_service_update_metrics(const struct sql_service *service)
 {
-    int64_t open = 0;
+    uint64_t open = 0;
 
     for (const struct rpc_cursor *c = service->cursors; c != NULL; c = c->next)
         open++;
-    metric_set(metric_gauge("tidegate_sql_statements", "statements in flight", NULL, 0), open);
-    metric_set(metric_gauge("tidegate_sql_memory_bytes", "memory used by statements", NULL, 0),
-               (int64_t)atomic_load(&service->node.memory->used));
+    metrics_set_gauge("tidegate_sql_statements", "statements in flight", open);
+    metrics_set_gauge("tidegate_sql_memory_bytes", "memory used by statements",
+                      atomic_load(&service->node.memory->used));
 }
