@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/metrics.h"
 #include "common/base/thread_pool.h"
 #include "common/base/uuid.h"
 #include "common/http/http_query.h"
@@ -16,14 +15,14 @@
 #include "common/net/auth.h"
 #include "common/proto/message.h"
 #include "common/proto/txn_2pc_response.h"
+#include "participant/api/api_read.h"
 #include "participant/api/load_response.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load.h"
 #include "participant/ingest/load_history.h"
 
-#define INVALID   "[INVALID_ARGUMENT]"
-#define DETAIL    "TStatus: errCode = 2, detailMessage = "
-#define JSON_TYPE "application/json;charset=utf-8"
+#define INVALID "[INVALID_ARGUMENT]"
+#define DETAIL  "TStatus: errCode = 2, detailMessage = "
 
 enum {
     PREFETCH_BYTES_MAX = 256 * 1024,
@@ -254,24 +253,12 @@ static void interrupt_source(void *data)
     body_queue_stop(&upload->queue);
 }
 
-static void count_loads(enum load_status status, uint64_t loads, uint64_t rows, uint64_t bytes)
-{
-    struct metric_label label = {"status", load_status_name(status)};
-
-    metric_add(metric_counter("tidegate_loads_total", "load responses sent", &label, 1), loads);
-    metric_add(metric_counter("tidegate_load_rows_total", "rows loaded successfully", NULL, 0),
-               rows);
-    metric_add(metric_counter("tidegate_load_bytes_total", "load body bytes received", NULL, 0),
-               bytes);
-}
-
 static void respond_load(struct upload *upload, const struct load_result *result)
 {
     struct buf body = BUF_INIT;
 
-    count_loads(result->status, 1, result->loaded_rows, result->bytes);
     load_response_print(&upload->options, result, upload->base_url, &body);
-    http_exchange_respond(upload->exchange, 200, JSON_TYPE, NULL, body.data, body.len);
+    http_exchange_respond(upload->exchange, 200, API_JSON, NULL, body.data, body.len);
     buf_close(&body);
 }
 
@@ -297,11 +284,8 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
                         struct upload *upload, struct tg_errmsg *msg)
 {
     char label[UUID_TEXT_SIZE];
-    uint8_t bytes[16];
 
-    random_fill(api->options.random, bytes, sizeof bytes);
-    struct uuid uuid = uuid_v4(bytes);
-    uuid_print(&uuid, label);
+    uuid_generate(api->options.random, label);
     choose_base_url(api, http, upload->base_url);
     /* Parse the options first because every response echoes some, but report their errors last. */
     int options_err = read_options(http, label, &upload->options, msg);
@@ -323,6 +307,7 @@ void api_load_deny(struct api_load *api, struct http_exchange *exchange, const c
     snprintf(result.message, sizeof result.message, "%s%s",
              strcmp(reason, AUTH_NO_BASIC) == 0 ? "[NOT_AUTHORIZED]" : "[ANALYSIS_ERROR]" DETAIL,
              reason);
+    load_metrics_add(&result);
     respond_load(&upload, &result);
     load_options_close(&upload.options);
 }
@@ -393,7 +378,7 @@ static void respond_2pc(struct http_exchange *exchange, const struct msg_txn_2pc
     struct buf body = BUF_INIT;
 
     txn_2pc_print(message, reply, &body);
-    http_exchange_respond(exchange, 200, JSON_TYPE, NULL, body.data, body.len);
+    http_exchange_respond(exchange, 200, API_JSON, NULL, body.data, body.len);
     buf_close(&body);
 }
 
@@ -506,9 +491,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
         api_load_close(a);
         return err;
     }
-    /* Prometheus misses the first increase of a counter that it has not seen at zero. */
-    for (enum load_status status = LOAD_SUCCESS; status < LOAD_UNKNOWN; status++)
-        count_loads(status, 0, 0, 0);
+    load_metrics_init();
     *api = a;
     return 0;
 }

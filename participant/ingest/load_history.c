@@ -5,9 +5,31 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "common/base/metrics.h"
 #include "participant/ingest/load.h"
 
 #define COPY_TEXT(to, from) snprintf(to, sizeof(to), "%.*s", (int)sizeof(to) - 1, from)
+
+static void count_loads(enum load_status status, uint64_t loads, uint64_t rows, uint64_t bytes)
+{
+    struct metric_label label = {"status", load_status_name(status)};
+
+    metric_add(metric_counter("tidegate_loads_total", "finished loads", &label, 1), loads);
+    metric_add(metric_counter("tidegate_load_rows_total", "rows loaded successfully", NULL, 0),
+               rows);
+    metric_add(metric_counter("tidegate_load_bytes_total", "input bytes of loads", NULL, 0), bytes);
+}
+
+void load_metrics_init(void)
+{
+    for (enum load_status status = LOAD_SUCCESS; status <= LOAD_UNKNOWN; status++)
+        count_loads(status, 0, 0, 0);
+}
+
+void load_metrics_add(const struct load_result *result)
+{
+    count_loads(result->status, 1, result->loaded_rows, result->bytes);
+}
 
 static void add_error(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result)
@@ -36,10 +58,13 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
     struct load_interval *interval = &history->intervals[number % LOAD_INTERVALS];
     bool failed = result->status == LOAD_FAIL || result->status == LOAD_UNKNOWN;
 
-    if (request->system || request->copy != NULL || result->status == LOAD_LABEL_EXISTS)
+    if (request->system || request->copy != NULL)
         return;
     /* A Routine Load gives up a batch that has no rows, or whose job was paused. */
     if (request->attach != NULL && result->input_err == TG_CANCELED && result->filtered_rows == 0)
+        return;
+    load_metrics_add(result);
+    if (result->status == LOAD_LABEL_EXISTS)
         return;
     if (interval->number != number)
         *interval = (struct load_interval){.number = number};

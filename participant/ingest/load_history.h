@@ -17,11 +17,16 @@ struct load_history {
     uint64_t last_error_us;
 };
 
-/* Records a load that ended at the wall clock time now_us. Ignores internal loads, and those refused
- * for their label, which is how a retry normally ends. */
+/* Records a load that ended at the wall clock time now_us, also in the metrics. Ignores internal loads.
+ * One that was refused for its label, which is how a retry normally ends, counts only in the metrics. */
 void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result);
 /* Appends the reply to MSG_LOAD_STATS or MSG_LOAD_ERRORS. */
 void load_history_encode(struct load_history *history, uint16_t type, struct buf *out);
+
+/* Exports zeros. Prometheus misses the first increase of a counter that it has not seen before. */
+void load_metrics_init(void);
+/* Counts a load in the metrics only. */
+void load_metrics_add(const struct load_result *result);
 
 #endif

@@ -73,6 +73,17 @@ def keys(c, table="t"):
     return sorted(int(row[0]) for row in c.scan(table))
 
 
+def test_metrics_count_the_loads_of_a_job(c, s3):
+    def totals():
+        names = 'tidegate_loads_total{status="success"}', "tidegate_load_rows_total"
+        return [sum(node.metric(name) for node in c.participants) for name in names]
+
+    loads, loaded = totals()
+    s3.objects = {"a.csv": rows(range(3))}
+    load(c, s3, data("a.csv"))
+    assert totals() == [loads + 1, loaded + 3]
+
+
 def test_more_objects_than_a_transaction_has_loads(c, s3):
     # Each has a byte order mark and a header, and no final line break.
     s3.objects = {f"a +%é/{n}.csv": f"\ufeffk\tv\n{n}\tv".encode() for n in range(1100)}
