@@ -359,9 +359,9 @@ uint32_t health_candidates(const struct health *health, const struct members *me
     for (int pass = 0; pass < 2; pass++)
         for (uint32_t i = 0; i < members->count; i++) {
             node_id node = members->list[i].node;
-            bool full = health_target_error(health, node, now_ms) != NULL;
+            bool avoided = health_target_error(health, node, now_ms) != NULL;
 
-            if (full == (pass == 1) && health_is_online(health, node, now_ms) &&
+            if (avoided == (pass == 1) && health_is_online(health, node, now_ms) &&
                 !members->list[i].draining)
                 out[count++] = node;
         }

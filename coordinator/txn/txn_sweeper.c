@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define REASON_TIMEOUT          "timeout by txn manager"
-#define REASON_PARTICIPANT_DOWN "its database was dropped"
-#define REASON_LOST             "coordinate BE is down or was restarted: its load did not finish"
+#define REASON_TIMEOUT    "timeout by txn manager"
+#define REASON_DB_DROPPED "its database was dropped"
+#define REASON_LOAD_LOST  "coordinate BE is down or was restarted: its load did not finish"
 
 /* Returns NULL if the transaction may continue. */
 static const char *reason_to_abort(const struct state *state, const struct health *health,
@@ -17,7 +17,7 @@ static const char *reason_to_abort(const struct state *state, const struct healt
 {
     /* No client can address it any more, and it pins the data of its tables. */
     if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
-        return REASON_PARTICIPANT_DOWN;
+        return REASON_DB_DROPPED;
     if (txn->state == TXN_PRECOMMITTED)
         return elapsed_ms - txn->precommit_elapsed_ms >= precommit_timeout_ms ? REASON_TIMEOUT
                                                                               : NULL;
@@ -26,7 +26,7 @@ static const char *reason_to_abort(const struct state *state, const struct healt
     for (uint32_t i = 0; i < txn->load_count; i++)
         if (txn->loads[i].state == LOAD_RUNNING &&
             health_load_is_lost(health, &state->members, &txn->loads[i].key, now_ms))
-            return REASON_LOST;
+            return REASON_LOAD_LOST;
     return NULL;
 }
 
