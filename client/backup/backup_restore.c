@@ -9,6 +9,7 @@
 #include "client/backup/backup.h"
 #include "client/backup/backup_session.h"
 #include "client/import/column_list.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/random.h"
@@ -34,7 +35,7 @@ __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, con
     va_list args;
 
     buf_printf(&r->sql, "%s %s.", verb, r->staging);
-    column_list_quote(backup_text(table, "name"), &r->sql);
+    ascii_backquote(backup_text(table, "name"), &r->sql);
     va_start(args, format);
     buf_vprintf(&r->sql, format, args);
     va_end(args);
@@ -47,7 +48,7 @@ __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, con
 static int drop_database(struct restore *r, const char *name)
 {
     buf_append_str(&r->sql, "DROP DATABASE IF EXISTS ");
-    column_list_quote(name, &r->sql);
+    ascii_backquote(name, &r->sql);
     buf_append_str(&r->sql, " FORCE");
     return backup_session_sql(&r->session, &r->sql);
 }
@@ -268,7 +269,7 @@ static int publish(struct restore *r)
     if (err != 0)
         return err;
     buf_printf(&r->sql, "ALTER DATABASE %s RENAME ", r->staging);
-    column_list_quote(r->options->db, &r->sql);
+    ascii_backquote(r->options->db, &r->sql);
     if ((err = backup_session_sql(s, &r->sql)) == 0)
         return 0;
     const struct tg_errmsg reason = *s->msg;

@@ -14,6 +14,7 @@
 #include "client/import/destination.h"
 #include "client/import/detect.h"
 #include "client/import/upload.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/proto/txn_2pc_response.h"
 
@@ -72,9 +73,9 @@ static int create_table(struct job *job)
     struct buf statement = BUF_INIT;
 
     buf_append_str(&statement, "CREATE TABLE ");
-    column_list_quote(options->db, &statement);
+    ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
-    column_list_quote(options->table, &statement);
+    ascii_backquote(options->table, &statement);
     int err = column_list_print_definition(&job->columns, options->key, &statement, msg);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);

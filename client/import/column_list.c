@@ -4,15 +4,14 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/model/schema.h"
 
 int column_list_find(const struct column_list *list, struct slice name)
 {
     for (uint32_t i = 0; i < list->count; i++)
-        if (strlen(list->names[i]) == name.len &&
-            strncasecmp(list->names[i], (const char *)name.data, name.len) == 0)
+        if (ascii_equal_nocase(name, list->names[i]))
             return (int)i;
     return -1;
 }
@@ -30,14 +29,6 @@ int column_list_add(struct column_list *list, struct slice name, struct tg_errms
         return tg_fail(msg, TG_INVALID, "column name '%s' contains a NUL byte", text);
     memcpy(list->names[list->count], text, NAME_BYTES);
     return (int)list->count++;
-}
-
-void column_list_quote(const char *name, struct buf *out)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++)
-        buf_append(out, *name == '`' ? "``" : name, *name == '`' ? 2 : 1);
-    buf_append_u8(out, '`');
 }
 
 /* Prefers a column whose values a key can hold unchanged. */
@@ -77,14 +68,14 @@ int column_list_print_definition(const struct column_list *list, const char *key
             order[next++] = i;
     for (uint32_t i = 0; i < list->count; i++) {
         buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
-        column_list_quote(list->names[order[i]], out);
+        ascii_backquote(list->names[order[i]], out);
         buf_append_u8(out, ' ');
         type_guess_print(&list->types[order[i]], i < keys, out);
     }
     buf_printf(out, "\n) %s KEY", key != NULL ? "UNIQUE" : "DUPLICATE");
     for (uint32_t i = 0; i < keys; i++) {
         buf_append_str(out, i == 0 ? "(" : ", ");
-        column_list_quote(list->names[order[i]], out);
+        ascii_backquote(list->names[order[i]], out);
     }
     buf_append_str(out, key != NULL ? ")" : ") DISTRIBUTED BY RANDOM");
     return 0;

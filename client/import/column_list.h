@@ -19,8 +19,6 @@ struct column_list {
 int column_list_find(const struct column_list *list, struct slice name);
 /* Returns the index of the new column. Errors: TG_INVALID (the name), TG_LIMIT. */
 int column_list_add(struct column_list *list, struct slice name, struct tg_errmsg *msg);
-/* Appends a name in backquotes. */
-void column_list_quote(const char *name, struct buf *out);
 /* Appends the part of CREATE TABLE that follows the table's name. `key` is a comma-separated UNIQUE
  * key, or NULL for a DUPLICATE table. Errors: TG_INVALID. */
 int column_list_print_definition(const struct column_list *list, const char *key, struct buf *out,

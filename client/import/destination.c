@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/model/time_zone.h"
 
@@ -79,7 +80,7 @@ int destination_time_zone(struct destination *d, char zone[NAME_BYTES])
 
     zone[0] = '\0';
     buf_append_str(&text, "SHOW CREATE TABLE ");
-    column_list_quote(d->table, &text);
+    ascii_backquote(d->table, &text);
     TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
     int err = client_sql(d->client, d->db, buf_cstr(&text), &doc, &data, &d->msg);
     if (err == 0) {
@@ -115,7 +116,7 @@ int destination_create(struct destination *d, const char *statement)
     if (!error_has(d, err, "unknown database"))
         return err;
     buf_append_str(&database, "CREATE DATABASE IF NOT EXISTS ");
-    column_list_quote(d->db, &database);
+    ascii_backquote(d->db, &database);
     err = run(d, buf_cstr(&database));
     buf_close(&database);
     return err != 0 ? err : run(d, statement);

@@ -7,6 +7,7 @@
 #include "client/import/survey_csv.h"
 #include "client/import/survey_json.h"
 #include "common/arrow/arrow_reader.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/format/body_signature.h"
 #include "common/format/decompressor.h"
@@ -109,7 +110,7 @@ int detect_input(const struct survey_options *options, struct slice start,
         err = survey_format(&s);
     for (uint32_t i = 0; i < s.fields.count; i++) {
         buf_append_str(headers, i == 0 ? "columns: " : "");
-        column_list_quote(s.fields.names[i], headers);
+        ascii_backquote(s.fields.names[i], headers);
         buf_append_str(headers, i + 1 < s.fields.count ? "," : "\r\n");
     }
     TG_CHECK_MEMORY(headers->err == 0 && description->err == 0);

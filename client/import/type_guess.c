@@ -4,17 +4,12 @@
 
 #include <ctype.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/model/types.h"
 
 enum { DOUBLE_DIGITS = 15, BIGINT_DIGITS = 18, DECIMAL_DIGITS = 38, MICROSECOND_DIGITS = 6 };
-
-static bool is_word(struct slice value, const char *word)
-{
-    return value.len == strlen(word) && strncasecmp((const char *)value.data, word, value.len) == 0;
-}
 
 static size_t count_digits(struct slice value, size_t from)
 {
@@ -67,17 +62,19 @@ static enum value_class add_time(struct type_guess *guess, struct slice value)
 void type_guess_add(struct type_guess *guess, struct slice value, bool is_string)
 {
     guess->longest = MAX(guess->longest, value.len);
-    if ((guess->classes & VALUE_TEXT) || value.len == 0 || is_word(value, "\\N") ||
-        is_word(value, "null") || is_word(value, "n/a") || is_word(value, "na"))
+    if ((guess->classes & VALUE_TEXT) || value.len == 0 || ascii_equal_nocase(value, "\\N") ||
+        ascii_equal_nocase(value, "null") || ascii_equal_nocase(value, "n/a") ||
+        ascii_equal_nocase(value, "na"))
         return;
     if (value.len >= strlen("YYYY-MM-DD") && count_digits(value, 0) == 4 && value.data[4] == '-' &&
         value.data[7] == '-')
         guess->classes |= add_time(guess, value);
     else if (is_string)
         guess->classes |= VALUE_TEXT;
-    else if (is_word(value, "true") || is_word(value, "false"))
+    else if (ascii_equal_nocase(value, "true") || ascii_equal_nocase(value, "false"))
         guess->classes |= VALUE_BOOLEAN;
-    else if (is_word(value, "nan") || is_word(value, "inf") || is_word(value, "-inf"))
+    else if (ascii_equal_nocase(value, "nan") || ascii_equal_nocase(value, "inf") ||
+             ascii_equal_nocase(value, "-inf"))
         guess->classes |= VALUE_FLOAT;
     else
         guess->classes |= add_number(guess, value);

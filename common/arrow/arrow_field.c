@@ -6,10 +6,10 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "common/base/calendar.h"
 #include "common/base/endian.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
-#include "common/model/calendar.h"
 
 enum { SCALAR_BYTES = 192 /* a sign, 78 digits and ARROW_SCALE_MAX zeros */, VIEW_INLINE_MAX = 12 };
 

@@ -7,11 +7,11 @@
 #include <nanoarrow_ipc.h>
 #include <sys/param.h>
 
+#include "common/base/calendar.h"
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
-#include "common/model/calendar.h"
 
 enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
 

@@ -6,36 +6,12 @@
 #include <stddef.h>
 #include <string.h>
 
-enum { US_PER_SECOND = 1000000, SECONDS_PER_DAY = 86400, FRACTION_DIGITS = 6 };
+#include "common/base/calendar.h"
+
+enum { US_PER_SECOND = 1000000, FRACTION_DIGITS = 6 };
 
 /* Timestamps in the Raft log have 52 bits, which lasts until 2112. */
 #define US_MAX (UINT64_MAX >> 12)
-
-/* Days since 1970-01-01 of a date of the Gregorian calendar. The year is counted from March, so
- * that the leap day is its last day and a month's start is a linear formula. */
-static int64_t days_of_date(int64_t year, int64_t month, int64_t day)
-{
-    year -= month <= 2;
-    int64_t era = year / 400; /* years here are never negative */
-    int64_t year_of_era = year - era * 400;
-    int64_t day_of_year = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1;
-    int64_t day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    return era * 146097 + day_of_era - 719468;
-}
-
-static void date_of_days(int64_t days, int64_t *year, int64_t *month, int64_t *day)
-{
-    days += 719468;
-    int64_t era = days / 146097;
-    int64_t day_of_era = days - era * 146097;
-    int64_t year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-    int64_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    int64_t shifted = (5 * day_of_year + 2) / 153;
-    *day = day_of_year - (153 * shifted + 2) / 5 + 1;
-    *month = shifted + (shifted < 10 ? 3 : -9);
-    *year = year_of_era + era * 400 + (*month <= 2);
-}
 
 static int64_t days_in_month(int64_t year, int64_t month)
 {
@@ -174,8 +150,9 @@ int time_text_parse(const char *text, uint64_t *us, struct tg_errmsg *msg)
         local.minute > 59 || local.second > 59)
         return tg_fail(msg, TG_INVALID, "time '%.64s' has a field out of range", text);
 
-    int64_t seconds = days_of_date(local.year, local.month, local.day) * SECONDS_PER_DAY +
-                      local.hour * 3600 + local.minute * 60 + local.second - offset;
+    int64_t seconds =
+        calendar_days(local.year, (uint32_t)local.month, (uint32_t)local.day) * SECONDS_PER_DAY +
+        local.hour * 3600 + local.minute * 60 + local.second - offset;
     if (seconds < 0)
         return tg_fail(msg, TG_INVALID, "time '%.64s' is before 1970", text);
     uint64_t value = (uint64_t)seconds * US_PER_SECOND + (uint64_t)local.us;
@@ -197,14 +174,13 @@ static char *put_digits(char *out, int64_t value, int n)
 void time_text_print(uint64_t us, char out[TIME_TEXT_SIZE])
 {
     int64_t seconds = (int64_t)(us / US_PER_SECOND);
-    int64_t year, month, day;
-    date_of_days(seconds / SECONDS_PER_DAY, &year, &month, &day);
+    struct calendar_date date = calendar_date_of(seconds / SECONDS_PER_DAY);
     int64_t in_day = seconds % SECONDS_PER_DAY;
-    char *at = put_digits(out, year, 4); /* longer years keep their last four digits */
+    char *at = put_digits(out, date.year, 4); /* longer years keep their last four digits */
     *at++ = '-';
-    at = put_digits(at, month, 2);
+    at = put_digits(at, date.month, 2);
     *at++ = '-';
-    at = put_digits(at, day, 2);
+    at = put_digits(at, date.day, 2);
     *at++ = 'T';
     at = put_digits(at, in_day / 3600, 2);
     *at++ = ':';

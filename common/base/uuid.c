@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/err.h"
 
 struct uuid uuid_v4(const uint8_t random[16])
@@ -33,22 +34,14 @@ void uuid_print(const struct uuid *uuid, char out[UUID_TEXT_SIZE])
     *out = '\0';
 }
 
-static int digit_of(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 int uuid_parse(const char *text, struct uuid *uuid)
 {
     struct uuid parsed;
     for (size_t i = 0; i < sizeof parsed.bytes; i++) {
         if (dash_before(i) && *text++ != '-')
             return TG_INVALID;
-        int high = digit_of(text[0]);
-        int low = high < 0 ? -1 : digit_of(text[1]);
+        int high = ascii_hex_digit(text[0]);
+        int low = high < 0 ? -1 : ascii_hex_digit(text[1]);
         if (low < 0)
             return TG_INVALID;
         parsed.bytes[i] = (uint8_t)(high << 4 | low);

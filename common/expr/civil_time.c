@@ -6,7 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/model/calendar.h"
+#include "common/base/calendar.h"
 #include "common/model/types.h"
 
 static const char *const MONTHS[] = {"January",  "February", "March",  "April",     "May",

@@ -8,6 +8,7 @@
 
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
+#include "common/model/type_widen.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
 static const char LARGEINT_MIN_TEXT[] = "-170141183460469231731687303715884105728";
@@ -85,7 +86,7 @@ struct column_type expr_common_type(struct column_type a, struct column_type b)
 {
     const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
 
-    if (expr_same_type(a, b))
+    if (type_equal(a, b))
         return a;
     if (x == CLASS_TIME && y == CLASS_TIME)
         return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};

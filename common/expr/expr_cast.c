@@ -6,6 +6,7 @@
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 #include "common/model/type_convert.h"
+#include "common/model/type_widen.h"
 
 #define DOUBLE_EXACT_MAX 0x1p53 /* from here on, doubles skip integers */
 
@@ -180,7 +181,7 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 {
     if (p->err != 0)
         return NULL;
-    if (expr_same_type(value->type, type))
+    if (type_equal(value->type, type))
         return value;
     const enum expr_class from = value->family, to = expr_class_of(type);
     const struct expr_function *function;
@@ -218,7 +219,7 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
             return expr_call(p, &REAL_TO_COLUMN, type, &value, 1);
         /* 16 whole digits hold every accepted double; the fraction is checked below. */
         value = expr_call(p, &REAL_TO_COLUMN, decimal_type(16, 22), &value, 1);
-    } else if (!exact || expr_same_type(value->type, type) ||
+    } else if (!exact || type_equal(value->type, type) ||
                (to_exact && value->family != CLASS_TEXT && value->type.scale <= type.scale)) {
         return expr_cast(p, value, type);
     }

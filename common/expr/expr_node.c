@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/expr/decimal.h"
+#include "common/model/type_widen.h"
 
 struct expr_program *expr_program_open(const struct expr_env *env)
 {
@@ -92,12 +93,6 @@ enum expr_class expr_class_of(struct column_type type)
         return CLASS_TIME;
     TG_CHECK(type_is_bytes(type));
     return CLASS_TEXT;
-}
-
-bool expr_same_type(struct column_type a, struct column_type b)
-{
-    return a.kind == b.kind && a.precision == b.precision && a.scale == b.scale &&
-           a.length == b.length;
 }
 
 /* ---- Evaluation ---- */
@@ -277,7 +272,7 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
     if (p->err != 0)
         return NULL;
     for (e = p->newest; e != NULL && !function->is_random; e = e->older)
-        if (e->function == function && e->count == count && expr_same_type(e->type, type) &&
+        if (e->function == function && e->count == count && type_equal(e->type, type) &&
             memcmp(e->args, args, count * sizeof(struct expr *)) == 0)
             return e;
     if ((e = new_node(p, type, count)) == NULL)

@@ -112,7 +112,6 @@ struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)
 /* Fails the program. Returns EXPR_NULL, for use in a row function. */
 uint8_t expr_no_memory(struct expr_program *p);
 enum expr_class expr_class_of(struct column_type type);
-bool expr_same_type(struct column_type a, struct column_type b);
 struct expr *expr_literal(struct expr_program *p, struct column_type type,
                           struct expr_value *value);
 /* A call whose arguments already have the right types. */

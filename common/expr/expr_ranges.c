@@ -8,6 +8,7 @@
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 #include "common/model/row_key.h"
+#include "common/model/type_widen.h"
 
 enum { PRODUCT_RANGES_MAX = 4096, PRODUCT_BYTES_MAX = 1024 * 1024 };
 enum { BELOW = 1, AT = 2, ABOVE = 4, ANYWHERE = 7 };
@@ -117,7 +118,7 @@ static bool is_same(const struct expr *a, const struct expr *b)
 {
     if (a == b)
         return true;
-    if (!expr_same_type(a->type, b->type) || a->is_constant != b->is_constant)
+    if (!type_equal(a->type, b->type) || a->is_constant != b->is_constant)
         return false;
     if (a->is_constant) /* by bytes, because 0.0 and -0.0 compare as equal */
         return vector_compare(a->column, 0, b->column, 0) == 0 &&

@@ -2,13 +2,13 @@
 /* Date and time functions. Unix times are converted with the zone of the program. */
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
+#include "common/base/calendar.h"
 #include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
-#include "common/model/calendar.h"
 
 static int64_t us_of(const struct expr_value *time)
 {
@@ -145,8 +145,7 @@ static void find_unit(struct expr *e)
     const struct slice name = vector_bytes(e->args[1]->column, 0);
 
     for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++)
-        if (name.len == strlen(UNITS[i].name) &&
-            strncasecmp((const char *)name.data, UNITS[i].name, name.len) == 0)
+        if (ascii_equal_nocase(name, UNITS[i].name))
             e->data = (void *)&UNITS[i];
     if (e->data == NULL)
         expr_fail(e->program, TG_INVALID,

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/model/type_widen.h"
+
 void sql_tree_close(struct sql_tree *tree)
 {
     while (tree->newest != NULL) {
@@ -21,8 +23,7 @@ void sql_tree_close(struct sql_tree *tree)
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
 {
     if (a->kind != b->kind || a->size != b->size || a->count != b->count ||
-        a->type.kind != b->type.kind || a->type.precision != b->type.precision ||
-        a->type.scale != b->type.scale || a->type.length != b->type.length ||
+        !type_equal(a->type, b->type) ||
         (a->kind == SQL_NODE_STRING ? strcmp(a->text, b->text) : strcasecmp(a->text, b->text)) != 0)
         return false;
     for (uint32_t i = 0; i < a->count; i++)

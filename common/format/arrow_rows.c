@@ -3,9 +3,9 @@
 #include "common/format/arrow_rows.h"
 
 #include <inttypes.h>
-#include <strings.h>
 
 #include "common/arrow/arrow_reader.h"
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/format/body_signature.h"
 
@@ -91,12 +91,9 @@ size_t arrow_rows_memory(const struct arrow_rows *a)
 
 static struct source *find_source(struct arrow_rows *a, struct slice name)
 {
-    for (uint32_t i = 0; i < a->mapping->field_count; i++) {
-        const char *field = a->mapping->fields[i].name;
-
-        if (strlen(field) == name.len && strncasecmp(field, (const char *)name.data, name.len) == 0)
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (ascii_equal_nocase(name, a->mapping->fields[i].name))
             return &a->sources[i];
-    }
     return NULL;
 }
 

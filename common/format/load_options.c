@@ -9,6 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/proto/txn_2pc_response.h"
+
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 #define INVALID  "[INVALID_ARGUMENT]"
 
@@ -83,10 +85,7 @@ static int read_label(const struct reader *r)
         return 0;
     }
     snprintf(o->label, sizeof o->label, "%s", label);
-    static const char LETTERS[] =
-        "-_:0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
-    size_t len = strlen(label);
-    if (len >= LABEL_BYTES || strspn(label, LETTERS) != len)
+    if (!txn_label_is_valid(label))
         return tg_fail(r->msg, TG_INVALID,
                        ANALYSIS "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: %.200s",
                        label);

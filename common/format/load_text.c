@@ -5,20 +5,12 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/utf8.h"
 #include "common/model/schema.h"
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
-
-static int hex_digit(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 static int separator_too_long(struct tg_errmsg *msg)
 {
@@ -36,7 +28,7 @@ static int separator_hex(const char *value, struct load_separator *separator, st
             p++;
             continue;
         }
-        int digit = hex_digit(*p);
+        int digit = ascii_hex_digit(*p);
         if (digit < 0)
             return tg_fail(msg, TG_INVALID, ANALYSIS "Hex str format error");
         if (high < 0) {
@@ -226,13 +218,7 @@ int load_names_parse(const char *value, struct load_names *names, struct tg_errm
     }
 }
 
-static bool is_named(struct slice name, const char *expected)
-{
-    return name.len == strlen(expected) &&
-           strncasecmp((const char *)name.data, expected, name.len) == 0;
-}
-
 bool load_text_is_sign_name(struct slice name)
 {
-    return is_named(name, COLUMN_NAME_DELETE_SIGN) || is_named(name, "__op");
+    return ascii_equal_nocase(name, COLUMN_NAME_DELETE_SIGN) || ascii_equal_nocase(name, "__op");
 }

@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "common/base/ascii.h"
+
 /*   SIZE ─digits─▶ EXTENSION ─▶ SIZE_LF ─▶ DATA ─▶ DATA_CR ─▶ DATA_LF ─▶ SIZE …
  *                                  └─ size 0 ─▶ TRAILER ⇄ TRAILER_LF ─ empty line ─▶ DONE
  */
@@ -26,17 +28,6 @@ static enum http_body_event http_body_fail(struct http_body *body, const char *r
     return HTTP_BODY_BROKEN;
 }
 
-static int http_body_digit(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9')
-        return byte - '0';
-    if (byte >= 'a' && byte <= 'f')
-        return byte - 'a' + 10;
-    if (byte >= 'A' && byte <= 'F')
-        return byte - 'A' + 10;
-    return -1;
-}
-
 static void http_body_begin_chunk(struct http_body *body)
 {
     body->state = SIZE;
@@ -51,7 +42,7 @@ static bool http_body_size_byte(struct http_body *body, uint8_t byte)
     if (++body->line_bytes > HTTP_CHUNK_LINE_BYTES_MAX)
         return http_body_fail(body, "chunk size line too long"), false;
     if (body->state == SIZE) {
-        int digit = http_body_digit(byte);
+        int digit = ascii_hex_digit(byte);
         if (digit >= 0) {
             if (++body->digits > HTTP_CHUNK_DIGITS_MAX)
                 return http_body_fail(body, "chunk size too large"), false;

@@ -4,6 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
+#include "common/base/percent.h"
 #include "common/http/http_server.h"
 
 enum { HTTP_QUERY_NAME_BYTES = 128 };
@@ -85,22 +87,14 @@ const char *http_request_misspelled_header(const struct http_request *request,
     return NULL;
 }
 
-static int http_hex(uint8_t byte)
-{
-    if (byte >= '0' && byte <= '9')
-        return byte - '0';
-    byte |= 0x20;
-    return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
-}
-
 static int http_decode(struct slice text, bool plus_is_space, char *out, size_t cap)
 {
     size_t len = 0;
     for (size_t i = 0; i < text.len; i++) {
         uint8_t byte = text.data[i];
         if (byte == '%') {
-            int high = i + 2 < text.len ? http_hex(text.data[i + 1]) : -1;
-            int low = i + 2 < text.len ? http_hex(text.data[i + 2]) : -1;
+            int high = i + 2 < text.len ? ascii_hex_digit(text.data[i + 1]) : -1;
+            int low = i + 2 < text.len ? ascii_hex_digit(text.data[i + 2]) : -1;
             if (high < 0 || low < 0 || high + low == 0)
                 return TG_INVALID; /* %00 would truncate the string */
             byte = (uint8_t)(high * 16 + low);
@@ -187,17 +181,5 @@ int http_request_unknown_parameter(const struct http_request *request, const cha
 
 void http_encode_userinfo(const char *text, struct buf *out)
 {
-    static const char digits[] = "0123456789ABCDEF";
-    for (; *text != '\0'; text++) {
-        uint8_t byte = (uint8_t)*text;
-        bool plain = (byte >= 'a' && byte <= 'z') || (byte >= 'A' && byte <= 'Z') ||
-                     (byte >= '0' && byte <= '9') || strchr("-._~", byte) != NULL;
-        if (plain) {
-            buf_append_u8(out, byte);
-        } else {
-            buf_append_u8(out, '%');
-            buf_append_u8(out, (uint8_t)digits[byte >> 4]);
-            buf_append_u8(out, (uint8_t)digits[byte & 15]);
-        }
-    }
+    percent_encode(slice_str(text), "", out);
 }

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/model/calendar.h"
+#include "common/base/calendar.h"
 #include "common/model/period.h"
 #include "common/model/time_zone.h"
 

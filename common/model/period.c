@@ -6,7 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/model/calendar.h"
+#include "common/base/calendar.h"
 #include "common/model/partition_key.h"
 
 enum { FIRST_MONDAY = 4 * SECONDS_PER_DAY /* 1970-01-05 */ };

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/model/time_zone.h"
 
 RECORD_DEFINE(row_ttl_change, ROW_TTL_CHANGE_FIELDS, );
@@ -94,14 +95,6 @@ const struct schema_column *row_ttl_column(const struct schema *schema)
     return column->type.kind == TYPE_DATE || column->type.kind == TYPE_DATETIME ? column : NULL;
 }
 
-static void print_name(const char *name, struct buf *out)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++)
-        buf_append(out, *name == '`' ? "``" : name, *name == '`' ? 2 : 1);
-    buf_append_u8(out, '`');
-}
-
 void row_ttl_print_condition(const struct schema *schema, uint64_t time_us, struct buf *out)
 {
     const struct schema_column *column = row_ttl_column(schema);
@@ -116,8 +109,8 @@ void row_ttl_print_condition(const struct schema *schema, uint64_t time_us, stru
         return;
     }
     type_print(column->type, &value, text);
-    print_name(column->name, out);
+    ascii_backquote(column->name, out);
     buf_printf(out, " > '%s' OR ", text);
-    print_name(column->name, out);
+    ascii_backquote(column->name, out);
     buf_append_str(out, " IS NULL");
 }

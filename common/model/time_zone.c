@@ -11,9 +11,9 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "common/base/calendar.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
-#include "common/model/calendar.h"
 
 enum {
     HOUR = 3600,

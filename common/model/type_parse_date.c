@@ -4,7 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/model/calendar.h"
+#include "common/base/calendar.h"
 #include "common/model/time_zone.h"
 #include "common/model/type_fast.h"
 #include "common/model/type_internal.h"

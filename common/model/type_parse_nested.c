@@ -3,8 +3,8 @@
  * outside quotes and brackets, so the type, not the input, bounds the recursion. */
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
 #include "common/model/type_internal.h"
@@ -32,14 +32,9 @@ static bool is_quote(uint8_t c)
     return c == '"' || c == '\'';
 }
 
-static bool is_word(struct slice text, const char *word)
-{
-    return text.len == strlen(word) && strncasecmp((const char *)text.data, word, text.len) == 0;
-}
-
 static bool is_null(struct slice text)
 {
-    return is_word(text, "null") || slice_equal_str(text, "\\N");
+    return ascii_equal_nocase(text, "null") || slice_equal_str(text, "\\N");
 }
 
 /* The offset of the quote that closes the one at `open`; at least text.len if there is none. */
@@ -159,8 +154,8 @@ static bool put_scalar(struct parser *p, struct column_type type, struct slice t
     char printed[TYPE_TEXT_MAX];
 
     rules.exact = is_key;
-    if (is_word(text, "true") || is_word(text, "false"))
-        text = slice_str(is_word(text, "true") ? "1" : "0");
+    if (ascii_equal_nocase(text, "true") || ascii_equal_nocase(text, "false"))
+        text = slice_str(ascii_equal_nocase(text, "true") ? "1" : "0");
     if (type_parse(type, (const char *)text.data, text.len, &rules, &value) != TYPE_PARSED)
         return false;
     size_t len = type_print(type, &value, printed);
@@ -305,7 +300,7 @@ static uint32_t find_field(struct parser *p, const struct type_node *node, struc
 
     for (uint32_t seen = 1; ok && found == 0 && seen < node->size; seen += node[at].size) {
         at = at + node[at].size < node->size ? at + node[at].size : 1;
-        if (is_word(name, node[at].name))
+        if (ascii_equal_nocase(name, node[at].name))
             found = at;
     }
     buf_close(&scratch);

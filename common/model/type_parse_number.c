@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/model/type_fast.h"
 #include "common/model/type_internal.h"
 
@@ -33,11 +33,6 @@ const uint64_t TYPE_POW10[FAST_POW10_MAX + 1] = {
     UINT64_C(10000000000000000000),
 };
 
-static bool equals_word(const char *text, size_t len, const char *word)
-{
-    return len == strlen(word) && strncasecmp(text, word, len) == 0;
-}
-
 bool type_parse_boolean(const char *text, size_t len, int8_t *value)
 {
     /* PostgreSQL's spellings, as pairs of false and true. */
@@ -46,7 +41,7 @@ bool type_parse_boolean(const char *text, size_t len, int8_t *value)
 
     type_trim(&text, &len);
     for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
-        if (equals_word(text, len, WORDS[i])) {
+        if (ascii_equal_nocase(slice_of(text, len), WORDS[i])) {
             *value = (int8_t)(i % 2);
             return true;
         }
@@ -126,9 +121,10 @@ struct real_text {
 static bool real_special(const char *text, size_t len, struct real_text *real)
 {
     real->special = true;
-    if (equals_word(text, len, "inf") || equals_word(text, len, "infinity"))
+    if (ascii_equal_nocase(slice_of(text, len), "inf") ||
+        ascii_equal_nocase(slice_of(text, len), "infinity"))
         real->value = real->negative ? -(double)INFINITY : (double)INFINITY;
-    else if (equals_word(text, len, "nan"))
+    else if (ascii_equal_nocase(slice_of(text, len), "nan"))
         real->value = (double)NAN;
     else
         return false;

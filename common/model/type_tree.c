@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/ascii.h"
 #include "common/base/utf8.h"
 
 static int validate_field(const struct type_node *parent, const struct type_node *field,
@@ -56,24 +57,15 @@ int type_tree_validate(const struct type_node *tree, uint32_t count, struct tg_e
     return count > 0 && tree->size == count ? validate_node(tree, 0, msg) : malformed(msg);
 }
 
-static void print_field_name(const char *name, struct buf *out)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++) {
-        if (*name == '`')
-            buf_append_u8(out, '`');
-        buf_append(out, name, 1);
-    }
-    buf_append_str(out, "`:");
-}
-
 void type_tree_print(const struct type_node *tree, struct buf *out)
 {
     type_print_name(tree->type, out);
     for (uint32_t at = 1; at < tree->size; at += tree[at].size) {
         buf_append_str(out, at == 1 ? "<" : ",");
-        if (tree->type.kind == TYPE_STRUCT)
-            print_field_name(tree[at].name, out);
+        if (tree->type.kind == TYPE_STRUCT) {
+            ascii_backquote(tree[at].name, out);
+            buf_append_u8(out, ':');
+        }
         type_tree_print(&tree[at], out);
     }
     if (tree->size > 1)

@@ -2,9 +2,8 @@
 /* Lets a worker thread block on an RPC made by the loop. */
 #include "common/rpc/rpc_wait.h"
 
-#include <time.h>
-
 #include "common/base/check.h"
+#include "common/base/cond.h"
 
 static void release(struct rpc_wait *wait)
 {
@@ -46,8 +45,6 @@ static void on_loop_end(struct loop_end_watch *watch)
 int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*destroy)(struct rpc_wait *wait),
                    struct tg_errmsg *msg)
 {
-    pthread_condattr_t attributes;
-
     TG_CHECK(!loop_is_current_thread(loop));
     wait->loop = loop;
     wait->end = (struct loop_end_watch){.ended = on_loop_end, .data = wait};
@@ -57,10 +54,7 @@ int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*destroy)(str
     buf_init(&wait->header);
     buf_init(&wait->payload);
     pthread_mutex_init(&wait->lock, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&wait->ended, &attributes);
-    pthread_condattr_destroy(&attributes);
+    cond_init(&wait->ended);
     if (!loop_end_watch_add(loop, &wait->end)) {
         release(wait);
         return tg_fail(msg, TG_CANCELED, "node is shutting down");
@@ -77,12 +71,8 @@ void rpc_wait_reply(void *data, const struct rpc_reply *reply)
 
 static void timed_wait(struct rpc_wait *wait)
 {
-    struct timespec until;
+    const struct timespec until = cond_deadline(RPC_WAIT_POLL_MS);
 
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += RPC_WAIT_POLL_MS * 1000000l;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
     pthread_cond_timedwait(&wait->ended, &wait->lock, &until);
 }
 

@@ -11,8 +11,8 @@
 
 #include <cmocka.h>
 
+#include "common/base/calendar.h"
 #include "common/base/err.h"
-#include "common/model/calendar.h"
 
 static void check_instant(const struct time_zone *zone, time_t instant)
 {

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "common/model/calendar.h"
+#include "common/base/calendar.h"
 #include "coordinator/retention/partition_plan.h"
 #include "coordinator/sql/ddl.h"
 #include "coordinator/txn/txn_plan.h"

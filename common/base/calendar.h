@@ -2,8 +2,8 @@
 /* Conversion between proleptic Gregorian dates and days since 1970-01-01. The method is Howard
  * Hinnant's ("chrono-Compatible Low-Level Date Algorithms"): count 400-year eras of years that
  * start in March, so that the leap day comes last. */
-#ifndef TG_COMMON_MODEL_CALENDAR_H
-#define TG_COMMON_MODEL_CALENDAR_H
+#ifndef TG_COMMON_BASE_CALENDAR_H
+#define TG_COMMON_BASE_CALENDAR_H
 
 #include <stdint.h>
 
