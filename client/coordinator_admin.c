@@ -53,7 +53,6 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
                       struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
 {
     struct buf target = BUF_INIT;
-    struct http_reply reply = {0};
     bool list = strcmp(verb, "list") == 0;
     int err = 0;
 
@@ -65,14 +64,8 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
         err = add_target(id, &target, msg);
     else if (!list && id != NULL)
         buf_printf(&target, "?id=%" PRIu64, coordinator_admin_id(id));
-    if (err == 0 && target.err != 0)
-        err = tg_fail(msg, TG_NOMEM, "out of memory");
     if (err == 0)
-        err = client_request(client, list ? "GET" : "POST", buf_cstr(&target), NULL, NULL, 0,
-                             &reply, msg);
-    if (err == 0)
-        err = client_envelope(&reply, doc, data, msg);
-    http_reply_close(&reply);
+        err = client_call(client, list ? "GET" : "POST", buf_cstr(&target), doc, data, msg);
     buf_close(&target);
     return err;
 }

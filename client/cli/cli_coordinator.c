@@ -18,13 +18,6 @@ static void print_text(const struct json_value *member, const char *key, int wid
     printf(" %-*.*s", width, (int)text.len, text.len > 0 ? (const char *)text.data : "");
 }
 
-static bool is_true(const struct json_value *member, const char *key)
-{
-    const struct json_value *value = json_value_get(member, key);
-
-    return value != NULL && json_value_bool(value);
-}
-
 static void print_list(const struct json_value *data)
 {
     struct json_iter iter;
@@ -39,8 +32,10 @@ static void print_list(const struct json_value *data)
         print_text(member, "http", width);
         print_text(member, "standing", 9);
         print_text(member, "role", 8);
-        printf(" %-6s %-8s %12" PRIu64, is_true(member, "alive") ? "yes" : "no",
-               is_true(member, "leads") ? "yes" : "-", client_json_uint(member, "log_index"));
+        printf(" %-6s %-8s %12" PRIu64,
+               json_value_bool(json_value_get(member, "alive")) ? "yes" : "no",
+               json_value_bool(json_value_get(member, "leads")) ? "yes" : "-",
+               client_json_uint(member, "log_index"));
         print_text(member, "clock_ahead_us", 16);
         print_text(member, "disk", 7);
         putchar('\n');

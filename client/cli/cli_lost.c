@@ -49,9 +49,7 @@ static void print(const struct json_value *data)
 
     json_iter_init(&iter, json_value_get(data, "tablets"));
     while (json_iter_element(&iter, &tablet)) {
-        const struct json_value *lost = json_value_get(tablet, "lost");
-
-        if (lost != NULL && json_value_bool(lost))
+        if (json_value_bool(json_value_get(tablet, "lost")))
             print_loss(tablet);
         else
             printf("tablet %lu: nothing is lost; it will be repaired\n",
@@ -67,11 +65,8 @@ static int run(struct client *client, const char *db, const char *table, uint64_
     const struct json_value *data = NULL;
     struct tg_errmsg msg = {{0}};
 
-    buf_append_str(&target, "/api/");
-    client_url_encode(db, &target);
-    buf_append_str(&target, "/");
-    client_url_encode(table, &target);
-    buf_printf(&target, "/_declare_lost?tablet=%lu&force=%s", tablet, force ? "true" : "false");
+    client_target(&target, db, table, "_declare_lost");
+    buf_printf(&target, "?tablet=%lu&force=%s", tablet, force ? "true" : "false");
     int err = client_call(client, "POST", buf_cstr(&target), &doc, &data, &msg);
     if (err == 0)
         print(data);

@@ -66,14 +66,12 @@ static int print_list(const struct json_value *data)
 static int request_and_print(struct client *client, const char *method, const char *target,
                              bool as_json, int (*print)(const struct json_value *data))
 {
-    struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     int rc;
 
-    if (client_request(client, method, target, NULL, NULL, 0, &reply, &msg) != 0 ||
-        client_envelope(&reply, &doc, &data, &msg) != 0) {
+    if (client_call(client, method, target, &doc, &data, &msg) != 0) {
         rc = cli_failed(&msg);
     } else if (as_json) {
         struct buf text = BUF_INIT;
@@ -86,7 +84,6 @@ static int request_and_print(struct client *client, const char *method, const ch
         rc = print(data);
     }
     json_doc_close(doc);
-    http_reply_close(&reply);
     return rc;
 }
 

@@ -80,7 +80,6 @@ static int run_operation(struct client *client, const char *db, const char *oper
 static int run_state(struct client *client, const char *db, const struct txn_call *call)
 {
     struct buf target = BUF_INIT;
-    struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
     struct json_doc *doc = NULL;
     const struct json_value *data;
@@ -88,9 +87,7 @@ static int run_state(struct client *client, const char *db, const struct txn_cal
 
     client_target(&target, db, NULL, "get_load_state");
     cli_parameter(&target, "label", call->label);
-    const char *path = buf_cstr(&target);
-    if (path == NULL || client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg) != 0 ||
-        client_envelope(&reply, &doc, &data, &msg) != 0) {
+    if (client_call(client, "GET", buf_cstr(&target), &doc, &data, &msg) != 0) {
         rc = cli_failed(&msg);
     } else {
         struct slice state = json_value_text(data);
@@ -98,7 +95,6 @@ static int run_state(struct client *client, const char *db, const struct txn_cal
         printf("%.*s\n", (int)state.len, state.len > 0 ? (const char *)state.data : "");
     }
     json_doc_close(doc);
-    http_reply_close(&reply);
     buf_close(&target);
     return rc;
 }

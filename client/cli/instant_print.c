@@ -14,13 +14,6 @@ static bool has(const struct json_value *object, const char *key)
     return member_text(object, key).len > 0;
 }
 
-static bool is_set(const struct json_value *object, const char *key)
-{
-    const struct json_value *value = json_value_get(object, key);
-
-    return value != NULL && json_value_bool(value);
-}
-
 /* An instant of a database lists its tables; one of a table is its own only entry. */
 static const struct json_value *entry_at(const struct json_value *instant, size_t index)
 {
@@ -67,9 +60,9 @@ static void print_entry_line(const struct json_value *instant, const struct json
     print_text("  ", instant, "label", "");
     if (!completed)
         print_text("  (", instant, state_key(instant), ")");
-    if (is_set(instant, "automatic"))
+    if (json_value_bool(json_value_get(instant, "automatic")))
         fputs("  (automatic)", stdout);
-    if (is_set(entry, "lost"))
+    if (json_value_bool(json_value_get(entry, "lost")))
         fputs("  (lost)", stdout);
     if (!slice_equal_str(member_text(instant, "action"), "rollback")) /* too long for a line */
         print_text("  (", instant, "reason", ")");
@@ -133,7 +126,7 @@ static void print_entry_details(const struct json_value *entry)
         print_text(", version ", entry, "version", "");
         putchar('\n');
     }
-    if (is_set(entry, "lost"))
+    if (json_value_bool(json_value_get(entry, "lost")))
         puts("Lost:        some of its rows were declared lost");
     if (client_json_uint(entry, "rowsets") > 0) {
         fputs("Written:     ", stdout);
@@ -170,7 +163,7 @@ void instant_print_details(const struct json_value *instant, bool first)
     print_text(first ? "" : "\n", instant, "action", "");
     print_text(", version ", instant, "version", "");
     print_text(" (", instant, state_key(instant),
-               is_set(instant, "automatic") ? ", automatic)\n" : ")\n");
+               json_value_bool(json_value_get(instant, "automatic")) ? ", automatic)\n" : ")\n");
     print_text("Label:       ", instant, "label", "\n");
     print_text("Transaction: ", instant, "txn", "\n");
     print_text("User:        ", instant, "user", "\n");
