@@ -62,6 +62,10 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
         buf_printf(&target, "/%s", verb);
     if (strcmp(verb, "add") == 0 || strcmp(verb, "set-address") == 0)
         err = add_target(id, &target, msg);
+    else if (!list && id != NULL &&
+             (coordinator_admin_id(id) == 0 || id[strspn(id, "0123456789")] != '\0'))
+        err = tg_fail(msg, TG_INVALID,
+                      "'%s' is not a coordinator ID; see tidegate coordinator list", id);
     else if (!list && id != NULL)
         buf_printf(&target, "?id=%" PRIu64, coordinator_admin_id(id));
     if (err == 0)

@@ -100,6 +100,7 @@ def test_start_skips_dropped_coordinators(cluster):
     # A drop over HTTP does not update cluster.json.
     c.tool("add-coordinator")
     c.tool("add-coordinator")
+    tool("coordinator", "drop", "5.0.0.1", "--url", c.coordinators[0].http, good=False)
     tool("coordinator", "drop", "5", "--url", c.coordinators[0].http)
     c.tool("stop")
     assert "coordinator-5 was dropped" in c.tool("start")
