@@ -338,11 +338,17 @@ void client_close(struct client *client)
     free(client);
 }
 
-static bool append_headers(struct curl_slist **list, const char *lines)
+/* curl takes "name:" to mean that a header is left out, and sends "name;" as an empty one. The server
+ * must see the caller's empty headers, to refuse those that would remove a safeguard. */
+static bool append_headers(struct curl_slist **list, const char *lines, bool send_empty)
 {
     while (lines != NULL && *lines != '\0') {
         size_t len = strcspn(lines, "\r\n");
         char *line = strndup(lines, len);
+        char *colon = line != NULL ? strchr(line, ':') : NULL;
+
+        if (send_empty && colon != NULL && colon[1 + strspn(colon + 1, " \t")] == '\0')
+            memcpy(colon, ";", 2);
         struct curl_slist *longer = line != NULL ? curl_slist_append(*list, line) : NULL;
 
         free(line);
@@ -506,7 +512,7 @@ static int perform(struct client *client, const struct request *request, const c
 
     *request->reply = (struct http_reply){0};
     client->request = *request;
-    bool ready = append_headers(&list, headers) && append_headers(&list, defaults) &&
+    bool ready = append_headers(&list, headers, true) && append_headers(&list, defaults, false) &&
                  SET(client, HTTPHEADER, list) && set_method(client, request);
     int err = ready ? route(client, target) : out_of_memory(request->msg);
     curl_slist_free_all(list);

@@ -99,15 +99,10 @@ void cli_header(struct buf *out, const char *name, const char *value)
         buf_printf(out, "%s: %s\r\n", name, value);
 }
 
-void cli_guard_header(struct buf *out, const char *name, const char *value)
-{
-    cli_header(out, name, value != NULL && value[strspn(value, " \t\r\n")] == '\0' ? "''" : value);
-}
-
 void cli_condition_headers(struct buf *out, const struct cli_condition *condition)
 {
-    cli_guard_header(out, "if_version", condition->version);
-    cli_guard_header(out, "if_unchanged_since", condition->since);
+    cli_header(out, "if_version", condition->version);
+    cli_header(out, "if_unchanged_since", condition->since);
 }
 
 void cli_print_body(const struct http_reply *reply)

@@ -69,9 +69,6 @@ bool cli_take_table(struct cli_args *args, size_t index, struct cli_connect *con
 
 /* Appends a header line; nothing if value is NULL. */
 void cli_header(struct buf *out, const char *name, const char *value);
-/* The same, for a header whose absence would remove a safeguard. An empty value, as from an unset
- * shell variable, would count as absent, so it is sent as '' for the server to refuse. */
-void cli_guard_header(struct buf *out, const char *name, const char *value);
 void cli_condition_headers(struct buf *out, const struct cli_condition *condition);
 
 /* Returns CLI_OK, or prints an error and returns CLI_FAILED. */

@@ -237,7 +237,7 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
         return cli_usage_error(usage, "--columns and --where must each be one line");
     cli_header(&lines, "columns", f->columns);
     cli_header(&lines, "where", f->where);
-    cli_guard_header(&lines, "partitions", f->partitions);
+    cli_header(&lines, "partitions", f->partitions);
     int rc = add_headers(usage, &f->headers, &lines);
     /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
     f->files.identity =
