@@ -67,11 +67,9 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
             d->z.next_in = d->input;
             d->z.avail_in = (uInt)len;
         }
-        if (d->z.avail_in == 0) {
-            if (d->in_member)
-                return fail_corrupt(msg, "the body is truncated");
+        /* zlib may hold more output after it has taken all input. */
+        if (d->z.avail_in == 0 && !d->in_member)
             break;
-        }
         if (d->complete)
             return fail_corrupt(msg, "unexpected data after the end of the stream");
         d->in_member = true;
@@ -80,7 +78,9 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
             d->in_member = false;
             d->complete = d->kind == LOAD_DEFLATE;
             inflateReset(&d->z);
-        } else if (rc != Z_OK && rc != Z_BUF_ERROR) {
+        } else if (rc == Z_BUF_ERROR) { /* no progress without more input */
+            return fail_corrupt(msg, "the body is truncated");
+        } else if (rc != Z_OK) {
             return fail_corrupt(msg, d->z.msg != NULL ? d->z.msg : "bad data");
         }
     }

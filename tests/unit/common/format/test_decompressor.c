@@ -137,6 +137,19 @@ static void test_raw_deflate(void **state)
         free(run(LOAD_DEFLATE, packed, 2 * len, piece, &err));
         assert_int_equal(err, TG_CORRUPT);
     }
+    /* The input ends while a match is being copied. Each 9-bit literal moves the end by one bit. */
+    char text[1011] = "";
+    memset(text, 'a', sizeof text - 1);
+    for (int i = 0; i < 8; i++) {
+        text[i] = (char)(200 + i);
+        len = compress_to(text, -15, packed, sizeof packed);
+        out = run(LOAD_DEFLATE, packed, len, len, &err);
+        assert_int_equal(err, 0);
+        assert_string_equal(out, text);
+        free(out);
+        free(run(LOAD_DEFLATE, packed, len - 1, len, &err));
+        assert_int_equal(err, TG_CORRUPT);
+    }
 }
 
 static void test_bzip2_and_lz4(void **state)
