@@ -155,8 +155,7 @@ static bool to_instant(struct slice time, const struct time_zone *zone, uint64_t
                    &value) != TYPE_PARSED)
         return false;
     const int64_t local_us = civil_to_us(value.i64), local = local_us / US_PER_SECOND;
-    const int64_t instant =
-        local_us - US_PER_SECOND * time_zone_offset(zone, local - time_zone_offset(zone, local));
+    const int64_t instant = local_us - US_PER_SECOND * time_zone_local_offset(zone, local);
     *us = (uint64_t)instant;
     return instant >= 0;
 }

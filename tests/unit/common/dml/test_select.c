@@ -281,14 +281,33 @@ static void test_mysql_rows(void **state)
     session.encoding = SQL_ROWS_JSON;
 }
 
+static void test_repeated_local_time_is_the_first(void **state)
+{
+    const struct sql_session berlin = {.db = "d", .time_zone = "Europe/Berlin"};
+    struct dml_context ctx = {.session = &berlin, .memory = &memory};
+    struct dml_statement statement;
+
+    (void)state;
+    assert_true(dml_context_open(&ctx));
+    dml_parse(&ctx, slice_str("select k from t for time as of '2024-10-27 02:30:00'"), &statement);
+    assert_int_equal(ctx.err, 0);
+    assert_int_equal(statement.tables[0].bound.value, 1729989000000000); /* 00:30 UTC */
+    dml_statement_close(&statement);
+    dml_context_close(&ctx);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_names),           cmocka_unit_test(test_refused_syntax),
-        cmocka_unit_test(test_aggregates),      cmocka_unit_test(test_overflow_is_an_error),
-        cmocka_unit_test(test_order_and_limit), cmocka_unit_test(test_memory_is_bounded),
-        cmocka_unit_test(test_union),           cmocka_unit_test(test_comparisons_with_constants),
-        cmocka_unit_test(test_mysql_rows)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_names),
+                                       cmocka_unit_test(test_refused_syntax),
+                                       cmocka_unit_test(test_aggregates),
+                                       cmocka_unit_test(test_overflow_is_an_error),
+                                       cmocka_unit_test(test_order_and_limit),
+                                       cmocka_unit_test(test_memory_is_bounded),
+                                       cmocka_unit_test(test_union),
+                                       cmocka_unit_test(test_comparisons_with_constants),
+                                       cmocka_unit_test(test_mysql_rows),
+                                       cmocka_unit_test(test_repeated_local_time_is_the_first)};
 
     return cmocka_run_group_tests(tests, set_up, NULL);
 }
