@@ -10,6 +10,8 @@
 #include "common/expr/decimal.h"
 #include "common/model/type_widen.h"
 
+enum { FOLDED_BYTES_MAX = 8 * 1024 * 1024 };
+
 struct expr_program *expr_program_open(const struct expr_env *env)
 {
     struct expr_program *p = calloc(1, sizeof *p);
@@ -264,6 +266,21 @@ struct expr *expr_literal(struct expr_program *p, struct column_type type, struc
     return p->err == 0 ? e : NULL;
 }
 
+/* Binding cannot be canceled, so its work is bounded. That of a call depends on the text it reads. */
+static void fold(struct expr *e)
+{
+    struct expr_program *p = e->program;
+
+    for (uint32_t i = 0; i < e->count; i++)
+        p->folded_bytes += e->args[i]->result.bytes_len;
+    if (p->folded_bytes > FOLDED_BYTES_MAX)
+        expr_fail(p, TG_TOO_LARGE,
+                  "constant expressions read more than %d MiB of text; write their results instead",
+                  FOLDED_BYTES_MAX >> 20);
+    else
+        compute(e, 1);
+}
+
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count)
 {
@@ -293,6 +310,6 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
         set_type(e, e->type);
     }
     if (e->is_constant)
-        compute(e, 1);
+        fold(e);
     return p->err == 0 ? e : NULL;
 }

@@ -97,6 +97,7 @@ struct expr_program {
     uint64_t batch;
     uint32_t rows;
     size_t memory;
+    size_t folded_bytes;    /* of the text arguments of constant calls */
     struct buf text;        /* scratch for a row's text result; empty when a row starts */
     struct vector repeated; /* a constant result, once per row */
     int err;

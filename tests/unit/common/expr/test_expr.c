@@ -259,6 +259,15 @@ static void test_limits(void **state)
         buf_close(&text);
     }
     assert_non_null(strstr(evaluate("repeat('a', 100000)", 8192), "256 MiB"));
+
+    struct buf sum = BUF_INIT;
+    buf_append_str(&sum, "0");
+    for (int n = 0; n < 8; n++)
+        buf_printf(&sum, " + instr(repeat('a', 1000000), '%d')", n);
+    assert_string_equal(evaluate(buf_cstr(&sum), 1), "0");
+    buf_append_str(&sum, " + length(repeat('a', 1000000))");
+    assert_non_null(strstr(evaluate(buf_cstr(&sum), 1), "8 MiB of text"));
+    buf_close(&sum);
 }
 
 int main(void)
