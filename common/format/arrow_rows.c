@@ -22,6 +22,7 @@ struct arrow_rows {
     const struct row_mapping *mapping;
     const struct load_options *options;
     size_t chunk_bytes;
+    uint32_t batch_rows;
     uint64_t text_bytes, text_bytes_max;
 
     struct buf input;
@@ -49,6 +50,9 @@ int arrow_rows_open(const struct row_mapping *mapping, const struct load_options
     a->mapping = mapping;
     a->options = options;
     a->chunk_bytes = chunk_bytes;
+    a->batch_rows = row_mapping_batch_rows(mapping, options);
+    if (a->batch_rows > BATCH_ROWS)
+        a->batch_rows = BATCH_ROWS;
     a->text_bytes_max = text_bytes_max;
     return 0;
 }
@@ -199,7 +203,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 
     buf_clear(&a->text);
     buf_clear(&a->literals);
-    for (; err == 0 && a->row < a->reader.rows && batch->rows < BATCH_ROWS &&
+    for (; err == 0 && a->row < a->reader.rows && batch->rows < a->batch_rows &&
            (batch->rows + 1) * columns <= BATCH_FIELDS && a->text.len < BATCH_BYTES;
          a->row++) {
         begin = a->text.len;

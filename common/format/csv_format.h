@@ -24,9 +24,10 @@ struct csv_format {
     int escape;    /* ASCII; -1 if none */
     enum csv_dialect dialect;
     bool trim_double_quotes;
-    uint32_t columns;   /* fields per row, at least 1 */
-    bool last_optional; /* if the first row has one field less, so must all rows */
-    bool framed;        /* see frame.h; excludes last_optional and skip_lines */
+    uint32_t columns;    /* fields per row, at least 1 */
+    bool last_optional;  /* if the first row has one field less, so must all rows */
+    bool framed;         /* see frame.h; excludes last_optional and skip_lines */
+    uint32_t batch_rows; /* a batch has at most CSV_SCAN_SLACK rows more; 0 if there is no limit */
     uint32_t skip_lines;
     bool named_header; /* the skipped lines are names and types, so blank lines do not count */
 };

@@ -87,6 +87,9 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->at_start = !format->framed;
     s->may_rewrite = format->enclose >= 0 || format->escape >= 0;
     size_t limit = chunk_bytes / POSITION_BYTES + CSV_SCAN_SLACK;
+    if (format->batch_rows > 0 &&
+        limit > (size_t)format->batch_rows * format->columns + CSV_SCAN_SLACK)
+        limit = (size_t)format->batch_rows * format->columns + CSV_SCAN_SLACK;
     s->positions = limit < POSITIONS_MAX ? (uint32_t)limit : POSITIONS_MAX;
     limit = chunk_bytes / BAD_BYTES + 1;
     s->bad_max = limit < BAD_MAX ? (uint32_t)limit : BAD_MAX;

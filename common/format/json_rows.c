@@ -123,7 +123,9 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->mapping = mapping;
     r->options = options;
     r->columns = mapping->field_count;
-    r->rows_max = JSON_ROWS_ENTRIES / r->columns;
+    r->rows_max = row_mapping_batch_rows(mapping, options);
+    if (r->rows_max > JSON_ROWS_ENTRIES / r->columns)
+        r->rows_max = JSON_ROWS_ENTRIES / r->columns;
     r->bad_max = text_bytes / ROW_BYTES_MIN + 1 < JSON_ROWS_MAX
                      ? (uint32_t)(text_bytes / ROW_BYTES_MIN + 1)
                      : JSON_ROWS_MAX;

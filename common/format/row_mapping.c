@@ -13,6 +13,8 @@
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
+enum { BATCH_ADDED_BYTES = 8 * 1024 * 1024 };
+
 void row_mapping_close(struct row_mapping *mapping)
 {
     for (uint32_t i = 0; mapping->targets != NULL && i < mapping->target_count; i++)
@@ -281,6 +283,25 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
+uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,
+                                const struct load_options *options)
+{
+    size_t added = 1; /* to one row, at most */
+
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        const struct row_target *target = &mapping->targets[i];
+        const size_t absent = target->absent != NULL ? strlen(target->absent) : 0;
+
+        if (!row_target_is_loaded(target))
+            added += type_width(target->type) + absent;
+        else if (options->format == LOAD_JSON) /* any row may omit the key */
+            added += absent;
+        for (uint32_t at = 1; target->tree != NULL && at < target->tree->size; at++)
+            added += strlen(target->tree[at].name) + strlen("\"\":null,");
+    }
+    return (uint32_t)(BATCH_ADDED_BYTES / added) + 1;
+}
+
 struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                          const struct load_options *options)
 {
@@ -292,6 +313,7 @@ struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                .dialect = options->dialect,
                                .trim_double_quotes = options->trim_double_quotes,
                                .columns = mapping->field_count,
+                               .batch_rows = row_mapping_batch_rows(mapping, options),
                                .last_optional = mapping->sign_optional && !options->framed,
                                .framed = options->framed,
                                .skip_lines = options->skip_lines,

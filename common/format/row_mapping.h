@@ -62,6 +62,10 @@ static inline bool row_target_is_loaded(const struct row_target *target)
  * mapping. Fails as expr_program_error; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
+/* The most rows that a batch should have. Defaults and the omitted fields of STRUCTs can make
+ * converted rows far larger than their input. At least 1. */
+uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,
+                                const struct load_options *options);
 /* The CSV syntax of the load. */
 struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                          const struct load_options *options);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/random.h"
+#include "common/format/csv_splitter.h"
 #include "tests/lib/test_frames.h"
 
 struct fixture {
@@ -455,6 +456,62 @@ static void test_documents_end_with_their_message(void **state)
           "<2><dflt><0>\n<3><dflt><0>\n" TRUNCATED(9) "[[{\"a\":1},]\n");
 }
 
+/* Splits 1000 copies of a line. Returns the number of rows in the largest batch. */
+static uint32_t largest_batch(const struct fixture *f, const char *line)
+{
+    const struct csv_format format = row_mapping_csv_format(&f->mapping, &f->options);
+    struct csv_splitter *csv = NULL;
+    struct json_parser *json = NULL;
+    struct field_rows rows;
+    uint32_t largest = 0, total = 0;
+    uint8_t *at;
+    size_t len;
+
+    if (f->options.format == LOAD_CSV) {
+        assert_int_equal(csv_splitter_open(&format, CSV_CHUNK_BYTES, &csv), 0);
+        assert_int_equal(csv_splitter_buffer(csv, &at, &len), 0);
+        csv_splitter_filled(csv, 1000 * strlen(line));
+    } else {
+        assert_int_equal(json_parser_open(&f->mapping, &f->options, JSON_CHUNK_BYTES, &json), 0);
+        assert_int_equal(json_parser_buffer(json, &at, &len), 0);
+        json_parser_filled(json, 1000 * strlen(line));
+    }
+    for (size_t i = 0; i < 1000; i++)
+        memcpy(at + i * strlen(line), line, strlen(line));
+    do {
+        assert_int_equal(csv != NULL ? csv_splitter_split(csv, true, &rows)
+                                     : json_parser_split(json, true, &rows),
+                         0);
+        largest = rows.rows > largest ? rows.rows : largest;
+        total += rows.rows;
+    } while (!rows.done);
+    assert_int_equal(total, 1000);
+    csv_splitter_close(csv);
+    json_parser_close(json);
+    return largest;
+}
+
+static void test_large_defaults_make_batches_smaller(void **state)
+{
+    static const struct {
+        const char *headers[5], *line;
+        uint32_t min, max;
+    } CASES[] = {{{"format", "json", "read_json_by_line", "true"}, "{\"a\":1}\n", 100, 200},
+                 {{"columns", "a"}, "1\n", 100, 200},
+                 {{"columns", "a,b"}, "1\t2\n", 1000, 1000}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof CASES / sizeof CASES[0]; i++) {
+        struct fixture f;
+
+        setup(&f, CASES[i].headers);
+        free(f.mapping.targets[1].absent);
+        f.mapping.targets[1].absent = memset(calloc(1, 65536), 'x', 65535);
+        assert_in_range(largest_batch(&f, CASES[i].line), CASES[i].min, CASES[i].max);
+        teardown(&f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -468,6 +525,7 @@ int main(void)
         cmocka_unit_test(test_empty_body),
         cmocka_unit_test(test_single_document),
         cmocka_unit_test(test_json_root),
+        cmocka_unit_test(test_large_defaults_make_batches_smaller),
         cmocka_unit_test(test_lines_of_arrays),
         cmocka_unit_test(test_jsonpaths),
         cmocka_unit_test(test_malformed_lines_are_filtered),
