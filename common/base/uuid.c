@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/err.h"
 #include "common/base/random.h"
 
@@ -43,22 +44,14 @@ void uuid_generate(struct random_source *random, char out[UUID_TEXT_SIZE])
     uuid_print(&uuid, out);
 }
 
-static int digit_of(char c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 int uuid_parse(const char *text, struct uuid *uuid)
 {
     struct uuid parsed;
     for (size_t i = 0; i < sizeof parsed.bytes; i++) {
         if (dash_before(i) && *text++ != '-')
             return TG_INVALID;
-        int high = digit_of(text[0]);
-        int low = high < 0 ? -1 : digit_of(text[1]);
+        int high = ascii_hex_digit(text[0]);
+        int low = high < 0 ? -1 : ascii_hex_digit(text[1]);
         if (low < 0)
             return TG_INVALID;
         parsed.bytes[i] = (uint8_t)(high << 4 | low);

@@ -97,6 +97,7 @@ struct expr_program {
     uint64_t batch;
     uint32_t rows;
     size_t memory;
+    size_t folded_bytes;    /* of the text arguments of constant calls */
     struct buf text;        /* scratch for a row's text result; empty when a row starts */
     struct vector repeated; /* a constant result, once per row */
     int err;
@@ -112,7 +113,6 @@ struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)
 /* Fails the program. Returns EXPR_NULL, for use in a row function. */
 uint8_t expr_no_memory(struct expr_program *p);
 enum expr_class expr_class_of(struct column_type type);
-bool expr_same_type(struct column_type a, struct column_type b);
 struct expr *expr_literal(struct expr_program *p, struct column_type type,
                           struct expr_value *value);
 /* A call whose arguments already have the right types. */
