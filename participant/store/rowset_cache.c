@@ -137,14 +137,21 @@ void rowset_cache_remove(struct rowset_cache *cache, tablet_id tablet, rowset_id
     pthread_mutex_unlock(&cache->lock);
 }
 
-void rowset_cache_free(struct rowset_cache *cache)
+void rowset_cache_clear(struct rowset_cache *cache)
 {
-    if (cache == NULL)
-        return;
+    pthread_mutex_lock(&cache->lock);
     while (cache->oldest != NULL) {
         const struct rowset_meta *oldest = &cache->oldest->meta;
         evict(cache, find_link(cache, oldest->tablet, oldest->rowset));
     }
+    pthread_mutex_unlock(&cache->lock);
+}
+
+void rowset_cache_free(struct rowset_cache *cache)
+{
+    if (cache == NULL)
+        return;
+    rowset_cache_clear(cache);
     pthread_mutex_destroy(&cache->lock);
     free(cache);
 }

@@ -38,5 +38,6 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
  * keeps its own reference. */
 void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached);
 void rowset_cache_remove(struct rowset_cache *cache, tablet_id tablet, rowset_id rowset);
+void rowset_cache_clear(struct rowset_cache *cache);
 
 #endif

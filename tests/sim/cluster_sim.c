@@ -263,10 +263,13 @@ static void cluster_finish(struct cluster *cluster)
     /* Wait until corruption is repaired. One seed in four skips the reads, so that only the
      * scrubber can detect it. It adds more, because compaction has come across most of the earlier. */
     uint64_t seed = cluster->net.options->seed;
-    if (seed % 4 != 3)
+    struct sim_participant *corrupt = &cluster->participants[seed % SIM_INITIAL_PARTICIPANTS];
+    if (seed % 4 != 3) {
+        sim_rot_expose(corrupt);
         cluster_read_all(cluster, false);
-    else
-        sim_rot(&cluster->participants[seed % SIM_INITIAL_PARTICIPANTS]);
+    } else {
+        sim_rot(corrupt);
+    }
     uint64_t until = world->now_us + SETTLE_US_MAX;
     sim_world_run(world, COLLECT_US);
     uint64_t moves = sim_check_moves(cluster->check);

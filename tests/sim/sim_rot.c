@@ -4,6 +4,7 @@
 #include "tests/sim/sim_rot.h"
 
 #include "common/base/check.h"
+#include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
@@ -154,6 +155,12 @@ void sim_rot(struct sim_participant *participant)
     /* Corrupt several, because most records are never read again. */
     for (unsigned i = 0; i < RECORDS; i++)
         result->corrupt_records += rot_record(participant, tablet);
+}
+
+void sim_rot_expose(struct sim_participant *participant)
+{
+    if (participant->up && participant->has_rot)
+        rowset_cache_clear(participant->store->cache);
 }
 
 version_t sim_rot_first_corrupt(struct sim_participant *participant, tablet_id tablet)

@@ -7,6 +7,8 @@
 
 /* Flips a bit in one rowset, or in each of several metadata records. */
 void sim_rot(struct sim_participant *participant);
+/* Empties the rowset cache, whose intact copies hide corruption from reads until they are evicted. */
+void sim_rot_expose(struct sim_participant *participant);
 /* The first version whose metadata is missing or corrupt, or 0. */
 version_t sim_rot_first_corrupt(struct sim_participant *participant, tablet_id tablet);
 
