@@ -81,12 +81,13 @@ struct members_plan members_plan(const struct coordinators *coordinators,
             unknown = servers->list[i].id;
     if (unknown != 0)
         return propose(COMMAND_COORDINATOR_BOOTSTRAP, unknown);
-    for (uint32_t i = 0; i < coordinators->count; i++) {
-        struct members_plan plan = plan_member(&coordinators->list[i], servers, self);
-        if (plan.action != MEMBERS_IDLE)
-            return plan;
-    }
-    return idle();
+    /* A join or a drop goes first. Making a dead member a voter fails forever, and that member
+     * cannot be dropped until the other change is complete. */
+    const struct coordinator_record *changing = coordinators_changing(coordinators);
+    struct members_plan plan = changing != NULL ? plan_member(changing, servers, self) : idle();
+    for (uint32_t i = 0; i < coordinators->count && plan.action == MEMBERS_IDLE; i++)
+        plan = plan_member(&coordinators->list[i], servers, self);
+    return plan;
 }
 
 static bool is_alive(const struct members_alive *alive, uint64_t id)

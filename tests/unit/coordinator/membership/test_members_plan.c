@@ -100,6 +100,25 @@ static void test_leave_sequence(void **state)
     expect(&list, &servers, (struct members_plan){MEMBERS_PROPOSE, 3, COMMAND_COORDINATOR_GONE, 0});
 }
 
+/* Coordinator 4 died before Raft made it a voter. */
+static void test_stalled_promotion_blocks_no_other_change(void **state)
+{
+    struct coordinators list = list_of(5);
+    struct consensus_servers servers = voters_of(4);
+
+    (void)state;
+    servers.list[3].role = CONSENSUS_STANDBY;
+    list.list[4].status = COORDINATOR_JOINING;
+    expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 5, 0, CONSENSUS_STEP_ADD});
+    list.list[4].status = COORDINATOR_LEAVING;
+    expect(&list, &servers, (struct members_plan){MEMBERS_PROPOSE, 5, COMMAND_COORDINATOR_GONE, 0});
+
+    /* Nor does a join that is waiting block the promotion. */
+    list.list[4].status = COORDINATOR_JOINING;
+    servers.list[servers.count++] = (struct consensus_server){5, CONSENSUS_STANDBY, 0};
+    expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_VOTER});
+}
+
 static void test_leaving_leader_transfers_first(void **state)
 {
     struct coordinators list = list_of(3);
@@ -174,6 +193,7 @@ int main(void)
         cmocka_unit_test(test_initial_members_are_recorded_in_id_order),
         cmocka_unit_test(test_join_sequence),
         cmocka_unit_test(test_leave_sequence),
+        cmocka_unit_test(test_stalled_promotion_blocks_no_other_change),
         cmocka_unit_test(test_leaving_leader_transfers_first),
         cmocka_unit_test(test_waits_for_pending_change),
         cmocka_unit_test(test_member_excluded_by_recovery_is_removed),
