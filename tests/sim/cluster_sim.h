@@ -17,6 +17,7 @@ struct cluster_sim_options {
     unsigned operations; /* maximum number of client operations */
     bool inject_faults;
     bool load_jobs;
+    bool read_leases;
     unsigned mutant; /* 0, or a deliberate bug that the checks must detect */
 };
 
@@ -46,6 +47,7 @@ enum cluster_sim_mutant {
     MUTANT_FORGETS_PINS,     /* heartbeats omit the pins of running reads */
     MUTANT_IGNORES_EPOCH,    /* a stale read point is pinned */
     MUTANT_FAKES_SAVEPOINT,  /* a savepoint is acknowledged without being proposed */
+    MUTANT_IGNORES_LEASE,    /* commands do not wait for the read lease */
     MUTANT_DECLARES_ALL,     /* surviving data is declared lost */
     MUTANT_LOSES_MORE,       /* more is missing than was declared lost */
     MUTANTS
@@ -71,6 +73,7 @@ struct cluster_sim_result {
     uint64_t rebucketings, partial_updates; /* that became visible */
     uint64_t differences, ttl_reads;        /* of a tablet */
     uint64_t expired_reads, stale_points;   /* refused by a coordinator; by the read epoch */
+    uint64_t leased_points, leased_reads;   /* taken from a point cache; then used to read rows */
     uint64_t pinned_reads;   /* of a tablet, that succeeded after their version had expired */
     uint64_t released_reads; /* requests that a replica refused as expired */
     uint64_t kept_reads,

@@ -259,6 +259,8 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
         sim_start_timer(coordinator, 0, on_dead);
         return;
     }
+    if (coordinator->net->options->mutant == MUTANT_IGNORES_LEASE)
+        coordinator->core.proposer.lease_end_us = 0;
     mem_raft_run_callbacks(&coordinator->core.raft);
     for (int i = 0; i < 1000 && (coordinator->wake || i == 0); i++) {
         coordinator->wake = false;
@@ -536,6 +538,11 @@ bool sim_coordinator_is_down(const struct sim_coordinator *coordinator)
 bool sim_coordinator_is_leader(const struct sim_coordinator *coordinator)
 {
     return coordinator->up && consensus_is_leader(&coordinator->core.consensus);
+}
+
+bool sim_coordinator_granted(const struct sim_coordinator *coordinator, struct read_lease lease)
+{
+    return sim_coordinator_is_leader(coordinator) && coordinator->core.lead_term == lease.id >> 32;
 }
 
 uint64_t sim_coordinator_applied(const struct sim_coordinator *coordinator)

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/proto/msg_read.h"
 #include "common/proto/msg_status.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/state/state.h"
@@ -32,6 +33,8 @@ bool sim_coordinator_is_down(const struct sim_coordinator *coordinator);
 void sim_coordinator_turn(struct sim_coordinator *coordinator);
 
 bool sim_coordinator_is_leader(const struct sim_coordinator *coordinator);
+/* Whether it granted the lease and has been the leader ever since. */
+bool sim_coordinator_granted(const struct sim_coordinator *coordinator, struct read_lease lease);
 uint64_t sim_coordinator_applied(const struct sim_coordinator *coordinator);
 /* NULL while it is down. */
 const struct state *sim_coordinator_state(const struct sim_coordinator *coordinator);

@@ -11,7 +11,9 @@
 #include "common/base/check.h"
 #include "common/model/row_ttl.h"
 #include "common/proto/message.h"
+#include "coordinator/state/read_point.h"
 #include "coordinator/state/table_schemas.h"
+#include "participant/read/point_cache.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
@@ -24,7 +26,10 @@ enum {
     PAGE_ROWS_MAX = 64,
     READ_US_MAX = 500 * 1000,
     STALL_US_MAX = 2500 * 1000,
-    TIME_SPREAD_US = 3 * 1000 * 1000
+    TIME_SPREAD_US = 3 * 1000 * 1000,
+    REPEATS_MAX = 100,
+    REPEAT_US_MAX = 3000, /* well within a read lease */
+    REPEAT_SPREAD_US = 100 * 1000
 };
 
 enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_SAVED, READ_FOLLOW, READ_KINDS };
@@ -44,6 +49,7 @@ struct sim_readers {
     struct sim_participant *participants;
     struct sim_check *check;
     struct consumer consumers[SIM_TABLES];
+    struct point_cache points[SIM_PARTICIPANTS];
     uint32_t in_flight;
     bool strict; /* final reads must succeed */
 };
@@ -62,8 +68,11 @@ struct read {
     struct sim_participant *host; /* the participant at `from`; it may be down */
     uint64_t incarnation;
     struct read_pins_entry pin;
+    struct msg_read_point request;
     struct msg_read_point_reply point;
-    uint32_t left; /* tablets */
+    unsigned repeats; /* similar reads that are to follow */
+    bool only_point;  /* it reads no rows */
+    uint32_t left;    /* tablets */
     bool refused;
 };
 
@@ -444,6 +453,84 @@ static void read_tablets(void *data)
         tablet_read_start(read->readers, read, &read->point.schema, &read->point.tablets[i], query);
 }
 
+/* ---- read leases; mirrors participant/read/read_service.c ---- */
+
+static struct point_cache *cache_of(const struct read *read)
+{
+    return &read->readers->points[read->host->node - 1];
+}
+
+static void cache_point(const struct read *read, struct slice header)
+{
+    struct msg_read_point_reply point;
+    TG_CHECK(msg_read_point_reply_decode(header, &point) == 0);
+    struct cached_point *cached =
+        point_cache_add(cache_of(read), &read->request, &point, header.len, read->begun_us);
+    if (cached != NULL)
+        point_cache_release(cached);
+    else
+        msg_read_point_reply_close(&point);
+}
+
+/* The leader that granted the lease must still give the same response. A later leader does not know of
+ * the lease; the point is then no worse than one from a follower that lags. */
+static void check_lease(const struct read *read, const struct msg_read_point_reply *cached)
+{
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
+        if (!sim_coordinator_granted(read->readers->coordinators[i], cached->lease))
+            continue;
+        const struct state *state = sim_coordinator_state(read->readers->coordinators[i]);
+        struct msg_read_point_reply now;
+        struct tg_errmsg msg = {{0}};
+        msg_read_point_reply_init(&now);
+        int err = catalog_read_point(state, &read->request, state->timestamp_us, &now, &msg);
+        if (err != 0 || now.table != cached->table || now.version != cached->version ||
+            now.ttl_us != cached->ttl_us || now.read_epoch != cached->read_epoch)
+            sim_net_fail(read->readers->net,
+                         "version %lu of table %lu (read epoch %lu) is leased, but the leader now "
+                         "resolves version %lu of table %lu (read epoch %lu): %s",
+                         cached->version, cached->table, cached->read_epoch, now.version, now.table,
+                         now.read_epoch, tg_err_name(err));
+        msg_read_point_reply_close(&now);
+    }
+}
+
+/* Encodes the cached point into `header`. Returns false if a coordinator must be asked. */
+static bool find_point(const struct read *read, struct buf *header)
+{
+    struct msg_read_point_reply point;
+    struct cached_point *cached =
+        point_cache_find(cache_of(read), &read->request, read->begun_us, &point);
+    if (cached == NULL)
+        return false;
+    check_lease(read, &point);
+    msg_read_point_reply_encode(&point, header);
+    point_cache_release(cached);
+    read->readers->net->result->leased_points++;
+    read->readers->net->result->leased_reads += !read->only_point;
+    return true;
+}
+
+static void resolve(void *data);
+
+/* Asks for the same version again, or for a nearby time. Few of these reads go on to the rows. */
+static void repeat(const struct read *read)
+{
+    struct sim_world *world = &read->readers->net->world;
+    struct read *next = tg_must_malloc(sizeof *next);
+    *next = *read;
+    msg_read_point_reply_init(&next->point);
+    next->repeats--;
+    next->only_point = !sim_world_chance(world, 30);
+    if (next->kind == READ_AS_OF)
+        next->requested += sim_world_below(world, REPEAT_SPREAD_US) - REPEAT_SPREAD_US / 2;
+    next->request.bound.value = next->requested;
+    read->readers->in_flight++;
+    sim_world_after(world, sim_world_below(world, REPEAT_US_MAX), resolve, next, free);
+}
+
+/* ---- starting reads ---- */
+
 static void on_point(void *data, int err, struct slice header)
 {
     struct read *read = data;
@@ -464,7 +551,41 @@ static void on_point(void *data, int err, struct slice header)
         return;
     }
     check_point(read);
-    maybe_stall(readers->net, read_tablets, read);
+    if (read->repeats > 0 && !readers->net->settling)
+        repeat(read);
+    if (read->only_point)
+        read_free(read);
+    else
+        maybe_stall(readers->net, read_tablets, read);
+}
+
+static void on_response(void *data, int err, struct slice header)
+{
+    const struct read *read = data;
+    if (err == 0 && read->request.wants_lease)
+        cache_point(read, header);
+    on_point(data, err, header);
+}
+
+static void resolve(void *data)
+{
+    struct read *read = data;
+    struct sim_readers *readers = read->readers;
+    const struct table *table = sim_check_find_table(readers->check, read->number);
+    struct buf header = BUF_INIT;
+    read->table = table == NULL ? 0 : table->id;
+    read->begun_us = readers->net->world.now_us;
+    read->epoch = sim_check_read_epoch(readers->check);
+    read->request.read_epoch = read_pins_epoch(&read->host->pins);
+    sim_check_floors(readers->check, &read->floors);
+    if (read->request.wants_lease && find_point(read, &header)) {
+        on_point(read, 0, buf_slice(&header));
+        buf_close(&header);
+        return;
+    }
+    msg_read_point_encode(&read->request, &header);
+    sim_call_start(readers->net, readers->coordinators, read->from, MSG_READ_POINT, &header,
+                   on_response, read);
 }
 
 static bool fill_message(struct read *read, struct msg_read_point *message)
@@ -473,15 +594,13 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
     struct sim_world *world = &readers->net->world;
     struct consumer *consumer = &readers->consumers[read->number];
     const struct table *table = sim_check_find_table(readers->check, read->number);
-    read->table = table == NULL ? 0 : table->id;
     if (read->kind == READ_SAVED && (table == NULL || table->retention.savepoint_count == 0))
         read->kind = READ_OLD;
-    *message = (struct msg_read_point){.read_epoch = read_pins_epoch(&read->host->pins)};
     snprintf(message->db, sizeof message->db, "db");
     snprintf(message->table, sizeof message->table, "t%u", read->number);
     switch (read->kind) {
     case READ_OLD:
-        read->requested = sim_check_pick_version(readers->check, read->table);
+        read->requested = sim_check_pick_version(readers->check, table == NULL ? 0 : table->id);
         message->bound = (struct read_bound){.at = READ_VERSION, .value = read->requested};
         break;
     case READ_SAVED: {
@@ -524,27 +643,25 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
 {
     struct sim_world *world = &readers->net->world;
     struct read *read = calloc(1, sizeof *read);
-    struct msg_read_point message;
-    struct buf header = BUF_INIT;
     TG_CHECK(read != NULL);
     read->readers = readers;
     read->kind = kind;
     read->number = number;
     read->host = &readers->participants[sim_world_below(world, SIM_PARTICIPANTS)];
     read->from = sim_node(read->host->node - 1);
-    read->begun_us = world->now_us;
-    read->epoch = sim_check_read_epoch(readers->check);
     read->include_deleted = sim_world_chance(world, 250);
     msg_read_point_reply_init(&read->point);
-    if (!fill_message(read, &message)) {
+    if (!fill_message(read, &read->request)) {
         free(read);
         return;
     }
+    if (readers->net->options->read_leases &&
+        (read->kind == READ_OLD || read->kind == READ_AS_OF)) {
+        read->request.wants_lease = true;
+        read->repeats = (unsigned)sim_world_below(world, REPEATS_MAX);
+    }
     readers->in_flight++;
-    sim_check_floors(readers->check, &read->floors);
-    msg_read_point_encode(&message, &header);
-    sim_call_start(readers->net, readers->coordinators, read->from, MSG_READ_POINT, &header,
-                   on_point, read);
+    resolve(read);
 }
 
 static void on_diff_point(void *data, int err, struct slice header)
@@ -727,5 +844,7 @@ struct sim_readers *sim_readers_open(struct sim_net *net, struct sim_coordinator
 
 void sim_readers_close(struct sim_readers *readers)
 {
+    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+        point_cache_clear(&readers->points[i]);
     free(readers);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Simulated reads (latest, by version, as of a time, savepoint, change feed) and DDL. A read gets its
  * read point from a coordinator and pins it, then pages through each tablet, changing replicas at random
- * and on errors. Some reads stall between these steps for long enough that clean overtakes them. */
+ * and on errors. Some reads stall between these steps for long enough that clean overtakes them.
+ * With read leases, reads of the past are repeated quickly enough to find their point in the cache. */
 #ifndef TG_TESTS_SIM_SIM_READER_H
 #define TG_TESTS_SIM_SIM_READER_H
 

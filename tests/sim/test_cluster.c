@@ -90,26 +90,28 @@ static void test_with_faults(void **state)
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }
 
-static void test_load_jobs(void **state)
+static void test_load_jobs_and_read_leases(void **state)
 {
     (void)state;
     struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
-    uint64_t messages = 0, retried = 0;
+    uint64_t messages = 0, retried = 0, leased_reads = 0;
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_options options = {.seed = seed,
                                               .span_us = SPAN_US,
                                               .operations = OPERATIONS,
                                               .inject_faults = true,
-                                              .load_jobs = true};
+                                              .load_jobs = true,
+                                              .read_leases = true};
         struct cluster_sim_result result;
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
             fail_msg("SEEDS=%lu-%lu %s", seed, seed, result.failure);
         messages += result.job_messages;
         retried += result.jobs_retried;
+        leased_reads += result.leased_reads;
     }
     print_message("%lu messages, %lu Broker Loads finished after a retry\n", messages, retried);
-    assert_true(messages > 0 && retried > 0);
+    assert_true(messages > 0 && retried > 0 && leased_reads > 0);
 }
 
 static void test_deterministic(void **state)
@@ -150,6 +152,7 @@ static void test_mutants_detected(void **state)
                                                   .span_us = SPAN_US,
                                                   .operations = OPERATIONS,
                                                   .inject_faults = true,
+                                                  .read_leases = mutant == MUTANT_IGNORES_LEASE,
                                                   .mutant = mutant};
             struct cluster_sim_result result;
             cluster_sim_run(&options, &result);
@@ -167,8 +170,10 @@ static void test_mutants_detected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_without_faults),   cmocka_unit_test(test_with_faults),
-        cmocka_unit_test(test_load_jobs),        cmocka_unit_test(test_deterministic),
+        cmocka_unit_test(test_without_faults),
+        cmocka_unit_test(test_with_faults),
+        cmocka_unit_test(test_load_jobs_and_read_leases),
+        cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),
     };
     sim_log_init();

@@ -47,8 +47,13 @@ static unsigned operations(void)
 _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
 {
     for (uint64_t seed = first; seed <= last; seed++) {
-        struct cluster_sim_options options = {
-            .seed = seed, .span_us = SPAN_US, .operations = operations(), .inject_faults = true};
+        /* The moduli are independent of those that select other features. */
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = operations(),
+                                              .inject_faults = true,
+                                              .load_jobs = seed % 17 >= 12,
+                                              .read_leases = seed % 19 >= 10};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -110,6 +115,10 @@ static void add(struct sum *sum, const struct report *report)
     all->holds += one->holds;
     all->expired_reads += one->expired_reads;
     all->stale_points += one->stale_points;
+    all->leased_points += one->leased_points;
+    all->leased_reads += one->leased_reads;
+    all->job_messages += one->job_messages;
+    all->jobs_retried += one->jobs_retried;
     all->pinned_reads += one->pinned_reads;
     all->released_reads += one->released_reads;
     all->kept_reads += one->kept_reads;
@@ -212,6 +221,10 @@ static void print_sum(const struct sum *sum, double seconds)
     printf(
         "tables: %lu rebucketings, %lu partial updates, %lu differences, %lu reads under a TTL\n",
         all->rebucketings, all->partial_updates, all->differences, all->ttl_reads);
+    printf("read leases: %lu cached points, %lu of them used to read rows\n", all->leased_points,
+           all->leased_reads);
+    printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
+           all->jobs_retried);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
     printf(
         "clean: %lu versions expired, %lu savepoints, %lu holds, %lu restores, %lu stale read "
