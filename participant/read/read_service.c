@@ -8,7 +8,7 @@
  * Waking a thread costs about as much as a get, so gets go to a thread in batches. Those that arrive
  * while one is running form the next, unless they are many or it is slow. A batch never waits for a
  * client or a peer. A get that would, or that the batch has no time for, is scheduled like any other
- * read. */
+ * read. A batch too small to pay for the thread runs on the loop, if its gets are likely to be fast. */
 #include "participant/read/read_service.h"
 
 #include <utlist.h>
@@ -18,6 +18,7 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "participant/read/feed.h"
+#include "participant/read/get_speed.h"
 #include "participant/read/point_cache.h"
 
 enum {
@@ -26,6 +27,7 @@ enum {
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
+    LOOP_GETS_MAX = 4, /* a busy loop forms larger batches, and so uses the other cores */
     BATCH_WAIT_MS = 2,
     BATCH_US = 1000, /* gets that wait for the disk are better run in parallel */
     STACK_BYTES = 1024 * 1024
@@ -47,6 +49,7 @@ struct read_service {
     unsigned get_count;
     struct batch *running;     /* the batch that they wait for, or NULL */
     struct point_cache points; /* loop only */
+    struct get_speed speed;    /* loop only */
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -68,7 +71,7 @@ struct read_job {
     struct thread_pool_job work;
     bool express;
     bool blocked;
-    bool succeeded; /* in a batch */
+    bool succeeded, fast; /* in a batch */
     struct buf rest;
     struct read_job *prev, *next;
 };
@@ -243,6 +246,7 @@ static void end_batch(struct loop_call *post)
 
     stop_waiting(batch);
     for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
+        get_speed_record(&batch->service->speed, job->point.table, job->fast);
         if (job->succeeded)
             finish(job, 0, "");
         else
@@ -253,30 +257,38 @@ static void end_batch(struct loop_call *post)
     free(batch);
 }
 
-static void run_batch(void *data)
+static void run_gets(struct batch *batch)
 {
-    struct batch *batch = data;
-    const struct read_service *service = batch->service;
-    struct table_reader_context local = service->context;
-    uint64_t deadline_us = clock_monotonic_us(clock_system()) + BATCH_US;
+    struct table_reader_context local = batch->service->context;
+    uint64_t now_us = clock_monotonic_us(clock_system());
+    const uint64_t deadline_us = now_us + BATCH_US;
 
     local.peers = NULL;
-    for (struct read_job *job = batch->jobs; job != NULL; job = job->next) {
+    for (struct read_job *job = batch->jobs; job != NULL && now_us <= deadline_us;
+         job = job->next) {
         struct tg_errmsg ignored = {{0}};
+        const uint64_t began_us = now_us;
         bool overflow = false;
 
         job->succeeded = read_output_run(&local, job->request, &job->point, &job->sink, &job->rest,
                                          &overflow, &ignored) == 0;
-        if (clock_monotonic_us(clock_system()) > deadline_us)
-            break;
+        now_us = clock_monotonic_us(clock_system());
+        job->fast = now_us - began_us <= GET_FAST_US;
     }
-    loop_post(service->loop, &batch->post);
+}
+
+static void run_batch(void *data)
+{
+    struct batch *batch = data;
+
+    run_gets(batch);
+    loop_post(batch->service->loop, &batch->post);
 }
 
 static void start_batch(struct read_service *service)
 {
     struct batch *batch = tg_must_malloc(sizeof *batch);
-    bool active = false;
+    bool active = false, on_loop = service->get_count <= LOOP_GETS_MAX;
 
     *batch = (struct batch){.service = service,
                             .jobs = service->gets,
@@ -285,13 +297,19 @@ static void start_batch(struct read_service *service)
     atomic_fetch_add(&service->refs, 1);
     service->gets = NULL;
     service->get_count = 0;
-    for (const struct read_job *job = batch->jobs; job != NULL; job = job->next)
+    for (const struct read_job *job = batch->jobs; job != NULL; job = job->next) {
         active = active || !atomic_load(job->sink.stop);
-    if (active && (thread_pool_try_run(service->express_pool, &batch->work) == 0 ||
-                   thread_pool_try_run(service->main_pool, &batch->work) == 0))
+        on_loop = on_loop && get_speed_is_fast(&service->speed, job->point.table);
+    }
+    if (active && !on_loop &&
+        (thread_pool_try_run(service->express_pool, &batch->work) == 0 ||
+         thread_pool_try_run(service->main_pool, &batch->work) == 0)) {
         service->running = batch;
-    else
-        end_batch(&batch->post);
+        return;
+    }
+    if (active && on_loop)
+        run_gets(batch);
+    end_batch(&batch->post);
 }
 
 /* Returns false if gets cannot wait for the batch. */
