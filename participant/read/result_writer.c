@@ -14,10 +14,11 @@
 
 enum {
     TILE_ROWS = 32,
-    TILE_BYTES = 128 * 1024, /* reserved for them, unless one row needs more */
-    COPY_BYTES = 16,         /* copies may overrun source and destination by this much */
-    JSON_GROWTH_MAX = 6,     /* a byte as \u00XX */
-    CSV_GROWTH_MAX = 2       /* a quote doubled */
+    TILE_BYTES = 128 * 1024, /* reserved for them, unless one row needs more... */
+    WIDE_TILE_ROWS = 16, /* ...or this many with short strings; fewer would not share the work */
+    COPY_BYTES = 16,     /* copies may overrun source and destination by this much */
+    JSON_GROWTH_MAX = 6, /* a byte as \u00XX */
+    CSV_GROWTH_MAX = 2   /* a quote doubled */
 };
 
 struct result_slot {
@@ -304,9 +305,10 @@ uint32_t result_writer_rows(struct result_writer *writer, const struct vector *v
     const size_t len = strlen(text);
     struct tile tile = {.begin = begin, .count = MIN(end - begin, TILE_ROWS)};
     const size_t stride = len + max_row_bytes(writer, vectors, &tile);
+    const size_t limit = MAX(TILE_BYTES, WIDE_TILE_ROWS * writer->row_bytes);
 
-    if (tile.count * stride > TILE_BYTES)
-        tile.count = (uint32_t)MAX(TILE_BYTES / stride, 1);
+    if (tile.count * stride > limit)
+        tile.count = (uint32_t)MAX(limit / stride, 1);
     if (buf_reserve(out, tile.count * stride) != 0)
         return tile.count;
     uint8_t *const first = out->data + out->len;
