@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "coordinator/sql/variables.h"
@@ -158,7 +159,7 @@ static void start_use(struct mysql_session *s)
     struct buf text = BUF_INIT;
 
     buf_append_str(&text, "SHOW CREATE DATABASE ");
-    ddl_print_name(&text, s->statement.db);
+    ascii_backquote(s->statement.db, &text);
     TG_CHECK_MEMORY(text.err == 0);
     s->statement.kind = STATEMENT_USE;
     start(s, buf_slice(&text));

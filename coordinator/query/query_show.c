@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/model/partition_key.h"
 #include "coordinator/query/query_call.h"
@@ -96,7 +97,7 @@ int query_print_create_database(const struct query_call *call, struct json_write
     if (err != 0)
         return err;
     buf_append_str(&text, "CREATE DATABASE ");
-    ddl_print_name(&text, call->ddl.db);
+    ascii_backquote(call->ddl.db, &text);
     query_result_begin(out, QUERY_COLUMNS(columns));
     json_writer_array(out);
     json_writer_str(out, call->ddl.db);

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/model/partition_key.h"
 #include "common/model/period.h"
 #include "common/model/row_ttl.h"
@@ -32,7 +33,7 @@ static void print_column(const struct schema *schema, const struct schema_column
                          uint64_t auto_next, struct buf *out)
 {
     buf_append_str(out, "  ");
-    ddl_print_name(out, column->name);
+    ascii_backquote(column->name, out);
     buf_append_u8(out, ' ');
     schema_print_type(column, out);
     if (schema->key_model == KEY_AGGREGATE && !column->is_key)
@@ -66,7 +67,7 @@ static void print_columns(const struct schema *schema, const uint32_t *columns, 
 {
     for (uint32_t i = 0; i < count; i++) {
         buf_append_str(out, i > 0 ? ", " : "");
-        ddl_print_name(out, schema->columns[columns[i]].name);
+        ascii_backquote(schema->columns[columns[i]].name, out);
     }
 }
 
@@ -78,7 +79,7 @@ static void print_indexes(const struct table *table, struct buf *out)
         if (!index_applies(index, &table->schema))
             continue;
         buf_append_str(out, ",\n  INDEX ");
-        ddl_print_name(out, index->name);
+        ascii_backquote(index->name, out);
         buf_append_str(out, " (");
         ddl_index_print_terms(index, &table->schema, out);
         buf_printf(out, ") USING %s", index_method_name(index->method));
@@ -114,7 +115,7 @@ void table_text_print_partition(const struct table *table, const struct partitio
                                 struct buf *out)
 {
     buf_append_str(out, "PARTITION ");
-    ddl_print_name(out, partition->name);
+    ascii_backquote(partition->name, out);
     buf_append_str(out, " VALUES ");
     partition_print_values(&table->partitions, &table->schema, partition, out);
     if (partition->bucket_count != table->default_buckets)
@@ -211,7 +212,7 @@ static void print_definition(const struct table *table, bool for_restore, struct
     buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
     for (uint32_t i = 0; i < schema->key_count; i++) {
         buf_append_str(out, i > 0 ? ", " : "");
-        ddl_print_name(out, schema->columns[i].name);
+        ascii_backquote(schema->columns[i].name, out);
     }
     buf_append_str(out, ")\n");
     if (table->comment != NULL) {
@@ -235,7 +236,7 @@ void table_text_print_definition(const struct table *table, struct buf *out)
 void table_text_print(const struct table *table, struct buf *out)
 {
     buf_append_str(out, "CREATE TABLE ");
-    ddl_print_name(out, table->name);
+    ascii_backquote(table->name, out);
     print_definition(table, false, out);
     buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n", table->replication);
     table_text_print_dynamic(table, out);

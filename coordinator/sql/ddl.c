@@ -46,17 +46,6 @@ const char *ddl_default_text(const struct schema_column *column)
     return column->default_kind == DEFAULT_TEXT ? column->default_text : NULL;
 }
 
-void ddl_print_name(struct buf *out, const char *name)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++) {
-        if (*name == '`')
-            buf_append_u8(out, '`');
-        buf_append_u8(out, (uint8_t)*name);
-    }
-    buf_append_u8(out, '`');
-}
-
 bool ddl_is_information_schema(const char *db)
 {
     return strcasecmp(db, INFORMATION_SCHEMA) == 0;

@@ -142,8 +142,6 @@ bool ddl_take_if_exists(struct sql_lexer *lexer, bool negated);
 #define INFORMATION_SCHEMA "information_schema"
 bool ddl_is_information_schema(const char *db);
 
-/* Appends a name in backquotes. */
-void ddl_print_name(struct buf *out, const char *name);
 /* A column's default as DESCRIBE shows it, or NULL. */
 const char *ddl_default_text(const struct schema_column *column);
 /* Returns the SQL for a DEFAULT_NOW default, as a static string. */

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/base/ascii.h"
 #include "common/dml/row_buffer.h"
 
 enum { ATTEMPTS_MAX = 8, FIRST_BACKOFF_US = 10000 };
@@ -39,10 +40,8 @@ static void add_column(struct write *w, uint32_t index)
     for (uint32_t i = 0; i < w->count; i++)
         if (w->indexes[i] == index)
             dml_fail(w->ctx, TG_INVALID, "column '%s' is named twice", name);
-    buf_append_str(&w->names, w->count > 0 ? ",`" : "`");
-    for (; *name != '\0'; name++)
-        buf_append(&w->names, *name == '`' ? "``" : name, *name == '`' ? 2 : 1);
-    buf_append_u8(&w->names, '`');
+    buf_append_str(&w->names, w->count > 0 ? "," : "");
+    ascii_backquote(name, &w->names);
     buf_cstr(&w->names);
     if (dml_check(w->ctx, w->names.err))
         w->indexes[w->count++] = index;
