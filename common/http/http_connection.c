@@ -179,11 +179,12 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
                                            size_t len)
 {
     struct http_server *server = connection->server;
-    struct http_exchange *exchange = calloc(1, sizeof *exchange + http_head_text_bytes(len));
+    struct http_exchange *exchange = malloc(sizeof *exchange + http_head_text_bytes(len));
     if (exchange == NULL) {
         http_connection_close(connection);
         return;
     }
+    memset(exchange, 0, offsetof(struct http_exchange, head)); /* the parser fills the rest */
     memcpy(exchange->text, head, len);
     int status = 0;
     const char *reason = NULL;

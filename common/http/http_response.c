@@ -54,22 +54,33 @@ const char *http_status_text(int status)
     return "Status";
 }
 
-/* strftime would follow the process's locale. */
+/* Formats once a second: printf costs more than the rest of a small response. strftime would follow
+ * the process's locale. */
 static void http_response_write_date(struct buf *out, time_t now)
 {
     static const char days[7][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
     static const char months[12][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
                                        "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
-    struct tm tm;
-    if (gmtime_r(&now, &tm) == NULL)
-        return;
-    buf_printf(out, "Date: %s, %02d %s %04d %02d:%02d:%02d GMT\r\n", days[tm.tm_wday], tm.tm_mday,
-               months[tm.tm_mon], tm.tm_year + 1900, tm.tm_hour, tm.tm_min, tm.tm_sec);
+    static _Thread_local char line[96];
+    static _Thread_local time_t line_time;
+    if (now != line_time || line[0] == '\0') {
+        struct tm tm;
+        if (gmtime_r(&now, &tm) == NULL)
+            return;
+        snprintf(line, sizeof line, "Date: %s, %02d %s %04d %02d:%02d:%02d GMT\r\n",
+                 days[tm.tm_wday], tm.tm_mday, months[tm.tm_mon], tm.tm_year + 1900, tm.tm_hour,
+                 tm.tm_min, tm.tm_sec);
+        line_time = now;
+    }
+    buf_append_str(out, line);
 }
 
 void http_response_write_head(struct buf *out, const struct http_response_head *response)
 {
-    buf_printf(out, "HTTP/1.1 %d %s\r\n", response->status, http_status_text(response->status));
+    if (response->status == 200)
+        buf_append_str(out, "HTTP/1.1 200 OK\r\n");
+    else
+        buf_printf(out, "HTTP/1.1 %d %s\r\n", response->status, http_status_text(response->status));
     http_response_write_date(out, response->now);
     if (response->content_type != NULL) {
         buf_append_str(out, "Content-Type: ");

@@ -56,8 +56,10 @@ const char *http_param(const struct http_params *params, const char *placeholder
 /* GET routes also serve HEAD; the server omits the body. */
 static bool method_matches(const char *route, const char *method)
 {
-    return strcmp(route, "*") == 0 || strcmp(route, method) == 0 ||
-           (strcmp(method, "HEAD") == 0 && strcmp(route, "GET") == 0);
+    if (route[0] == method[0])
+        return strcmp(route, method) == 0;
+    return route[0] == '*' ||
+           (method[0] == 'H' && strcmp(method, "HEAD") == 0 && strcmp(route, "GET") == 0);
 }
 
 static void respond_text(struct http_exchange *exchange, int status, const char *headers,
@@ -85,6 +87,29 @@ static void reject_method(struct http_exchange *exchange, const char *allowed)
     snprintf(text, sizeof text, "Method Not Allowed: %.256s accepts %.100s%s, not %.32s\n",
              request->path, allowed, hint, request->method);
     respond_text(exchange, 405, header, text);
+}
+
+static void reject_unmatched(const struct http_route *routes, size_t count,
+                             struct http_exchange *exchange)
+{
+    struct http_params params;
+    struct buf allow = BUF_INIT;
+    for (size_t i = 0; i < count; i++) {
+        if (match_path(routes[i].pattern, http_exchange_request(exchange)->path, &params) ==
+            HTTP_MATCH_NO)
+            continue;
+        allow_method(&allow, routes[i].method);
+        if (strcmp(routes[i].method, "GET") == 0)
+            allow_method(&allow, "HEAD");
+    }
+    const char *allowed = buf_cstr(&allow);
+    if (allowed == NULL)
+        respond_text(exchange, 503, NULL, "Out of memory\n");
+    else if (allow.len > 0)
+        reject_method(exchange, allowed);
+    else
+        respond_text(exchange, 404, NULL, "Not Found\n");
+    buf_close(&allow);
 }
 
 static bool has_body(const struct http_request *request)
@@ -115,7 +140,6 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
 {
     const struct http_request *request = http_exchange_request(exchange);
     struct http_params params;
-    struct buf allow = BUF_INIT;
     if (http_request_is_cross_origin(request)) {
         respond_text(exchange, 403, NULL,
                      "Requests from other web sites are refused. If this is the console behind a "
@@ -124,15 +148,11 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
     }
     for (size_t i = 0; i < count; i++) {
         const struct http_route *route = &routes[i];
+        if (!method_matches(route->method, request->method))
+            continue;
         enum http_match match = match_path(route->pattern, request->path, &params);
         if (match == HTTP_MATCH_NO)
             continue;
-        if (!method_matches(route->method, request->method)) {
-            allow_method(&allow, route->method);
-            if (strcmp(route->method, "GET") == 0)
-                allow_method(&allow, "HEAD");
-            continue;
-        }
         start_timing(exchange, route->pattern, i);
         if (route->body == HTTP_NO_BODY && has_body(request))
             respond_text(exchange, 400, NULL,
@@ -143,16 +163,7 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
             respond_text(exchange, 414, NULL, "Path segment is too long\n");
         else if (gate == NULL || gate(ctx, exchange, route, &params))
             route->handle(ctx, exchange, &params);
-        buf_close(&allow);
         return;
     }
-    const char *allowed = buf_cstr(&allow);
-    if (allowed == NULL) {
-        respond_text(exchange, 503, NULL, "Out of memory\n");
-    } else if (allow.len > 0) {
-        reject_method(exchange, allowed);
-    } else {
-        respond_text(exchange, 404, NULL, "Not Found\n");
-    }
-    buf_close(&allow);
+    reject_unmatched(routes, count, exchange);
 }
