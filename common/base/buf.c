@@ -29,12 +29,8 @@ void buf_clear(struct buf *buf)
     buf->err = 0;
 }
 
-int buf_reserve(struct buf *buf, size_t extra)
+static int __attribute__((noinline)) buf_grow(struct buf *buf, size_t extra)
 {
-    if (buf->err != 0)
-        return buf->err;
-    if (extra <= buf->capacity - buf->len)
-        return 0;
     if (extra > SIZE_MAX / 2 - buf->len)
         return buf->err = TG_NOMEM;
     size_t wanted = buf->len + extra;
@@ -49,12 +45,17 @@ int buf_reserve(struct buf *buf, size_t extra)
     return 0;
 }
 
-uint8_t *buf_extend(struct buf *buf, size_t n)
+/* `inline` makes the compiler expand these two into the functions below. */
+inline int buf_reserve(struct buf *buf, size_t extra)
 {
-    if (buf_reserve(buf, n) != 0)
+    return buf->err != 0 || extra <= buf->capacity - buf->len ? buf->err : buf_grow(buf, extra);
+}
+
+inline uint8_t *buf_extend(struct buf *buf, size_t n)
+{
+    /* Allocate even if n is 0, because NULL means TG_NOMEM. */
+    if (buf_reserve(buf, n == 0 && buf->data == NULL ? 1 : n) != 0)
         return NULL;
-    if (buf->data == NULL && buf_reserve(buf, 1) != 0)
-        return NULL; /* n is 0; NULL is reserved for TG_NOMEM */
     uint8_t *at = buf->data + buf->len;
     buf->len += n;
     return at;

@@ -369,6 +369,12 @@ int record_decode(record_type *type, struct slice bytes, void *record)
 
 static void free_record(const struct record_layout *layout, char *record);
 
+static bool may_own_memory(const struct record_field *field)
+{
+    return field->kind == RECORD_TEXT || field->kind == RECORD_BUF || field->nested != NULL ||
+           field->hooks != NULL;
+}
+
 static void free_value(const struct record_field *field, void *value)
 {
     if (field->kind == RECORD_TEXT)
@@ -385,9 +391,11 @@ static void free_record(const struct record_layout *layout, char *record)
 {
     for (uint32_t i = 0; i < layout->field_count; i++) {
         const struct record_field *field = &layout->fields[i];
+        if (field->shape == RECORD_SINGLE && !may_own_memory(field))
+            continue;
         char *values = values_of(field, record);
         /* A list may have a count but no memory if its builder failed to allocate it. */
-        if (field->kind != RECORD_UINT && values != NULL) {
+        if (may_own_memory(field) && values != NULL) {
             for (uint32_t k = 0, count = value_count(field, record); k < count; k++)
                 free_value(field, values + k * field->size);
         }
