@@ -49,7 +49,11 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
 /* Truncates to fit. NULL copies as "". */
 static void copy(char *out, size_t cap, const char *value)
 {
-    snprintf(out, cap, "%s", value != NULL ? value : "");
+    const char *text = value != NULL ? value : "";
+    size_t len = strnlen(text, cap - 1);
+
+    memcpy(out, text, len);
+    out[len] = '\0';
 }
 
 /* Doris treats its own headers as absent if they are empty. */
@@ -134,6 +138,7 @@ void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_r
     struct json_writer json;
     char id[24];
 
+    buf_reserve(out, 256); /* the usual size, to grow only once */
     json_writer_init(&json, out, 4);
     json_writer_object(&json);
     json_member_str(&json, "status", reply->status);

@@ -88,12 +88,15 @@ static void on_query_reply(struct api_request *request, const struct rpc_reply *
         api_respond_json(request, &reply.data);
 }
 
-void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo)
+/* Counts from a random start, which saves a system call per request. */
+void api_next_key(struct api *api, uint64_t *hi, uint64_t *lo)
 {
-    do {
-        *hi = random_u64(request->api->random);
-        *lo = random_u64(request->api->random);
-    } while (*hi == 0 || *lo == 0); /* zero means no key */
+    if (api->key_hi == 0) {
+        api->key_hi = random_u64(api->random) | 1;
+        api->key_lo = random_u64(api->random) >> 1;
+    }
+    *hi = api->key_hi;
+    *lo = ++api->key_lo;
 }
 
 bool api_request_check_params(struct api_request *request)
@@ -125,7 +128,7 @@ void api_request_query(struct api_request *request, enum query_kind kind, const 
         return;
     snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
     buf_append(&message.text, text.data, text.len);
-    api_request_key(request, &message.request_hi, &message.request_lo);
+    api_next_key(request->api, &message.request_hi, &message.request_lo);
     api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
                      on_query_reply);
     msg_query_close(&message);

@@ -17,6 +17,7 @@ struct api {
     struct leader_link *link;
     struct api_options options;
     struct random_source *random;
+    uint64_t key_hi, key_lo; /* the latest idempotency key */
     struct backend_list backends;
     /* For sql_call. */
     struct rpc_pool participants;
@@ -58,8 +59,8 @@ void api_request_call(struct api_request *request, uint16_t type, const void *me
 /* For an api_reply_handler: decodes the reply, or responds with the error and returns false. */
 bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
                       record_type *type, void *reply);
-/* Generates a random, nonzero idempotency key. */
-void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo);
+/* Generates a unique, nonzero idempotency key. */
+void api_next_key(struct api *api, uint64_t *hi, uint64_t *lo);
 /* Checks the parameters, sends a MSG_QUERY and responds with its result. */
 void api_request_query(struct api_request *request, enum query_kind kind, const char *db,
                        const char *table, const char *label, struct slice text);

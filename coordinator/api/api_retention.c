@@ -24,7 +24,7 @@ static void send_query(struct api_request *request, struct msg_query *message, s
 {
     buf_append(&message->text, text.data, text.len);
     TG_CHECK_MEMORY(message->text.err == 0);
-    api_request_key(request, &message->request_hi, &message->request_lo);
+    api_next_key(request->api, &message->request_hi, &message->request_lo);
     api_request_call(request, MSG_QUERY, message, request->api->options.txn_timeout_ms, on_reply);
     msg_query_close(message);
 }

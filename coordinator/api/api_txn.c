@@ -47,7 +47,7 @@ void api_txn_2pc(struct api_request *request, const char *db)
         respond(request, 200, &refusal);
         return;
     }
-    api_request_key(request, &message->request_hi, &message->request_lo);
+    api_next_key(request->api, &message->request_hi, &message->request_lo);
     message->wait_visible_ms = options->commit_visible_wait_ms;
     api_request_call(request, MSG_TXN_2PC, message, options->txn_timeout_ms, on_reply);
 }

@@ -96,8 +96,7 @@ static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_don
     struct buf header = BUF_INIT;
 
     memcpy(request->user, call->open.session.user, sizeof request->user);
-    request->request_hi = random_u64(call->api->random) | 1; /* zero means no key */
-    request->request_lo = random_u64(call->api->random) | 1;
+    api_next_key(call->api, &request->request_hi, &request->request_lo);
     msg_query_encode(request, &header);
     leader_client_call(call->api->link->client, MSG_QUERY, &header, timeout_ms, timeout_ms, done,
                        call);

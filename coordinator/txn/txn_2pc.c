@@ -156,8 +156,8 @@ void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn
         refuse(reply, "ANALYSIS_ERROR", ANALYSIS "%s", error_message);
         return;
     }
-    snprintf(reply->status, sizeof reply->status, "Success");
-    snprintf(reply->label, sizeof reply->label, "%s", message->label);
+    strcpy(reply->status, "Success");
+    memcpy(reply->label, message->label, sizeof reply->label);
     if (target->operation == TXN_2PC_BEGIN || (target->by_id && message->label[0] == 0))
         snprintf(reply->msg, sizeof reply->msg, "transaction [%lu] %s successfully.", txn,
                  operation);
