@@ -33,7 +33,7 @@ static int add_target(const char *text, struct buf *target, struct tg_errmsg *ms
     char end;
 
     bool ipv6 = strchr(text, '[') != NULL;
-    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%u:%u:%u%c" : "%lu=%254[^:]:%u:%u:%u%c", &id, host,
+    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%5u:%5u:%5u%c" : "%lu=%254[^:]:%5u:%5u:%5u%c", &id, host,
                &raft, &rpc, &http, &end) != 5 ||
         raft > 65535 || rpc > 65535 || http > 65535)
         return tg_fail(msg, TG_INVALID, "'%s' is not ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT", text);

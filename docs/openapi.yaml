@@ -1265,7 +1265,7 @@ paths:
       parameters:
         - $ref: '#/components/parameters/db'
         - $ref: '#/components/parameters/table'
-        - {name: tablet, in: query, schema: {type: integer, format: int64}}
+        - {name: tablet, in: query, schema: {type: integer, format: int64, minimum: 1}}
         - {name: force, in: query, schema: {type: boolean}}
       responses:
         '200':

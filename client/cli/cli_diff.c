@@ -192,7 +192,7 @@ int cli_diff(int argc, char **argv)
         CLI_CONNECT_TABLE(d.connect),
         {"table", 't', CLI_TEXT, &d.table, 0, "NAME", "with --db, instead of DB.TABLE"},
         {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
-        {"where", 0, CLI_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
+        {"where", 0, CLI_ANY_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
         {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
         {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};
     const struct cli_usage usage = {

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Flag parsing for the subcommands. */
 #include "client/cli/cli_flags.h"
+#include "common/base/check.h"
 #include "common/base/secret.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -65,6 +67,14 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
 
     switch (flag->kind) {
     case CLI_TEXT:
+        /* These come from an unset variable, or from a command that printed several results. */
+        if (value[strspn(value, " \t")] == '\0')
+            return cli_usage_error(usage, "--%s is empty; give it a value or omit it", flag->name);
+        if (strpbrk(value, "\r\n") != NULL)
+            return cli_usage_error(usage, "--%s must be one line", flag->name);
+        *(const char **)flag->into = value;
+        return CLI_OK;
+    case CLI_ANY_TEXT:
         *(const char **)flag->into = value;
         return CLI_OK;
     case CLI_SECRET:
@@ -74,9 +84,10 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
         secret_hide(value);
         return CLI_OK;
     case CLI_UINT: {
+        errno = 0;
         unsigned long long number = strtoull(value, &end, 10);
 
-        if (value[0] < '0' || value[0] > '9' || *end != '\0' || number > flag->max)
+        if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 || number > flag->max)
             return cli_usage_error(usage, "--%s must be a number up to %" PRIu64 ", not '%s'",
                                    flag->name, flag->max, value);
         *(uint64_t *)flag->into = number;
@@ -95,8 +106,18 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
     return CLI_OK;
 }
 
-/* Parses the flag at argv[*at], advancing *at if its value is a separate argument. */
-static int parse_flag(const struct cli_usage *usage, int argc, char **argv, int *at)
+static bool is_flag(const struct cli_usage *usage, const char *text)
+{
+    if (text[0] != '-' || text[1] == '\0')
+        return false;
+    return text[1] == '-' ? find(usage, text + 2, strcspn(text + 2, "=")) != NULL
+                          : text[2] == '\0' && find_letter(usage, text[1]) != NULL;
+}
+
+/* Parses the flag at argv[*at], advancing *at if its value is a separate argument. `given` has
+ * the value that each flag has had so far. */
+static int parse_flag(const struct cli_usage *usage, int argc, char **argv, int *at,
+                      const char **given)
 {
     const char *text = argv[*at];
     const char *value = NULL;
@@ -118,17 +139,26 @@ static int parse_flag(const struct cli_usage *usage, int argc, char **argv, int 
     if (flag->kind == CLI_BOOL && value != NULL)
         return cli_usage_error(usage, "--%s takes no value", flag->name);
     if (flag->kind != CLI_BOOL && value == NULL) {
-        if (*at + 1 >= argc)
+        /* With L unset, "--label $L --dry-run" must not load. */
+        if (*at + 1 >= argc || is_flag(usage, argv[*at + 1]))
             return cli_usage_error(usage, "--%s needs a value", flag->name);
         value = argv[++*at];
     }
+    /* If the last one won, a second --where would widen what a load deletes. */
+    const char **earlier = &given[flag - usage->flags];
+    if (*earlier != NULL && value != NULL && strcmp(*earlier, value) != 0)
+        return cli_usage_error(usage, "--%s is given twice with different values", flag->name);
+    if (flag->kind != CLI_LIST && flag->kind != CLI_SECRET)
+        *earlier = value;
     return set(usage, flag, value);
 }
 
 int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct cli_args *args)
 {
+    const char *given[CLI_FLAGS_MAX] = {NULL};
     bool flags_ended = false;
 
+    TG_CHECK(usage->flag_count <= CLI_FLAGS_MAX);
     args->count = 0;
     for (int i = 0; i < argc; i++) {
         int rc = CLI_OK;
@@ -139,7 +169,7 @@ int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct
             print_help(usage);
             return CLI_HELP_SHOWN;
         } else if (!flags_ended && argv[i][0] == '-' && argv[i][1] != '\0') {
-            rc = parse_flag(usage, argc, argv, &i);
+            rc = parse_flag(usage, argc, argv, &i, given);
         } else if (args->count == CLI_ARGS_MAX) {
             rc = cli_usage_error(usage, "more than %d arguments", CLI_ARGS_MAX);
         } else {

@@ -10,14 +10,16 @@
 #include "client/string_list.h"
 
 enum cli_flag_kind {
-    CLI_TEXT,   /* const char ** */
-    CLI_SECRET, /* char[max]; the value is overwritten in argv */
-    CLI_UINT,   /* uint64_t *, up to max */
-    CLI_BOOL,   /* bool *, takes no value */
-    CLI_LIST    /* struct string_list *, may be repeated */
+    CLI_TEXT,     /* const char **; one line that is not blank */
+    CLI_ANY_TEXT, /* const char ** */
+    CLI_SECRET,   /* char[max]; the value is overwritten in argv */
+    CLI_UINT,     /* uint64_t *, up to max */
+    CLI_BOOL,     /* bool *, takes no value */
+    CLI_LIST      /* struct string_list *, may be repeated */
 };
 
 enum { CLI_ARGS_MAX = 1025 /* a table and the loads of one transaction */, CLI_FLAG_NAME_MAX = 64 };
+enum { CLI_FLAGS_MAX = 64 /* of one command */ };
 
 struct cli_flag {
     const char *name; /* without dashes */

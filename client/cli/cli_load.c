@@ -15,6 +15,7 @@
 #include "client/import/upload.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
+#include "common/format/load_text.h"
 #include "common/proto/txn_2pc_response.h"
 
 enum { LOAD_WAIT_S = 3600 /* the response follows the commit */ };
@@ -108,6 +109,21 @@ static int upload(struct client *client, const char *target, const char *headers
     return rc;
 }
 
+/* In hex, because HTTP drops the white space around a value. */
+static int add_separator(const struct cli_usage *usage, const char *text, struct buf *lines)
+{
+    struct load_separator separator;
+    struct tg_errmsg msg;
+
+    if (load_text_separator(text, &separator, &msg) != 0)
+        return cli_usage_error(usage, "--separator: %s", msg.text);
+    buf_append_str(lines, "column_separator: \\x");
+    for (uint32_t i = 0; i < separator.len; i++)
+        buf_printf(lines, "%02x", separator.bytes[i]);
+    buf_append_str(lines, "\r\n");
+    return CLI_OK;
+}
+
 static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
                     const struct cli_args *args, struct buf *lines)
 {
@@ -120,9 +136,10 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
         return cli_usage_error(usage, "--table needs --db and one FILE");
     if (o->create || o->key != NULL || o->dry_run || o->strict || f->first_line != NULL)
         return cli_usage_error(usage, "these flags need the table as DB.TABLE, not --table");
+    if (o->survey.separator != NULL && add_separator(usage, o->survey.separator, lines) != CLI_OK)
+        return CLI_USAGE;
     cli_header(lines, "label", o->label);
     cli_header(lines, "format", o->survey.format);
-    cli_header(lines, "column_separator", o->survey.separator);
     cli_header(lines, "enclose", o->survey.quote);
     cli_header(lines, "timezone", o->zone);
     cli_header(lines, "txn_id", f->txn);
@@ -221,7 +238,8 @@ static int add_headers(const struct cli_usage *usage, const struct string_list *
     for (size_t i = 0; i < list->count; i++) {
         const char *colon = strchr(list->items[i], ':');
 
-        if (colon == NULL || colon == list->items[i] || strpbrk(list->items[i], "\r\n") != NULL)
+        if (colon == NULL || colon == list->items[i] ||
+            colon[1 + strspn(colon + 1, " \t")] == '\0' || strpbrk(list->items[i], "\r\n") != NULL)
             return cli_usage_error(usage, "-H '%s' is not name:value", list->items[i]);
         buf_printf(out, "%s\r\n", list->items[i]);
     }
@@ -232,9 +250,6 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
 {
     struct buf lines = BUF_INIT;
 
-    if ((f->columns != NULL && strpbrk(f->columns, "\r\n") != NULL) ||
-        (f->where != NULL && strpbrk(f->where, "\r\n") != NULL))
-        return cli_usage_error(usage, "--columns and --where must each be one line");
     cli_header(&lines, "columns", f->columns);
     cli_header(&lines, "where", f->where);
     cli_header(&lines, "partitions", f->partitions);
@@ -263,8 +278,8 @@ int cli_load(int argc, char **argv)
         {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
         {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT", "label (default: derived from the files)"},
         {"format", 'f', CLI_TEXT, &o->survey.format, 0, "FORMAT", "csv or json"},
-        {"separator", 's', CLI_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},
-        {"quote", 0, CLI_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
+        {"separator", 's', CLI_ANY_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},
+        {"quote", 0, CLI_ANY_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
         {"first-line", 0, CLI_TEXT, &f.first_line, 0, "KIND", "names, data or skip"},
         {"timezone", 0, CLI_TEXT, &o->zone, 0, "ZONE",
          "for now() and times with an offset (default: the table's, or UTC)"},

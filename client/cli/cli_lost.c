@@ -57,7 +57,7 @@ static void print(const struct json_value *data)
     }
 }
 
-static int run(struct client *client, const char *db, const char *table, uint64_t tablet,
+static int run(struct client *client, const char *db, const char *table, const char *tablet,
                bool force)
 {
     struct buf target = BUF_INIT;
@@ -66,7 +66,8 @@ static int run(struct client *client, const char *db, const char *table, uint64_
     struct tg_errmsg msg = {{0}};
 
     client_target(&target, db, table, "_declare_lost");
-    buf_printf(&target, "?tablet=%lu&force=%s", tablet, force ? "true" : "false");
+    cli_parameter(&target, "tablet", tablet);
+    cli_parameter(&target, "force", force ? "true" : NULL);
     int err = client_call(client, "POST", buf_cstr(&target), &doc, &data, &msg);
     if (err == 0)
         print(data);
@@ -78,10 +79,10 @@ static int run(struct client *client, const char *db, const char *table, uint64_
 int cli_declare_lost(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
-    uint64_t tablet = 0;
+    const char *tablet = NULL;
     bool force = false;
     const struct cli_flag flags[] = {
-        {"tablet", 0, CLI_UINT, &tablet, UINT64_MAX, "N", "this tablet only (default: all)"},
+        {"tablet", 0, CLI_TEXT, &tablet, 0, "N", "this tablet only (default: all)"},
         {"force", 0, CLI_BOOL, &force, 0, NULL,
          "proceed even if unreachable participants may have the data"},
         CLI_CONNECT_TABLE(connect)};

@@ -143,6 +143,8 @@ int cli_txn(int argc, char **argv)
     if (call.label == NULL && (state || call.txn == NULL))
         return cli_usage_error(&usage,
                                state ? "--label is required" : "--label or --txn is required");
+    if (call.label != NULL && call.txn != NULL) /* the server would ignore one of them */
+        return cli_usage_error(&usage, "--label and --txn are mutually exclusive");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;

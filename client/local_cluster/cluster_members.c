@@ -201,6 +201,11 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
     int err = open_client(cluster, NULL, &client, msg);
     if (err == 0)
         err = next_id(client, &fresh.id, msg);
+    if (err == 0 && fresh.id > CLUSTER_NODES_MAX)
+        err = tg_fail(msg, TG_LIMIT,
+                      "a local cluster has coordinator IDs up to %d, and the next free ID is %u; "
+                      "start the coordinator yourself and use tidegate coordinator add",
+                      CLUSTER_NODES_MAX, fresh.id);
     if (err == 0) {
         snprintf(fresh.name, sizeof fresh.name, "coordinator-%u", fresh.id);
         err = choose_ports(cluster, &fresh, msg);

@@ -438,6 +438,10 @@ static int read_intent(const struct reader *r)
         return tg_fail(r->msg, TG_INVALID,
                        INVALID "header 'overwrite' removes the existing rows, so it cannot be "
                                "combined with a partial update, negative or merge_type DELETE");
+    if (o->partitions == NULL && r->lookup(r->ctx, "partition") != NULL)
+        return tg_fail(r->msg, TG_INVALID,
+                       INVALID "header 'partition' is unknown; use 'partitions', or omit it to "
+                               "overwrite the whole table");
     o->intent.partitions = o->partitions;
     return 0;
 }

@@ -121,9 +121,15 @@ int http_request_read_headers(const struct http_request *request, const char *co
                               size_t count, const char **values, struct tg_errmsg *msg)
 {
     const char *name;
+    char ignored[1];
 
     for (size_t i = 0; i < count; i++)
         values[i] = http_request_raw_header(request, names[i]);
+    for (size_t i = 0; i < count; i++)
+        if (values[i] == NULL &&
+            http_request_query(request, names[i], 0, ignored, sizeof ignored) != TG_NOT_FOUND)
+            return tg_fail(msg, TG_INVALID, "'%s' must be sent as a header, not in the URL",
+                           names[i]);
     if ((name = http_request_misspelled_header(request, names, count)) != NULL)
         return tg_fail(msg, TG_INVALID, "header '%s' must be spelled with '_', not '-'", name);
     if ((name = http_request_conflicting_header(request, names, count)) != NULL)

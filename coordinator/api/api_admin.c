@@ -335,7 +335,7 @@ void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct ht
     struct api_request *request = api_request_accept(ctx, exchange);
     struct msg_declare_lost message = {0};
 
-    message.tablet = http_query_uint(&request->query, "tablet", 0, UINT64_MAX, 0);
+    message.tablet = http_query_uint(&request->query, "tablet", 1, UINT64_MAX, 0);
     message.force = http_query_bool(&request->query, "force", false);
     if (api_request_check_params(request) &&
         api_request_copy_name(request, message.db, sizeof message.db, params->value[0]) &&

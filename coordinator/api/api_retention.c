@@ -45,6 +45,14 @@ static void forward(struct api *api, struct http_exchange *exchange,
     struct api_request *request = api_request_open(api, exchange);
     struct msg_query message = {.kind = kind};
 
+    /* A load takes its condition in a header. */
+    if (kind == QUERY_RESTORE &&
+        (http_request_raw_header(http_exchange_request(exchange), "if_version") != NULL ||
+         http_request_raw_header(http_exchange_request(exchange), "if_unchanged_since") != NULL)) {
+        api_respond_failure(request, TG_INVALID,
+                            "_restore takes no condition in a header; put if_version in the URL");
+        return;
+    }
     if (snprintf(message.db, NAME_BYTES, "%s", params->value[0]) >= NAME_BYTES ||
         snprintf(message.table, NAME_BYTES, "%s", http_param(params, "{table}")) >= NAME_BYTES) {
         api_respond_failure(request, TG_INVALID, "database or table name is too long");

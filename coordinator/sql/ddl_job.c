@@ -64,6 +64,18 @@ static void add(struct sql_lexer *lexer, struct properties *list, const char *na
                           name, PROPERTIES_MAX);
 }
 
+/* An empty header would silently mean its default. For the exceptions, that is "none". */
+static bool needs_value(const char *name)
+{
+    static const char *const exceptions[] = {"jsonpaths", "json_root",     "enclose",
+                                             "escape",    "compress_type", "workload_group"};
+
+    for (size_t i = 0; i < sizeof exceptions / sizeof exceptions[0]; i++)
+        if (strcmp(name, exceptions[i]) == 0)
+            return false;
+    return job_property_is_header(BROKER_LOAD, name);
+}
+
 static void parse_value(struct sql_lexer *lexer, struct properties *list, const char *name)
 {
     const struct sql_token *token = &lexer->token;
@@ -72,6 +84,8 @@ static void parse_value(struct sql_lexer *lexer, struct properties *list, const 
         sql_lexer_fail(lexer, "a string literal");
         return;
     }
+    if (token->len == 0 && needs_value(name))
+        sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is empty; give it a value or omit it", name);
     /* SQL would turn the separator "\x01" into "x01". */
     const bool is_hex = token->kind == SQL_STRING && token->at[1] == '\\' && token->at[2] == 'x';
     char *value = is_hex ? strndup(token->at + 1, token->raw_len - 2) : strdup(token->text);

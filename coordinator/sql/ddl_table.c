@@ -2,6 +2,7 @@
 /* Parses the part of CREATE TABLE that follows the table name. */
 #include "coordinator/sql/ddl_table.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -178,10 +179,26 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
     return lexer->err;
 }
 
+/* If the last one won, it could shorten the retention unnoticed. */
+static void check_repetition(struct sql_lexer *lexer, struct properties *seen, const char *name,
+                             const char *value)
+{
+    char lower[NAME_BYTES] = "";
+
+    for (size_t i = 0; name[i] != '\0' && i + 1 < sizeof lower; i++)
+        lower[i] = (char)tolower((unsigned char)name[i]);
+    const char *earlier = properties_get(seen, lower);
+    if (earlier != NULL && strcmp(earlier, value) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is given twice with different values", lower);
+    else if (!ddl_tuning_is_property(name))
+        properties_set(seen, lower, value);
+}
+
 int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char *name = NULL;
     char *value = NULL;
+    struct properties seen = {0};
     bool only_ttl = true;
     uint32_t effective = 0;
 
@@ -195,7 +212,8 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 
             only_ttl = only_ttl && strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0;
             lexer->token = start; /* errors point at the name */
-            if (apply_property(lexer, ddl, name, value) == 0)
+            check_repetition(lexer, &seen, name, value);
+            if (lexer->err == 0 && apply_property(lexer, ddl, name, value) == 0)
                 lexer->token = next;
             effective += !ddl_tuning_is_property(name);
         }
@@ -204,6 +222,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
     }
     free(name);
     free(value);
+    record_close(properties_record, &seen);
     if (lexer->err == 0 && ddl->kind == DDL_ALTER_TABLE && row_ttl_is_given(&ddl->change.ttl)) {
         ddl->kind = DDL_ALTER_COLUMNS;
         if (!only_ttl)

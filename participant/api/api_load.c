@@ -71,6 +71,21 @@ static const char *lookup(void *ctx, const char *name)
     return http_request_raw_header(headers->request, name);
 }
 
+/* Reads and _restore take some of these in the URL. Ignoring them there would widen the load. */
+static int check_url(const struct http_request *request, struct tg_errmsg *msg)
+{
+    static const char *const names[] = {"partitions", "where", "overwrite", "if_version",
+                                        "if_unchanged_since"};
+    const char *values[sizeof names / sizeof names[0]];
+    struct tg_errmsg reason;
+
+    if (request->query[0] != '\0' &&
+        http_request_read_headers(request, names, sizeof names / sizeof names[0], values,
+                                  &reason) != 0)
+        return tg_fail(msg, TG_INVALID, INVALID "%.400s", reason.text);
+    return 0;
+}
+
 /* Misspellings and conflicting duplicates are errors only for headers that the load uses. */
 static int read_options(const struct http_request *request, const char *default_label,
                         struct load_options *options, struct tg_errmsg *msg)
@@ -81,15 +96,8 @@ static int read_options(const struct http_request *request, const char *default_
     if (headers.misspelled != NULL)
         return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
                        headers.misspelled);
-    /* An empty header counts as absent, which here would replace the whole table. */
-    if (err == 0 && options->intent.overwrite && options->partitions == NULL)
-        for (size_t i = 0; i < request->header_count; i++)
-            if (strcmp(request->headers[i].name, "partitions") == 0)
-                return tg_fail(msg, TG_INVALID,
-                               INVALID "header 'partitions' is empty; name the partitions to "
-                                       "overwrite, or omit it to overwrite the whole table");
     if (headers.contradicted == NULL)
-        return err;
+        return err != 0 ? err : check_url(request, msg);
     return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
                    headers.contradicted);
 }

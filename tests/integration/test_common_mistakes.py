@@ -30,6 +30,39 @@ def test_hyphenated_2pc_header(c):
         assert "'txn_id' must be spelled" in response.json()["msg"]
 
 
+def test_safeguard_in_the_wrong_place(c):
+    c.create_table("guarded", "k INT")
+    c.load_ok("guarded", b"1\n")
+    overwrite = {"overwrite": "true"}
+    for name in "partitions", "where", "if_version", "if_unchanged_since":
+        path = f"/api/d/guarded/_stream_load?{name}=0"
+        response = tide.request(c.participants[0].http, "PUT", path, b"2\n", overwrite)
+        tide.assert_load_failed(response.json(), f"'{name}' must be sent as a header")
+    tide.assert_load_failed(c.load("guarded", b"", overwrite | {"partition": "p"}), "'partitions'")
+    c.load_ok("guarded", b"", overwrite | {"label": "guarded", "two_phase_commit": "true"})
+    headers = {"txn_operation": "commit", "label": "guarded"}
+    for node in c.nodes():
+        path = "/api/d/_stream_load_2pc?if_version=0"
+        assert "as a header" in tide.request(node.http, "PUT", path, b"", headers).json()["msg"]
+    tool(c, "txn abort -D d -l guarded")
+    path = "/api/d/guarded/_restore?version=0"
+    assert "in the URL" in tide.request(c.address(), "POST", path, b"", {"if_version": "0"}).text()
+    assert c.scan("guarded") == [["1"]]
+
+
+def test_flags_that_would_be_ignored(c, tmp_path):
+    assert "invalid tablet" in tool(c, "declare-lost d t --tablet 0", status=1)
+    assert "mutually exclusive" in tool(c, "txn abort -D d -l a --txn 1", status=2)
+    assert "not name:value" in tool(c, "load d.t /dev/null -H merge_type:", status=2)
+    assert "is not ID=" in tool(c, "coordinator set-address 9=h:4294967297:2:3", status=1)
+    c.create_table("spaced", "k INT, v VARCHAR(9)")
+    (tmp_path / "rows").write_text("1, a\n")
+    load = "tidegate", "load", "--url", c.address(), "-Dd", "-tspaced", tmp_path / "rows"
+    tide.run(*load, "--separator", "", status=2)
+    tide.run(*load, "--separator", ", ")
+    assert c.scan("spaced") == [["1", "a"]]
+
+
 def test_json_keys_are_case_sensitive(c):
     c.create_table("j", "ts INT, user_id INT DEFAULT '0'")
     c.load_ok("j", b'{"ts":1,"USER_ID":2}', {"format": "json"})
@@ -60,6 +93,9 @@ def test_json_keys_are_case_sensitive(c):
         ("ALTER TABLE t REPLACE WITH TABLE u", "load --overwrite"),
         ("INSERT INTO t VALUES ([1])", "nested value in quotes"),
         ("INSERT INTO t VALUES ({1: 2})", "nested value in quotes"),
+        ("ALTER TABLE t SET ('retention_seconds' = '9', 'Retention_Seconds' = '0')", "twice"),
+        ("ALTER ROUTINE LOAD FOR j PROPERTIES ('partial_columns' = '')", "is empty"),
+        ("ALTER ROUTINE LOAD FOR j COLUMNS TERMINATED BY ''", "is empty"),
         ("SELECT k['a'] FROM t", "json_extract"),
         ("SELECT k->'$.a' FROM t", "json_extract"),
         ("SELECT date_trunc('day', now())", "second argument"),

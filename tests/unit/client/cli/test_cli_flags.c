@@ -12,7 +12,9 @@
 
 struct parsed {
     const char *text;
+    const char *any;
     uint64_t number;
+    uint64_t large;
     bool flag;
     struct string_list list;
     struct cli_args args;
@@ -23,6 +25,8 @@ static int parse(struct parsed *parsed, int argc, char **argv)
     const struct cli_flag flags[] = {
         {"text", 't', CLI_TEXT, &parsed->text, 0, "TEXT", "a text"},
         {"number", 0, CLI_UINT, &parsed->number, 100, "N", "a number"},
+        {"any", 0, CLI_ANY_TEXT, &parsed->any, 0, "TEXT", "any text"},
+        {"large", 0, CLI_UINT, &parsed->large, UINT64_MAX, "N", "a large number"},
         {"flag", 'f', CLI_BOOL, &parsed->flag, 0, NULL, "a flag"},
         {"list", 'l', CLI_LIST, &parsed->list, 0, "X", "a list"},
     };
@@ -69,8 +73,14 @@ static void test_dash_and_empty_values(void **state)
     (void)state;
     assert_int_equal(PARSE(p, "--text", "-1"), CLI_OK);
     assert_string_equal(p.text, "-1");
-    assert_int_equal(PARSE(p, "--text="), CLI_OK);
-    assert_string_equal(p.text, "");
+    assert_int_equal(PARSE(p, "--text=--flag"), CLI_OK);
+    assert_int_equal(PARSE(p, "--text", "--flag"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--text", "-f"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--any="), CLI_OK);
+    assert_string_equal(p.any, "");
+    assert_int_equal(PARSE(p, "--text="), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--text", " \t"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--text", "1\n2"), CLI_USAGE);
 }
 
 static void test_invalid_flags(void **state)
@@ -84,6 +94,11 @@ static void test_invalid_flags(void **state)
     assert_int_equal(PARSE(p, "--number", "101"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--number", "-1"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--number", "7x"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--large", "18446744073709551615"), CLI_OK);
+    assert_int_equal(PARSE(p, "--large", "18446744073709551616"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--text=a", "-ta", "-f", "-f"), CLI_OK);
+    assert_int_equal(PARSE(p, "--text=a", "-tb"), CLI_USAGE);
+    assert_int_equal(PARSE(p, "--number=1", "--number=2"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--flag=yes"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--tex", "x"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--help", "--other"), CLI_HELP_SHOWN);
