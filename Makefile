@@ -134,13 +134,13 @@ simulate: setup-test all
 	build/bin/tests/test_sim_seeds
 
 chaos: rigs
-	$(PYTHON) tests/chaos/chaos.py --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
+	$(PYTHON) tests/chaos/chaos.py --features --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 failover: setup-test all
 	$(PYTHON) tests/chaos/failover.py --kills $(KILLS) $(ARGS)
 
 powercut: rigs
-	$(PYTHON) tests/powercut/powercut.py --cuts $(CUTS) --disk-mb 16384 $(ARGS)
+	$(PYTHON) tests/powercut/powercut.py --features --cuts $(CUTS) --disk-mb 16384 $(ARGS)
 
 sweep: rigs
 	$(PYTHON) tests/sweep/sweep.py --target participant --points $(POINTS) $(ARGS)

@@ -28,6 +28,7 @@ import net
 import retention
 import throughput
 import tide
+from features import Features, partitioned
 from final import Final
 from history import History
 from ledger import statement
@@ -48,6 +49,9 @@ LARGEST = (
 
 UNKNOWN_MAX = 20  # percent
 WARM_S = 2
+# The first partitions get few loads, or none after a while, so that a rebucketing can succeed.
+PARTITIONS = {"dup": ("i", 1000, 4000), "unique": ("g", 1, 2)}
+FEATURE = "feature "  # prefix of the statistics of --features
 RECOVERY_S = 30  # throughput must recover within this time
 
 
@@ -73,6 +77,11 @@ class Round:
         # The highest version requested for each hold. Nothing from the lowest on may expire.
         self.holds = {name: {"pull": 0, "whole": 0} for name in self.tables}
         self.savepoints = {name: [] for name in self.cleaned}  # (name, version), oldest first
+        self.partitioned, self.features = [], None
+        if options.features:
+            self.partitioned = self.tables[1:3] if number % 2 else self.tables[::3]
+            keys = {name: PARTITIONS[kind][0] for name, kind in self.kind.items()}
+            self.features = Features(cluster, DB, keys, self.partitioned, self.seed)
 
     @property
     def coordinators(self):
@@ -87,7 +96,12 @@ class Round:
         self.history.log(p="main", type="info", f="tables", val=self.kind)
         statement(self.cluster.coordinators, f"CREATE DATABASE IF NOT EXISTS {DB}", db="")
         for name, kind in self.kind.items():
-            statement(self.cluster.coordinators, DDL[kind].format(name=name), DB)
+            ddl = DDL[kind].format(name=name)
+            if name in self.partitioned:
+                ddl = partitioned(ddl, *PARTITIONS[kind])
+            statement(self.cluster.coordinators, ddl, DB)
+        if self.features:
+            statement(self.cluster.coordinators, self.features.model.ddl, DB)
         for name, table in self.cleaned.items():
             table.start_holds(*self.holds[name])
             alter = f"ALTER TABLE {name} SET ({retention.NONE_RETAINED})"
@@ -116,6 +130,8 @@ class Round:
         rate = self.baseline_rate()
         for thread in nemeses:
             thread.start()
+        if self.features:  # only during the faults, so that throughput stays comparable
+            self.features.start(calm)
         time.sleep(options.seconds)
         calm.set()
         for thread in nemeses:
@@ -134,6 +150,11 @@ class Round:
                     f="violation",
                     text=f"{type(thread).__name__} {thread.name} hangs",
                 )
+        if self.features:
+            for text in self.features.finish(90 * options.slow):
+                self.history.log(p="main", type="info", f="violation", text=text)
+            for what, count in self.features.counts.items():
+                self.history.count(FEATURE + what, count)
         with contextlib.closing(Final(self)) as final:
             final.execute()
         ended.set()
@@ -188,7 +209,7 @@ class Round:
         recording = history.read(self.path)
         violations, feeds = checks.check(recording)
         counts = {**self.history.counts, **checks.statistics(recording, feeds)}
-        for table in self.tables:
+        for table in self.features.keys if self.features else self.tables:
             statement(self.cluster.coordinators, f"DROP TABLE IF EXISTS {table}", DB)
         return violations, counts
 
@@ -239,7 +260,9 @@ def format_counts(counts, everything=False):
     return ", ".join(
         f"{what}: {value}"
         for what, value in sorted(counts.items())
-        if not isinstance(value, list) and (everything or not rare(what))
+        if not isinstance(value, list)
+        and not what.startswith(FEATURE)
+        and (everything or not rare(what))
     )
 
 
@@ -247,6 +270,8 @@ def report(total, seed, bad):
     waits = total.get("next commit s", [])
     print(f"seed {seed}: {bad} violations; total:")
     print("  " + format_counts(total, everything=True))
+    if used := {k.removeprefix(FEATURE): n for k, n in total.items() if k.startswith(FEATURE)}:
+        print("  features: " + format_counts(used, everything=True))
     if waits:
         half, most = checks.percentile(waits, 0.5), checks.percentile(waits, 0.99)
         print(
@@ -297,6 +322,7 @@ def arguments():
     parser.add_argument("--kinds", help="fault kinds to use: " + ",".join(KINDS))
     parser.add_argument("--always", default="", help="kinds to include in every round, or 'all'")
     parser.add_argument("--slow", type=float, default=1, help="multiplier for all deadlines")
+    parser.add_argument("--features", action="store_true", help="add tests/lib/features.py")
     parser.add_argument("--tls", action="store_true", help="use TLS on all connections")
     parser.add_argument("--no-net", action="store_true", help="run on loopback, without root")
     parser.add_argument(

@@ -9,6 +9,7 @@ import leaks
 import table_checks as tables
 import throughput
 import txn_checks as txns
+from features import ROW_PRESERVING
 
 STOP_S = 5  # limit for a graceful stop, in rounds with timing checks
 
@@ -39,6 +40,12 @@ def recorded_violations(recording):
     return violations
 
 
+def labelled(recording, table, prefixes):
+    """(version, time in us) of the versions whose label starts with one of the prefixes."""
+    timeline = next((f["val"] for f in recording.of("timeline") if f["table"] == table), [])
+    return [(version, at) for version, at, _, label in timeline if label.startswith(prefixes)]
+
+
 def check(recording):
     """Returns (violation messages, feeds by table)."""
     ops = list(recording.ops.values())
@@ -46,7 +53,8 @@ def check(recording):
     feeds = {}
     for table, kind in recording.kinds.items():
         whole = recording.pulls.get(f"whole {table}", [])
-        feeds[table] = tables.Feed(kind, [row for event in whole for row in event["rows"]])
+        rows = [row for event in whole for row in event["rows"]]
+        feeds[table] = tables.Feed(kind, rows, labelled(recording, table, ROW_PRESERVING))
         violations += [f"{table}: {violation}" for violation in feeds[table].violations]
     for table, feed in feeds.items():
         scans = [scan for scan in recording.scans if scan.table == table]
@@ -100,6 +108,7 @@ def statistics(recording, feeds):
         "loads": len(ops),
         "acknowledged": sum(op.committed for op in ops),
         "versions": sum(len(feed.versions) for feed in feeds.values()),
+        "rebucketing copies": sum(len(labelled(recording, table, "rebucket.")) for table in feeds),
         "scans": len(recording.scans),
         "known to succeed": ends["ok"],
         "known to fail": ends["fail"],

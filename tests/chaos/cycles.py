@@ -96,6 +96,9 @@ def cycles(feeds, ops, scans):
             timed.append((op.commit_invoked or op.begun, op.acked, node))
             owner.update((key, node) for key in at)
     for table, feed in feeds.items():
+        for version, (_, loads) in feed.versions.items():
+            if not loads:
+                owner[table, version] = graph.node(f"version {version} of {table}")
         for version in feed.versions:
             if (table, version + 1) in owner and (table, version) in owner:
                 graph.edge(owner[table, version], owner[table, version + 1], "ww")

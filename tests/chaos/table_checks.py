@@ -10,8 +10,9 @@ from writers import ROWS, check_number
 class Feed:
     """A table reconstructed from its complete change feed: one transaction per version."""
 
-    def __init__(self, kind, rows):
-        """rows: [version, time in us, op, load, s, check, group if unique]"""
+    def __init__(self, kind, rows, unchanged=()):
+        """rows: [version, time in us, op, load, s, check, group if unique]
+        unchanged: (version, time in us) of the versions that must have no rows"""
         self.kind = kind
         self.rows = rows
         self.violations = []
@@ -28,6 +29,11 @@ class Feed:
             by_version.setdefault(at, []).append(row)
         for (version, time_us), members in by_version.items():
             self._add(version, time_us, members)
+        for version, time_us in unchanged:
+            if version in self.versions:
+                self.violations.append(f"version {version} loaded nothing, but is in the feed")
+            self.versions.setdefault(version, (time_us, []))
+            self.groups.setdefault(version, [])
 
     def _add(self, version, time_us, members):
         loads = {}

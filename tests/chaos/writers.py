@@ -4,6 +4,7 @@
 Every load writes ROWS rows, spread over all buckets and tagged with the load's number, so counting
 reveals partial, lost and duplicated loads."""
 
+import gzip
 import json
 import random
 import threading
@@ -107,6 +108,8 @@ class Writer(threading.Thread):
                 checksum = zlib.crc32(pad.encode())
                 rows.append({"i": i, "s": s, "c": check_number(i, s), "h": checksum, "pad": pad})
             headers = {}
+        if self.round.features:  # the table may have another column
+            headers = {"columns": ",".join(rows[0])}
         self.random.shuffle(rows)
         if as_json:
             headers["format"] = "json"
@@ -120,6 +123,8 @@ class Writer(threading.Thread):
     def upload(self, call, path, body, headers, cut=False, stall=False):
         """Sends a body and returns the JSON response, or None after a deliberate disconnect."""
         headers = {"timeout": 20, **headers}
+        if self.round.features and self.random.random() < 0.2:
+            body, headers["compress_type"] = gzip.compress(body, 1), "gz"
         chunked = self.random.random() < 0.3
         if chunked:
             headers["Transfer-Encoding"] = "chunked"

@@ -15,6 +15,7 @@ import zlib
 import retention
 import tide
 import wire
+from features import ROW_PRESERVING, partitioned
 
 DB = "sweep"
 ROWS = 8
@@ -53,6 +54,7 @@ class Ledger:
         self.changes = []  # the feed up to `position`
         self.position = "after=0"
         self.cleaned = None  # a retention.Table if old versions expire
+        self.features = None  # a features.Features if it also works on the table
         self.scanning = threading.Lock()  # keeps the hold from passing a version being read
 
     def new(self):
@@ -84,9 +86,10 @@ def statement(nodes, text, db=DB, seconds=DEADLINE_S):
         time.sleep(0.1)
 
 
-def make_table(cluster, table, buckets=4, replicas=3, unique=False):
+def make_table(cluster, table, buckets=4, replicas=3, unique=False, bounds=()):
     statement(cluster.coordinators, f"CREATE DATABASE IF NOT EXISTS {DB}", "")
     text = DDL.format("IF NOT EXISTS " + table, buckets, replicas)
+    text = partitioned(text, "i", *bounds) if bounds else text
     statement(cluster.coordinators, text.replace("DUPLICATE", "UNIQUE") if unique else text)
 
 
@@ -126,6 +129,8 @@ class Client:
         headers = {"label": load.label, "timeout": timeout, "column_separator": ","}
         if two_phase:
             headers["two_phase_commit"] = "true"
+        if self.ledger.features:  # the table may have another column
+            headers["columns"] = "i,s,c,pad"
         if as_json:
             headers.update({"format": "json", "read_json_by_line": "true"})
         node = node or self.random.choice(self.cluster.participants)
@@ -376,8 +381,12 @@ def check_feed(node, ledger, visible):
     versions = {}
     for row in ledger.changes:
         versions.setdefault(row["_version"], []).append((row["i"], row["s"]))
-    if sorted(versions) != list(range(1, len(versions) + 1)):
-        violations.append(f"the feed's versions have holes: {len(versions)} up to {max(versions)}")
+    for version in sorted(set(range(1, max(versions, default=0))) - set(versions)):
+        label = ledger.features.label(ledger.table, version) if ledger.features else ""
+        if not label.startswith(ROW_PRESERVING):
+            violations.append(f"version {version} {label} is not in the feed")
+        elif label.startswith("rebucket"):
+            ledger.features.counts["rebucketing copies"] += 1
     flat = sorted(pair for pairs in versions.values() for pair in pairs if pair[0] != 0)
     if flat != sorted((i, s) for i in visible for s in range(ROWS)):
         violations.append(f"the feed has {len(flat)} rows, not those of {len(visible)} loads")

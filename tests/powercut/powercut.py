@@ -14,12 +14,15 @@ import random
 import sys
 import threading
 import time
+from collections import Counter
 
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import tide
 from faults import LoopDisk
+from features import Features
 from ledger import (
+    DB,
     FAILURES,
     ClientPool,
     Ledger,
@@ -49,6 +52,7 @@ class PowerCuts:
         self.aborted = 0
         self.unknown = 0
         self.heal_s = []
+        self.feature_counts = Counter()
         self.shims = {}
         self.responded, self.committing = threading.Event(), threading.Event()
         for node in cluster.nodes():
@@ -159,7 +163,12 @@ class PowerCuts:
         """Runs `cuts` cuts while loading one table, then checks the whole table."""
         unique, cleaned = TABLES[first // TABLE_CUTS % len(TABLES)]
         ledger = Ledger(f"t{first}", unique)
-        make_table(self.cluster, ledger.table, unique=unique)
+        bounds = (20, 60) if self.options.features else ()
+        make_table(self.cluster, ledger.table, unique=unique, bounds=bounds)
+        if self.options.features:
+            number = self.options.seed + first
+            ledger.features = Features(self.cluster, DB, {ledger.table: "i"}, [ledger.table], number)
+            statement(self.cluster.coordinators, ledger.features.model.ddl)
         if cleaned:
             start_cleaning(self.cluster, ledger)
         clients = ClientPool(
@@ -170,6 +179,8 @@ class PowerCuts:
             self.responded.set,
             self.committing.set,
         )
+        if ledger.features:
+            ledger.features.start(clients.stop)
         try:
             for number in range(first, first + cuts):
                 self.run_cut(number, ledger)
@@ -177,6 +188,8 @@ class PowerCuts:
                     break
         finally:
             clients.end()
+        if ledger.features:
+            self.record(ledger.features.finish(90))
         if not self.violations:
             self.record(check_all(self.cluster, ledger, first))
             self.cluster.wait_equal_tablets()
@@ -187,8 +200,11 @@ class PowerCuts:
         self.unknown += len(ledger.reported("unknown"))
         if not acked:
             self.record([f"nothing was acknowledged at all: {reported}"])
+        if ledger.features:
+            self.feature_counts += ledger.features.counts
         if not self.violations:
-            statement(self.cluster.coordinators, f"DROP TABLE {ledger.table}")
+            for table in ledger.features.keys if ledger.features else [ledger.table]:
+                statement(self.cluster.coordinators, f"DROP TABLE {table}")
 
     def run(self):
         self.start(self.cluster.nodes())
@@ -210,6 +226,8 @@ class PowerCuts:
             f"{len(self.violations)} violations"
         )
         print("  cuts: " + ", ".join(f"{k} {v}" for k, v in sorted(self.cuts.items())))
+        if used := sorted(self.feature_counts.items()):
+            print("  features: " + ", ".join(f"{what}: {count}" for what, count in used))
         print(f"  recovery time: median {heal[len(heal) // 2]:.1f} s, maximum {heal[-1]:.1f} s")
 
 
@@ -222,6 +240,7 @@ def main():
     parser.add_argument("--fs", default="ext4", choices=["ext4", "xfs"])
     parser.add_argument("--disk-mb", type=int, default=2048)
     parser.add_argument("--nosync", action="store_true", help="negative control: expect data loss")
+    parser.add_argument("--features", action="store_true", help="add tests/lib/features.py")
     parser.add_argument("--verbose", action="store_true")
     options = parser.parse_args()
     if os.geteuid() != 0:

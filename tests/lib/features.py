@@ -1,0 +1,351 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The extra workload of `--features` in chaos and power cut runs.
+
+One thread maintains the rig's tables in ways that keep their rows, so the rig's own checks cover it.
+Another compares the other read paths with scans. A third writes a table of its own; see Model.
+
+Under faults any request may fail, so errors are only counted. Wrong rows are violations."""
+
+import bisect
+import gzip
+import json
+import random
+import threading
+import traceback
+from collections import Counter
+from urllib.parse import quote
+
+import tide
+import wire
+
+ROW_PRESERVING = ("alter_", "rebucket.")  # labels of the versions that change no row
+BULK_ROWS = 9000  # over 4,096 for each of at most two buckets
+GETS = 60  # in one burst
+MODELS = {
+    "duplicate": ("c BIGINT, w INT) DUPLICATE", ""),
+    "aggregate": ("c BIGINT SUM, w INT MAX) AGGREGATE", ""),
+    "unique": (
+        'c BIGINT, w INT DEFAULT "0") UNIQUE',
+        ', "enable_unique_key_merge_on_write" = "true", "function_column.sequence_col" = "w"',
+    ),
+}
+
+
+class Failed(wire.NoResponse):
+    """An error response. Like a missing response, it does not prove that nothing happened."""
+
+
+def partitioned(ddl, column, *bounds):
+    """Adds the range partitions p0, p1 and so on to a CREATE TABLE statement."""
+    ranges = ", ".join(
+        f"PARTITION p{n} VALUES LESS THAN ({bound})"
+        for n, bound in enumerate((*bounds, "MAXVALUE"))
+    )
+    return ddl.replace("DISTRIBUTED", f"PARTITION BY RANGE({column}) ({ranges}) DISTRIBUTED")
+
+
+def body_of(response):
+    if response.status != 200:
+        raise Failed(f"{response.status} {response.body[:200]!r}")
+    return response.body
+
+
+def rows_of(response):
+    return sorted(tuple(map(int, line.split(b","))) for line in body_of(response).splitlines())
+
+
+def expect(what, rows, expected):
+    if rows != expected:
+        more, less = Counter(rows) - Counter(expected), Counter(expected) - Counter(rows)
+        raise AssertionError(f"{what} has {list(more)[:5]} and lacks {list(less)[:5]}")
+
+
+class Features:
+    def __init__(self, cluster, db, keys, partitions, number):
+        """`keys` maps each table to the column that forms its key together with `s`. All have a
+        column `c`. The tables in `partitions` have a p0 and a p1. `number` names the model's table,
+        and selects its key model."""
+        self.cluster = cluster
+        self.db = db
+        self.random = random.Random(number)
+        self.model = Model(self, f"m{number}", list(MODELS)[number % len(MODELS)])
+        self.keys = {**keys, self.model.table: "i"}
+        self.partitions = {*partitions, self.model.table}
+        self.scans = {table: [] for table in self.keys}  # the last few (time, rows)
+        self.counts = Counter()
+        self.violations = []
+        self.threads = []
+
+    def start(self, stop):
+        for step in (self.maintain, self.read, self.model.change):
+            self.threads.append(threading.Thread(target=self.repeat, args=(step, stop), daemon=True))
+            self.threads[-1].start()
+
+    def repeat(self, step, stop):
+        while not stop.wait(self.random.random() * 0.4):
+            try:
+                step()
+            except wire.NoResponse as error:
+                self.counts[f"failed {step.__name__}"] += 1
+                print("DBG", step.__name__, str(error)[:260], flush=True)
+            except Exception:
+                self.violations.append(traceback.format_exc(-2))
+                return
+
+    def finish(self, seconds):
+        """Call once stopped and healed. Waits for the jobs, and returns all violations."""
+        for thread in self.threads:
+            thread.join(seconds)
+            if thread.is_alive():
+                return [*self.violations, f"{thread.name} of the features hangs"]
+        try:
+            for table in self.keys:
+                tide.wait_until(f"the jobs of {table} end", lambda t=table: self.idle(t), seconds)
+            if not self.violations:
+                self.model.finish(seconds)
+        except (AssertionError, tide.Timeout) as error:
+            self.violations.append(f"{error} {error.__cause__ or ''}")
+        return self.violations
+
+    # ---- requests ----
+
+    def call(self, method, path, body=b""):
+        node = self.random.choice(self.cluster.coordinators)
+        response = wire.request(node.http, method, path, body=body).json()
+        if response.get("code") != 0:
+            raise Failed(f"{path}: {response}")
+        return response["data"]
+
+    def route(self, method, table, route):
+        return self.call(method, f"/api/{self.db}/{table}/{route}")
+
+    def sql(self, text):
+        body = json.dumps({"stmt": text}).encode()
+        return self.call("POST", f"/api/query/default_cluster/{self.db}", body)
+
+    def get(self, table, route, node=None):
+        node = node or self.random.choice(self.cluster.nodes())
+        return wire.request(node.http, "GET", f"/api/{self.db}/{table}/{route}")
+
+    def instant(self, table, version):
+        for instant in self.route("GET", table, f"_timeline?version={version}")["instants"]:
+            if instant["txn"]:
+                return instant
+        raise Failed(f"version {version} of {table} is not in the timeline")
+
+    def label(self, table, version):
+        what = f"the timeline of {table} has version {version}"
+        return tide.wait_until(what, lambda: self.instant(table, version))["label"]
+
+    def idle(self, table):
+        for instant in self.route("GET", table, "_timeline")["instants"]:
+            if instant["state"] != "COMPLETED" and not instant["txn"]:
+                raise Failed(f"unfinished: {instant}")
+        return True
+
+    # ---- operations that keep the rows ----
+
+    def maintain(self, table=None):
+        table = table or self.random.choice(list(self.keys))
+        partition = f"&partition=p{self.random.randrange(2)}" if table in self.partitions else ""
+        index = self.random.choice(["MINMAX", "BLOOM_FILTER"])
+        jobs = {
+            "rebucket requests": f"_cluster?buckets={self.random.randint(1, 2)}{partition}&",
+            "recluster": "_cluster?",
+            "compact": "_compact?",
+        }
+        rule = "MAX" if (table, self.model.kind) == (self.model.table, "aggregate") else ""
+        changes = {"COLUMN": f'x INT {rule} DEFAULT "7"', "INDEX": f"x (c) USING {index}"}
+        what = self.random.choice([*jobs, *changes, "rebucket requests"])
+        if what in jobs:
+            state = self.route("POST", table, jobs[what] + "wait_ms=2000")["state"]
+            self.counts[what if state == "COMPLETED" else "jobs not awaited"] += 1
+            return
+        try:
+            self.sql(f"ALTER TABLE {table} ADD {what} {changes[what]}")
+            self.counts[f"add {what.lower()}"] += 1
+        except Failed:  # it probably exists
+            self.sql(f"ALTER TABLE {table} DROP {what} x")
+            self.counts[f"drop {what.lower()}"] += 1
+
+    # ---- read paths ----
+
+    def read(self):
+        table = self.random.choice(list(self.keys))
+        key = self.keys[table]
+        shown = f"columns={key},s,c"
+        response = self.get(table, f"_scan?format=csv&{shown}")
+        if not (rows := rows_of(response)):
+            return
+        version, as_of = (response.headers[f"x-tidegate-{name}"] for name in ("version", "as-of"))
+        self.scans[table] = [*self.scans[table][-2:], (as_of, rows)]
+        low, high = sorted(self.random.choices(rows, k=2))
+        operator = self.random.choice(["=", "<="])
+        where = f"c {operator} {low[2]}"  # may use the index
+        expected = [row for row in rows if row[2] == low[2] or (operator != "=" and row[2] < low[2])]
+        how = self.random.choice(["get bursts", "range", "select", "arrow"])
+        if how == "get bursts":
+            self.burst(table, shown)
+            return
+        if how == "range":
+            bounds = f"from={low[0]}&from={low[1]}&to={high[0]}&to={high[1]}"
+            found = rows_of(self.get(table, f"_range?format=csv&{shown}&as_of={as_of}&{bounds}"))
+            expected = [row for row in rows if low[:2] <= row[:2] < high[:2]]
+        elif how == "select":
+            text = f"SELECT {key}, s, c FROM {table} FOR VERSION AS OF {version} WHERE {where}"
+            found = sorted(map(tuple, self.sql(text)["data"]))
+        else:
+            import pyarrow.ipc  # slow to import, and not needed without --features
+
+            route = f"_scan?format=arrow&{shown}&version={version}&where={quote(where)}"
+            columns = pyarrow.ipc.open_stream(body_of(self.get(table, route))).read_all().columns
+            found = sorted(zip(*(column.to_pylist() for column in columns)))
+        expect(f"{how} of {table} version {version} ({low}, {high}, {where})", found, expected)
+        self.counts[how] += 1
+
+    def burst(self, table, shown):
+        """Pipelines gets as of several times, so that they arrive within one read lease."""
+        scans = self.scans[table]
+        requests, answers = b"", []
+        for _ in range(GETS):
+            as_of, rows = self.random.choice(scans)
+            key = self.random.choice(self.random.choice(scans)[1])[:2]
+            path = f"/api/{self.db}/{table}/_get?format=csv&{shown}&as_of={as_of}"
+            path += f"&key={key[0]}&key={key[1]}"
+            requests += wire.request_header("GET", path, {})
+            first, last = (bisect.bisect(rows, (key[0], key[1] + n)) for n in (0, 1))
+            answers.append((path, rows[first:last]))
+        node = self.random.choice(self.cluster.participants)
+        with wire.Connection(node.http, wire.RESPONSE_S) as connection:
+            connection.send(requests)
+            for path, expected in answers:
+                response = connection.response()
+                if response.status != 410:
+                    expect(f"{path} from {node}", rows_of(response), expected)
+                    self.counts["gets"] += 1
+        self.counts["get bursts"] += 1
+
+
+class Model:
+    """A table with one writer, and the exact rows of each version.
+
+    A request without a response may take effect at any later time. So the timeline tells which
+    request made each version, and the model computes its rows from that. A request must take effect
+    at least as often as it was acknowledged, and at most as often as it may have succeeded."""
+
+    def __init__(self, features, table, kind):
+        self.features = features
+        self.random = features.random
+        self.table = table
+        self.kind = kind
+        self.versions = [[]]  # sorted rows (i, s, c, w)
+        self.loads = {}  # label -> (what, rows)
+        self.sent, self.acked, self.applied = Counter(), Counter(), Counter()
+        columns, properties = MODELS[kind]
+        self.ddl = partitioned(
+            f"CREATE TABLE IF NOT EXISTS {table} (i INT NOT NULL, s INT NOT NULL, {columns} "
+            'KEY(i, s) DISTRIBUTED BY HASH(s) BUCKETS 2 PROPERTIES ("retention_seconds" = "0", '
+            f'"retention_versions" = "8"{properties})',
+            "i",
+            1,
+        )
+
+    def change(self):
+        self.check()
+        weights = {"load": 4, "insert": 2, "overwrite": 1, "truncate": 1, "restore": 2}
+        weights["bulk load"] = 3 * (len(self.versions[-1]) < 2 * BULK_ROWS)
+        weights["partial update"] = 3 * (self.kind == "unique")
+        weights["maintain"] = 3  # without a competing load, a rebucketing succeeds
+        what = self.random.choices(list(weights), list(weights.values()))[0]
+        if what == "maintain":
+            self.features.maintain(self.table)
+        elif what == "truncate":
+            self.send(what, self.features.sql, f"TRUNCATE TABLE {self.table}")
+        elif what == "restore":
+            target = self.random.choice(range(len(self.versions))[-7:])
+            route = f"_restore?version={target}"
+            self.send(f"restore {target}", self.features.route, "POST", self.table, route)
+        else:
+            self.write(what)
+
+    def send(self, name, request, *args):
+        self.sent[name] += 1
+        request(*args)
+        self.acked[name] += 1
+
+    def write(self, what):
+        label, i = f"{self.table}-{len(self.loads)}", self.random.randrange(2)
+        keys = range(BULK_ROWS) if what == "bulk load" else self.random.choices(range(30), k=12)
+        rows = [(i, s, self.random.randrange(1000), self.random.randint(1, 9)) for s in keys]
+        self.loads[label] = (what, rows)
+        if what == "insert":
+            text = f"INSERT INTO {self.table} WITH LABEL `{label}` (i, s, c, w) VALUES "
+            self.send(label, self.features.sql, text + ", ".join(map(str, rows)))
+            return
+        headers = {"label": label, "timeout": 20, "columns": "i,s,x1,w,c=x1-1"}
+        headers.update(column_separator=",", compress_type="gz")
+        if what == "overwrite":
+            headers["overwrite"] = "true"
+        elif what == "partial update":
+            headers.update(partial_columns="true", columns="i,s,x1,unused,c=x1-1")
+        body = gzip.compress("".join(f"{i},{s},{c + 1},{w}\n" for i, s, c, w in rows).encode(), 1)
+        self.send(label, self.upload, headers, body)
+
+    def upload(self, headers, body):
+        node = self.random.choice(self.features.cluster.participants)
+        path = f"/api/{self.features.db}/{self.table}/_stream_load"
+        response = wire.request(node.http, "PUT", path, headers, body).json()
+        if response.get("Status") == "Fail":
+            self.sent[headers["label"]] -= 1
+        if response.get("Status") not in ("Success", "Publish Timeout"):
+            raise Failed(str(response))
+
+    def merge(self, old, what, rows):
+        if self.kind == "duplicate":
+            return sorted(old + rows)
+        merged = {row[:2]: row for row in old}
+        for i, s, c, w in rows:
+            _, _, old_c, old_w = merged.get((i, s), (i, s, 0, 0))
+            if self.kind == "aggregate":
+                merged[i, s] = (i, s, old_c + c, max(old_w, w))
+            elif what == "partial update":
+                merged[i, s] = (i, s, c, old_w)
+            elif w >= old_w:
+                merged[i, s] = (i, s, c, w)
+        return sorted(merged.values())
+
+    def apply(self, instant):
+        name, rows = instant["label"], self.versions[-1]
+        if name.startswith(ROW_PRESERVING):
+            if name.startswith("rebucket"):
+                self.features.counts[f"{self.kind} rebucketing copies"] += 1
+            return rows
+        if instant["action"] == "restore":
+            what, target = "restore", instant["restored_version"]
+            name, rows = f"restore {target}", self.versions[target]
+        elif name.startswith("truncate"):
+            what, name, rows = "truncate", "truncate", []
+        else:
+            what, loaded = self.loads[name]
+            rows = self.merge([] if what == "overwrite" else rows, what, loaded)
+        self.applied[name] += 1
+        assert self.applied[name] <= self.sent[name], f"failed or applied twice: {instant}"
+        self.features.counts[f"{self.kind} {what}"] += 1
+        return rows
+
+    def check(self, node=None):
+        """Compares the newest version with the model. Returns whether it has every acknowledged
+        request; one may still await publishing."""
+        response = self.features.get(self.table, "_scan?format=csv&columns=i,s,c,w", node)
+        rows, version = rows_of(response), int(response.headers["x-tidegate-version"])
+        assert version >= len(self.versions) - 1, f"{self.table} went back to version {version}"
+        while len(self.versions) <= version:
+            self.versions.append(self.apply(self.features.instant(self.table, len(self.versions))))
+        expect(f"{self.kind} table {self.table} version {version}", rows, self.versions[version])
+        self.features.counts["model scans"] += 1
+        return not self.acked - self.applied
+
+    def finish(self, seconds):
+        for node in self.features.cluster.participants:
+            what = f"{node} reads all acknowledged changes of {self.table}"
+            tide.wait_until(what, lambda node=node: self.check(node), seconds)
