@@ -159,7 +159,7 @@ def test_if_version(cluster):
     assert_load_failed(c.load("t", body("b1"), {"if_version": "2"}), "condition failed")
 
     first, second = load(c, "b1", PRECOMMIT), load(c, "b2", PRECOMMIT | {"if_version": "1"})
-    for version, status in (0, 1), ("", 1), (1, 0), (1, 0):
+    for version, status in (0, 1), ("", 2), (1, 0), (1, 0):
         tool(c, "txn", "commit", "--txn", first, "--if-version", version, status=status)
     for node in c.nodes():
         message = c.end_txn(second, "commit", node=node.http)["msg"]

@@ -78,16 +78,17 @@ class Features:
 
     def start(self, stop):
         for step in (self.maintain, self.read, self.model.change):
-            self.threads.append(threading.Thread(target=self.repeat, args=(step, stop), daemon=True))
+            self.threads.append(
+                threading.Thread(target=self.repeat, args=(step, stop), daemon=True)
+            )
             self.threads[-1].start()
 
     def repeat(self, step, stop):
         while not stop.wait(self.random.random() * 0.4):
             try:
                 step()
-            except wire.NoResponse as error:
+            except wire.NoResponse:
                 self.counts[f"failed {step.__name__}"] += 1
-                print("DBG", step.__name__, str(error)[:260], flush=True)
             except Exception:
                 self.violations.append(traceback.format_exc(-2))
                 return
@@ -182,7 +183,9 @@ class Features:
         low, high = sorted(self.random.choices(rows, k=2))
         operator = self.random.choice(["=", "<="])
         where = f"c {operator} {low[2]}"  # may use the index
-        expected = [row for row in rows if row[2] == low[2] or (operator != "=" and row[2] < low[2])]
+        expected = [
+            row for row in rows if row[2] == low[2] or (operator != "=" and row[2] < low[2])
+        ]
         how = self.random.choice(["get bursts", "range", "select", "arrow"])
         if how == "get bursts":
             self.burst(table, shown)

@@ -167,7 +167,9 @@ class PowerCuts:
         make_table(self.cluster, ledger.table, unique=unique, bounds=bounds)
         if self.options.features:
             number = self.options.seed + first
-            ledger.features = Features(self.cluster, DB, {ledger.table: "i"}, [ledger.table], number)
+            ledger.features = Features(
+                self.cluster, DB, {ledger.table: "i"}, [ledger.table], number
+            )
             statement(self.cluster.coordinators, ledger.features.model.ddl)
         if cleaned:
             start_cleaning(self.cluster, ledger)
