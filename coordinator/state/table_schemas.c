@@ -3,6 +3,7 @@
 #include "coordinator/state/table_schemas.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/model/type_widen.h"
@@ -47,17 +48,31 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
                    column->name, past->until);
 }
 
+/* The rows of such a schema's versions still have the column's values. */
+static bool has_dropped(const struct schema *schema, uint32_t id)
+{
+    return id < schema->next_column_id && schema_find_id(schema, id) < 0;
+}
+
 int table_schema_between(const struct table *table, version_t first, version_t last,
                          struct schema *copy, struct tg_errmsg *msg)
 {
-    uint32_t end = position_of(table, last);
-    int err = schema_copy(schema_of(table, end), copy);
-
+    const struct past_schema *list = table->history.list;
+    const uint32_t begin = position_of(table, first);
+    const uint32_t at = position_of(table, last);
     /* Only a restore makes a type narrower. */
-    for (uint32_t i = position_of(table, first);
-         i < end && table->history.list[i].until <= table->history.narrowed; i++)
-        for (uint32_t j = 0; err == 0 && j < copy->column_count; j++)
-            err = widen_to_fit(&copy->columns[j], &table->history.list[i], msg);
+    const uint32_t end = MIN(at, position_of(table, table->history.narrowed));
+    int err = schema_copy(schema_of(table, at), copy);
+
+    for (uint32_t j = 0; err == 0 && begin < end && j < copy->column_count; j++) {
+        uint32_t from = begin;
+
+        for (uint32_t i = begin; i < end && from > 0; i++)
+            if (has_dropped(&list[i].schema, copy->columns[j].id))
+                from = 0; /* the values have the type of a schema before the range */
+        for (uint32_t i = from; err == 0 && i < end; i++)
+            err = widen_to_fit(&copy->columns[j], &list[i], msg);
+    }
     return err;
 }
 
@@ -195,35 +210,77 @@ void table_restore_schema(struct table *table, version_t version)
     table_set_schema(table, &draft);
 }
 
+/* What the retained schemas say about a column id. */
+struct column_use {
+    bool stored, dropped;
+    const struct schema_column *widest; /* among the schemas that were kept so far */
+};
+
+static void note_uses(const struct schema *schema, struct column_use *uses)
+{
+    bool present[COLUMN_IDS_MAX] = {0};
+
+    mark_columns(schema, present);
+    for (uint32_t id = 1; id < schema->next_column_id; id++) {
+        uses[id].stored |= present[id];
+        uses[id].dropped |= !present[id];
+    }
+}
+
+/* Whether table_schema_between needs the schema for a dropped column that a restore can return. */
+static bool note_wider_types(const struct schema *schema, struct column_use *uses)
+{
+    bool wider = false;
+
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        struct column_use *use = &uses[column->id];
+
+        if (use->stored && use->dropped &&
+            (use->widest == NULL || !type_widens(column->type, use->widest->type) ||
+             column->nullable > use->widest->nullable)) {
+            use->widest = column;
+            wider = true;
+        }
+    }
+    return wider;
+}
+
 void table_expire_schemas(struct table *table)
 {
     struct schema_history *history = &table->history;
     struct buf *expired = &table->retention.issued.expired_columns;
-    bool stored[COLUMN_IDS_MAX] = {0};
+    struct column_use *uses = state_alloc(COLUMN_IDS_MAX, sizeof *uses);
+    bool retained[PAST_SCHEMAS_MAX];
     uint32_t kept = 0;
-    version_t from = 0;
 
+    note_uses(&table->schema, uses);
+    for (uint32_t i = 0; i < history->count; i++) {
+        retained[i] =
+            retention_keeps_any(&table->retention.issued, i > 0 ? history->list[i - 1].until : 0,
+                                history->list[i].until - 1);
+        if (retained[i])
+            note_uses(&history->list[i].schema, uses);
+    }
     for (uint32_t i = 0; i < history->count; i++) {
         struct past_schema past = history->list[i];
 
-        if (retention_keeps_any(&table->retention.issued, from, past.until - 1))
+        if (note_wider_types(&past.schema, uses) || retained[i])
             history->list[kept++] = past;
         else
             schema_close(&past.schema);
-        from = past.until;
     }
     history->count = kept;
-    for (uint32_t i = 0; i <= kept; i++)
-        mark_columns(schema_of(table, i), stored);
     buf_clear(expired);
     for (uint32_t id = 1; id < table->schema.next_column_id; id++) {
-        if (stored[id])
+        if (uses[id].stored)
             continue;
         while (expired->len <= id / 8 && expired->err == 0)
             buf_append_u8(expired, 0);
         TG_CHECK_MEMORY(expired->err == 0);
         expired->data[id / 8] |= (uint8_t)(1u << id % 8);
     }
+    free(uses);
 }
 
 void table_skip_schema_ids(struct table *table)

@@ -175,6 +175,29 @@ def test_restore_returns_the_schema(cluster, kind):
     assert t.csv() == ["1,-1", f"2,{2**100}"]
 
 
+@pytest.mark.parametrize("cleaned", [False, True])
+@pytest.mark.parametrize("kind", ["DUPLICATE", "UNIQUE"])
+def test_feed_over_a_column_that_returns_narrower(cluster, kind, cleaned):
+    """No version in the range has the wide type, but the rows of some have such values."""
+    c = cluster(1, 1)
+    t = Table(c, f"(k INT, a TINYINT NOT NULL DEFAULT 0, b INT) {kind} KEY(k) {BUCKETS}")
+    t.load("1,1,1")
+    t.call("_savepoint?name=narrow&version=1", method="POST")
+    t.alter("MODIFY COLUMN a BIGINT NULL")
+    t.load("2,1000,2\n3,\\N,3")
+    late = t.load("4,70000,4", PRECOMMIT)
+    t.alter("DROP COLUMN a")
+    if cleaned:
+        t.run_job("_clean?keep=1")
+    c.commit(late)
+    t.call("_restore?savepoint=narrow", method="POST")
+    values = {1: 1, 2: 1000, 3: None, 4: 70000}
+    for query in "after=4", "after=5", "after=4&mode=net":
+        rows = t.rows(f"_changes?{query}")
+        assert {2, 3} <= {row["k"] for row in rows}
+        assert [row["a"] for row in rows] == [values[row["k"]] for row in rows]
+
+
 class Model:
     """Changes a table at random. A column's id is also its default; `versions` holds
     ({id: (name, bytes)}, {identity: {"k" or id: value}})."""
