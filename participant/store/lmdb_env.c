@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -105,7 +106,48 @@ static void guard_map(const struct lmdb_env *env)
     lmdb_guard_add(env->path, (void *)begin, found ? end - begin : 0);
 }
 
-/* LMDB does not validate the pages it reads, so detect a truncated file up front. */
+/* A record of the free list is a count followed by page numbers in descending order. */
+static size_t free_page_count(const MDB_val *list)
+{
+    size_t count;
+    if (list->mv_size < sizeof count)
+        return 0;
+    memcpy(&count, list->mv_data, sizeof count);
+    return MIN(count, list->mv_size / sizeof count - 1);
+}
+
+static size_t free_page_at(const MDB_val *list, size_t index)
+{
+    size_t page;
+    memcpy(&page, (const uint8_t *)list->mv_data + (index + 1) * sizeof page, sizeof page);
+    return page;
+}
+
+/* Returns MDB_CORRUPTED unless the free list (database 0) has all pages from `first` to `last`. */
+static int check_pages_are_free(struct lmdb_env *env, size_t first, size_t last)
+{
+    MDB_txn *txn;
+    MDB_cursor *cursor;
+    MDB_val key, list;
+    size_t found = 0;
+    int code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &txn);
+    if (code != 0)
+        return code;
+    code = mdb_cursor_open(txn, 0, &cursor);
+    if (code == 0) {
+        while ((code = mdb_cursor_get(cursor, &key, &list, MDB_NEXT)) == 0)
+            for (size_t i = 0, count = free_page_count(&list); i < count; i++)
+                found += free_page_at(&list, i) >= first;
+        mdb_cursor_close(cursor);
+    }
+    mdb_txn_abort(txn);
+    if (code != MDB_NOTFOUND)
+        return code;
+    return found == last + 1 - first ? 0 : MDB_CORRUPTED;
+}
+
+/* LMDB does not validate the pages it reads, so detect a truncated file up front. An intact file may
+ * lack its last pages too: those that a transaction allocates and frees again are never written. */
 static int check_length(struct lmdb_env *env)
 {
     MDB_envinfo info;
@@ -119,11 +161,11 @@ static int check_length(struct lmdb_env *env)
         code = mdb_env_get_fd(env->env, &fd);
     if (code == 0 && fstat(fd, &file) != 0)
         code = errno;
-    if (code == 0 && (uint64_t)file.st_size < (info.me_last_pgno + 1) * stat.ms_psize)
-        code = MDB_CORRUPTED;
-    if (code == 0)
-        guard_map(env);
-    return code;
+    if (code != 0)
+        return code;
+    guard_map(env);
+    size_t present = (size_t)file.st_size / stat.ms_psize;
+    return present > info.me_last_pgno ? 0 : check_pages_are_free(env, present, info.me_last_pgno);
 }
 
 static void on_assert(MDB_env *env, const char *text)
@@ -314,16 +356,14 @@ static int track_oldest_reader(const char *line, void *ctx)
     return 0;
 }
 
-/* `list` is a count followed by page numbers in descending order. A range that continues in another
- * list is not recognized, so the result may be too high. */
+/* A range that continues in another list is not recognized, so the result may be too high. */
 static uint64_t count_fragments(const MDB_val *list, size_t count, uint32_t extent_pages)
 {
     size_t previous = 0, length = 0, extents = 0;
 
-    for (size_t i = 1; i <= count && i < list->mv_size / sizeof count; i++) {
-        size_t page;
+    for (size_t i = 0; i < count; i++) {
+        size_t page = free_page_at(list, i);
 
-        memcpy(&page, (const uint8_t *)list->mv_data + i * sizeof page, sizeof page);
         length = page + 1 == previous ? length + 1 : 1;
         previous = page;
         extents += length % extent_pages == 0;
@@ -336,11 +376,10 @@ static void classify_free_pages(const struct lmdb_env *env, const MDB_val *key,
                                 struct lmdb_pages *pages)
 {
     size_t freed_by = 0;
-    size_t count = 0;
-    if (key->mv_size < sizeof freed_by || value->mv_size < sizeof count)
+    size_t count = free_page_count(value);
+    if (key->mv_size < sizeof freed_by)
         return;
     memcpy(&freed_by, key->mv_data, sizeof freed_by);
-    memcpy(&count, value->mv_data, sizeof count);
     if (freed_by < oldest && env->extent_pages > 0)
         pages->fragmented += count_fragments(value, count, env->extent_pages);
     if (freed_by < oldest)

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -220,12 +221,58 @@ static void test_lock_file_stays_locked(void **state)
     assert_int_equal(lock.l_type, F_RDLCK);
 }
 
+/* Commits a value at the end of the file. Returns the descriptor of the file. */
+static int append_value(bool delete_again)
+{
+    static uint8_t value[VALUE_BYTES];
+    struct lmdb_txn txn;
+    int fd;
+
+    for (int i = 0; i < 8; i++) { /* leaves free pages for everything but the value */
+        assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+        lmdb_txn_put(&txn, db, slice_str("small"), slice_of(&i, sizeof i));
+        assert_int_equal(lmdb_txn_commit(&txn), 0);
+    }
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("large"), slice_of(value, sizeof value));
+    if (delete_again)
+        lmdb_txn_delete(&txn, db, slice_str("large"));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+    assert_int_equal(mdb_env_get_fd(env.env, &fd), 0);
+    return fd;
+}
+
+static void test_unwritten_free_pages_are_not_corruption(void **state)
+{
+    struct stat file;
+
+    (void)state;
+    assert_int_equal(fstat(append_value(true), &file), 0);
+    assert_true((uint64_t)file.st_size < pages_now().last * env.page_bytes);
+    lmdb_env_close(&env);
+    assert_true(lmdb_env_open_read_only(&env, dir.path, "env"));
+    lmdb_env_close(&env);
+    assert_int_equal(lmdb_env_open(&env, dir.path, "env", MAP_BYTES, NULL), 0);
+}
+
+static void test_missing_used_page_is_corruption(void **state)
+{
+    int fd = append_value(false);
+
+    (void)state;
+    assert_int_equal(ftruncate(fd, (off_t)((pages_now().last - 1) * env.page_bytes)), 0);
+    lmdb_env_close(&env);
+    assert_int_equal(lmdb_env_open(&env, dir.path, "env", MAP_BYTES, NULL), TG_CORRUPT);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_freed_pages_usable_after_next_commit),
         TEST(test_reader_pins_pages),
+        TEST(test_unwritten_free_pages_are_not_corruption),
+        TEST(test_missing_used_page_is_corruption),
         TEST(test_stale_reader_is_cleared),
         TEST(test_failed_commit_exits),
         TEST(test_guard_covers_only_the_map),
