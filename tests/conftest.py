@@ -5,6 +5,7 @@ import contextlib
 import ctypes
 import os
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -37,6 +38,13 @@ def kafka(tmp_path_factory):
     with contextlib.closing(kafka_broker.Broker(tmp_path_factory.mktemp("kafka"))) as broker:
         broker.start()
         yield broker
+
+
+@pytest.fixture
+def runs_kafka_client():
+    """For tests that start a Routine Load, which crashes a participant under TSan."""
+    if b"__tsan_init" in Path(tide.BIN, "tidegate").read_bytes():
+        pytest.skip("TSan does not support the C11 threads of librdkafka")
 
 
 @pytest.fixture

@@ -67,7 +67,7 @@ def start_prometheus(c, address):
 
 
 @pytest.mark.slow
-def test_dashboard_and_alerts_have_data(cluster):
+def test_dashboard_and_alerts_have_data(cluster, runs_kafka_client):
     c = cluster(1, 1, tls=True)
     address = f"127.0.0.1:{c.ports.spare[0]}"
     start_prometheus(c, address)

@@ -4,7 +4,6 @@
 import contextlib
 import re
 import urllib.parse
-from pathlib import Path
 
 import pytest
 
@@ -14,9 +13,7 @@ from routine_load import Job, messages, start
 
 
 @pytest.fixture
-def broker():
-    if b"__tsan_init" in Path(tide.BIN, "tidegate").read_bytes():
-        pytest.skip("TSan does not support the C11 threads of librdkafka")
+def broker(runs_kafka_client):
     with contextlib.closing(kafka_mock.Broker()) as mock:
         mock.create_topic("t", 2)
         yield mock
