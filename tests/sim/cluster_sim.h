@@ -55,6 +55,7 @@ enum cluster_sim_mutant {
 
 struct cluster_sim_result {
     uint64_t trace;
+    /* From here to `failure`, every field is a uint64_t that test_seeds.c sums over the seeds. */
     uint64_t events;
     uint64_t operations;
     uint64_t loads, committed, aborted, refused, unknown; /* as seen by clients */

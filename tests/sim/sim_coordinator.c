@@ -367,35 +367,10 @@ static void sim_bootstrap(struct sim_coordinator *coordinator)
     raft_configuration_close(&configuration);
 }
 
-void sim_coordinator_boot(struct sim_coordinator *coordinator)
+static void open_daemons(struct sim_coordinator *coordinator)
 {
     struct sim_net *net = coordinator->net;
     struct clock *clock = &coordinator->clock.clock;
-    char address[8];
-    TG_CHECK(coordinator->down);
-    snprintf(address, sizeof address, "%u", coordinator->i + 1);
-    struct raft_core_options options = {
-        .id = coordinator->i + 1,
-        .address = address,
-        .window = net->options->seed % 3 == 0 ? 2 : 1,
-        .election_timeout_ms = 600,
-        .heartbeat_ms = 60,
-        .install_snapshot_timeout_ms = 3000,
-        .snapshot_bytes = SNAPSHOT_BYTES,
-        .clock = clock,
-        .observer = {on_leadership, on_applied, coordinator},
-        .wake = on_wake,
-        .fatal = on_fatal,
-        .data = coordinator,
-    };
-    coordinator->down = false;
-    coordinator->dying = false;
-    coordinator->incarnation++;
-    TG_CHECK(raft_core_init(&coordinator->core, &options) == 0);
-    if (net->options->seed % 2 == 0) {
-        real_snapshot = coordinator->core.shell.fsm.snapshot;
-        coordinator->core.shell.fsm.snapshot = snapshot_with_short_log;
-    }
     health_init(&coordinator->health, LEASE_MS, clock_monotonic_ms(clock));
     struct consensus *consensus = &coordinator->core.consensus;
     struct publish_daemon_options publish = {.publish_wait_ms = 300000, .rpc_timeout_ms = 400};
@@ -438,6 +413,38 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
                                               .self = coordinator->i + 1};
     coordinator->dispatch.jobs = job_daemon_open(
         consensus, &coordinator->transport, &coordinator->health, clock, &net->world.random.source);
+}
+
+void sim_coordinator_boot(struct sim_coordinator *coordinator)
+{
+    struct sim_net *net = coordinator->net;
+    struct clock *clock = &coordinator->clock.clock;
+    char address[8];
+    TG_CHECK(coordinator->down);
+    snprintf(address, sizeof address, "%u", coordinator->i + 1);
+    struct raft_core_options options = {
+        .id = coordinator->i + 1,
+        .address = address,
+        .window = net->options->seed % 3 == 0 ? 2 : 1,
+        .election_timeout_ms = 600,
+        .heartbeat_ms = 60,
+        .install_snapshot_timeout_ms = 3000,
+        .snapshot_bytes = SNAPSHOT_BYTES,
+        .clock = clock,
+        .observer = {on_leadership, on_applied, coordinator},
+        .wake = on_wake,
+        .fatal = on_fatal,
+        .data = coordinator,
+    };
+    coordinator->down = false;
+    coordinator->dying = false;
+    coordinator->incarnation++;
+    TG_CHECK(raft_core_init(&coordinator->core, &options) == 0);
+    if (net->options->seed % 2 == 0) {
+        real_snapshot = coordinator->core.shell.fsm.snapshot;
+        coordinator->core.shell.fsm.snapshot = snapshot_with_short_log;
+    }
+    open_daemons(coordinator);
     TG_CHECK(raft_core_attach(&coordinator->core, mem_raft_boot(net->mem, coordinator->i), NULL) ==
              0);
     if (coordinator->i < SIM_INITIAL_COORDINATORS &&

@@ -6,6 +6,7 @@
  * Seeds run in batches in a child process, so that crashes and hangs are reported too. */
 #include <poll.h>
 #include <signal.h>
+#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -64,82 +65,10 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
 static void add(struct sum *sum, const struct report *report)
 {
     const struct cluster_sim_result *one = &report->result;
-    struct cluster_sim_result *all = &sum->all;
     sum->seeds++;
-    all->events += one->events;
-    all->operations += one->operations;
-    all->loads += one->loads;
-    all->committed += one->committed;
-    all->aborted += one->aborted;
-    all->unknown += one->unknown;
-    all->refused += one->refused;
-    all->abandoned += one->abandoned;
-    all->visible += one->visible;
-    all->leaders += one->leaders;
-    all->crashes += one->crashes;
-    all->restarts += one->restarts;
-    all->exits += one->exits;
-    all->partitions += one->partitions;
-    all->clock_jumps += one->clock_jumps;
-    all->disk_faults += one->disk_faults;
-    all->disks_full += one->disks_full;
-    all->corruptions += one->corruptions;
-    all->corrupt_records += one->corrupt_records;
-    all->wipes += one->wipes;
-    all->snapshots += one->snapshots;
-    all->installs += one->installs;
-    all->transfers += one->transfers;
-    all->joins += one->joins;
-    all->leaves += one->leaves;
-    all->reads += one->reads;
-    all->refused_reads += one->refused_reads;
-    all->as_of += one->as_of;
-    all->pulls += one->pulls;
-    all->statements += one->statements;
-    all->states += one->states;
-    all->rows += one->rows;
-    all->resumes += one->resumes;
-    all->run_reads += one->run_reads;
-    all->history_reads += one->history_reads;
-    all->flushes += one->flushes;
-    all->merges += one->merges;
-    all->corrupt_runs += one->corrupt_runs;
-    all->run_discards += one->run_discards;
-    all->expired_versions += one->expired_versions;
-    all->savepoints += one->savepoints;
-    all->restores += one->restores;
-    all->rebucketings += one->rebucketings;
-    all->partial_updates += one->partial_updates;
-    all->differences += one->differences;
-    all->ttl_reads += one->ttl_reads;
-    all->holds += one->holds;
-    all->expired_reads += one->expired_reads;
-    all->stale_points += one->stale_points;
-    all->leased_points += one->leased_points;
-    all->leased_reads += one->leased_reads;
-    all->job_messages += one->job_messages;
-    all->jobs_retried += one->jobs_retried;
-    all->pinned_reads += one->pinned_reads;
-    all->released_reads += one->released_reads;
-    all->kept_reads += one->kept_reads;
-    all->trimmed_reads += one->trimmed_reads;
-    all->pack_reads += one->pack_reads;
-    all->snapshot_clones += one->snapshot_clones;
-    all->range_repairs += one->range_repairs;
-    all->clones += one->clones;
-    all->archived += one->archived;
-    all->archive_reads += one->archive_reads;
-    all->nodes_added += one->nodes_added;
-    all->decommissions += one->decommissions;
-    all->recommissions += one->recommissions;
-    all->nodes_dropped += one->nodes_dropped;
-    all->moves += one->moves;
-    all->lost_sectors += one->lost_sectors;
-    all->syncs += one->syncs;
-    all->data_losses += one->data_losses;
-    all->declared += one->declared;
-    all->declare_refused += one->declare_refused;
-    all->lost_versions += one->lost_versions;
+    for (size_t at = offsetof(struct cluster_sim_result, events);
+         at < offsetof(struct cluster_sim_result, failure); at += sizeof(uint64_t))
+        *(uint64_t *)((char *)&sum->all + at) += *(const uint64_t *)((const char *)one + at);
     if (one->failure[0] == '\0')
         return;
     if (sum->failed++ < SHOWN_MAX)
