@@ -147,7 +147,7 @@ static int open_api(struct coordinator *c, struct tg_errmsg *msg)
         .call_timeout_ms = 10000,
         .txn_timeout_ms = 30000,
         .commit_visible_wait_ms = c->options->commit_visible_wait_ms,
-        .refresh_metrics = coordinator_watch_metrics,
+        .refresh_metrics = coordinator_metrics_refresh,
         .refresh_data = c,
     };
     int err = leader_link_open(&c->link, c->loop, &c->dispatch, c->options->cluster_secret, msg);

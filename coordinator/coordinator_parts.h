@@ -8,6 +8,7 @@
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
 #include "coordinator/archive/txn_archiver.h"
+#include "coordinator/cluster/feature_level.h"
 #include "coordinator/cluster/peer_watch.h"
 #include "coordinator/cluster/rpc_participants.h"
 #include "coordinator/consensus/raft_node.h"
@@ -87,6 +88,7 @@ struct coordinator {
     bool limits_in_flight;
     struct consensus_request level; /* for RAISE_FEATURE_LEVEL */
     bool level_in_flight;
+    struct feature_level_candidate level_candidate;
     uint64_t leader_seen; /* last leader logged */
     uint64_t alive_seen;  /* liveness last logged, one bit per member index */
     struct clock_watch clock_watch;
@@ -116,7 +118,9 @@ void coordinator_watch_leadership(void *coordinator, bool leads);
 void coordinator_watch_applied(void *coordinator);
 void coordinator_watch_tick(void *coordinator);
 void coordinator_watch_sweep(void *coordinator);
-void coordinator_watch_metrics(void *coordinator);
+
+/* coordinator_metrics.c: runs on the loop before each GET /metrics, so it must not block. */
+void coordinator_metrics_refresh(void *coordinator);
 /* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);
 void coordinator_stop_on_signal(void *coordinator);

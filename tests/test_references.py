@@ -2,8 +2,10 @@
 """Names that the documentation and the fault rigs refer to must exist."""
 
 import re
+import subprocess
 
 import ledger
+import next_version
 import tide
 from failpoints import POINTS
 
@@ -23,6 +25,14 @@ def test_corruption_events_are_logged():
     calls = re.findall(r'log_\w+\(\s*"(\w+)",\s*"([^"]*)', product_source())
     messages = "\n".join(map(" ".join, calls))
     assert [event for event in ledger.CORRUPTION_EVENTS if event not in messages] == []
+
+
+def test_source_patches_apply():
+    """The upgrade test and the mutants edit the source, but are too slow to run on every change."""
+    for name in next_version.INSERTIONS:
+        next_version.changed_source(name)
+    for patch in (tide.SOURCE / "tests/mutants").glob("*.patch"):
+        subprocess.check_call(["patch", "-p1", "-sfF0", "--dry-run", "-i", patch], cwd=tide.SOURCE)
 
 
 def test_reliability_document():

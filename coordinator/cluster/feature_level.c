@@ -24,3 +24,19 @@ uint32_t feature_level_accepted(const struct state *state, const struct peer_tab
         level = MIN(level, state->members.list[i].feature_level);
     return level;
 }
+
+uint32_t feature_level_confirmed(struct feature_level_candidate *candidate, uint32_t accepted,
+                                 const struct state *state, const struct peer_table *peers,
+                                 uint64_t now_us)
+{
+    if (accepted != candidate->level)
+        *candidate = (struct feature_level_candidate){accepted, now_us};
+    for (uint32_t i = 0; i < state->coordinators.count; i++) {
+        /* The caller is not in `peers`. If another coordinator is missing, `accepted` is 0. */
+        const struct peer_status *peer = peer_table_find(peers, state->coordinators.list[i].id);
+
+        if (peer != NULL && peer->sent_us <= candidate->since_us)
+            return 0;
+    }
+    return accepted;
+}

@@ -12,4 +12,17 @@
 uint32_t feature_level_accepted(const struct state *state, const struct peer_table *peers,
                                 uint64_t self, uint32_t own_level, uint64_t now_us);
 
+/* The accepted level, and when the leader first saw it. Zero it when leadership changes. */
+struct feature_level_candidate {
+    uint32_t level;
+    uint64_t since_us;
+};
+
+/* Updates `candidate` with the result of feature_level_accepted. Returns that level once every
+ * coordinator has answered a request sent after it was first seen, and 0 until then. An earlier
+ * status may come from a process that has since been rolled back or told to hold the level. */
+uint32_t feature_level_confirmed(struct feature_level_candidate *candidate, uint32_t accepted,
+                                 const struct state *state, const struct peer_table *peers,
+                                 uint64_t now_us);
+
 #endif

@@ -29,14 +29,14 @@ def test_rolling_upgrade(cluster):
         c.wait_healthy()
 
     def assert_level_stays():
-        """Has an upgraded leader try the new command a few times."""
+        """Has an upgraded leader try the new command for longer than a raise would take."""
 
         def attempts():
             c.make_leader(c1)
             return c1.metrics().get("tidegate_next_attempts_total", 0)
 
         before = attempts()
-        tide.wait_until("the leader has tried", lambda: attempts() >= before + 3)
+        tide.wait_until("the leader has tried", lambda: attempts() >= before + 5)
         assert (c1.metric("tidegate_feature_level"), c1.metric("tidegate_next")) == (level, 0)
         assert all(node.alive() for node in c.nodes())
 

@@ -23,6 +23,8 @@ BUILD = Path(tide.BIN).parent
 NEXT = BUILD / "next-version"
 
 PROPOSE = """
+#include "common/base/metrics.h"
+
 static void next_done(struct consensus_request *request, int err, const struct apply_result *result)
 {
     request->done = NULL;
@@ -74,7 +76,9 @@ INSERTIONS = {
     "coordinator/coordinator_watch.c": {
         r"(?=void coordinator_watch_sweep)": PROPOSE,
         r"raise_feature_level\(c\);": "next_propose(c);",
-        r'(?=set\("tidegate_feature_level")': 'set("tidegate_next", "", state->next);',
+    },
+    "coordinator/coordinator_metrics.c": {
+        r"set_raft_metrics\(&raft\);": 'metrics_set_gauge("tidegate_next", "", state->next);',
     },
 }
 
@@ -83,14 +87,18 @@ def ninja_tool(*args):
     return subprocess.check_output(["ninja", "-t", *args], cwd=BUILD, text=True)
 
 
+def changed_source(name):
+    text = (tide.SOURCE / name).read_text()
+    for pattern, insertion in INSERTIONS[name].items():
+        text, found = re.subn(pattern, lambda match: match[0] + insertion, text, count=1)
+        assert found, f"{name} no longer contains {pattern}"
+    return text
+
+
 def write_sources():
-    for name, insertions in INSERTIONS.items():
-        text = (tide.SOURCE / name).read_text()
-        for pattern, insertion in insertions.items():
-            text, found = re.subn(pattern, lambda match: match[0] + insertion, text, count=1)
-            assert found, f"{name} no longer contains {pattern}"
+    for name in INSERTIONS:
         (NEXT / name).parent.mkdir(parents=True, exist_ok=True)
-        (NEXT / name).write_text(text)
+        (NEXT / name).write_text(changed_source(name))
 
 
 def compile_changed():
@@ -106,7 +114,8 @@ def compile_changed():
         name = os.path.relpath(source, tide.SOURCE)
         if output in changed and name.startswith(("common/", "coordinator/", "participant/")):
             target = NEXT / (name.replace("/", "-") + ".o")
-            flags += ["-O0", "-g0", "-w", "-c", NEXT / name if name in INSERTIONS else source]
+            flags += ["-O0", "-g0", "-Wno-error", "-Werror=implicit-function-declaration"]
+            flags += ["-c", NEXT / name if name in INSERTIONS else source]
             commands[target] = ["ccache", compiler, f"-I{NEXT}", *flags, "-o", target]
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         list(pool.map(lambda command: subprocess.check_call(command, cwd=BUILD), commands.values()))

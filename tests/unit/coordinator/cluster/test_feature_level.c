@@ -73,6 +73,26 @@ static void test_every_node_must_accept(void **state)
     assert_int_equal(feature_level_accepted(&b->state, &peers, 1, NEW, NOW_US), OLD);
 }
 
+static void test_status_must_be_newer_than_the_last_upgrade(void **state)
+{
+    struct state_builder *b = *state;
+    struct peer_table peers = {1, {{.id = 2, .sent_us = 10}}};
+    struct feature_level_candidate candidate = {0};
+
+    assert_int_equal(add_coordinator(b, OLD), 0);
+    feature_level_confirmed(&candidate, OLD, &b->state, &peers, 5);
+    assert_int_equal(feature_level_confirmed(&candidate, OLD, &b->state, &peers, 15), OLD);
+    /* The last participant is upgraded. Coordinator 2 may have been rolled back since time 10. */
+    assert_int_equal(feature_level_confirmed(&candidate, NEW, &b->state, &peers, 20), 0);
+    assert_int_equal(feature_level_confirmed(&candidate, NEW, &b->state, &peers, 30), 0);
+    peers.list[0].sent_us = 25;
+    assert_int_equal(feature_level_confirmed(&candidate, NEW, &b->state, &peers, 40), NEW);
+    /* After an interruption, the wait starts again. */
+    assert_int_equal(feature_level_confirmed(&candidate, 0, &b->state, &peers, 50), 0);
+    peers.list[0].sent_us = 55;
+    assert_int_equal(feature_level_confirmed(&candidate, NEW, &b->state, &peers, 60), 0);
+}
+
 static void test_node_that_arrives_first_prevents_raise(void **state)
 {
     struct state_builder *b = *state;
@@ -120,6 +140,7 @@ int main(void)
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_every_node_must_accept),
+        TEST(test_status_must_be_newer_than_the_last_upgrade),
         TEST(test_node_that_arrives_first_prevents_raise),
         TEST(test_old_nodes_are_refused),
         TEST(test_unknown_level_is_not_decoded),
