@@ -67,6 +67,9 @@ class Round:
         self.path = os.path.join(cluster.top, f"history-{self.seed}.jsonl")
         self.history = History(self.path)
         self.stop = threading.Event()
+        # While throughput is measured, clients do the same work before and after the faults: no
+        # scans, whose cost grows with the tables, and no rare, long waits, which add noise.
+        self.measuring = False
         self.pause = options.pause
         self.kind = {
             f"{name}{self.seed}": kind
@@ -162,10 +165,12 @@ class Round:
 
     def baseline_rate(self):
         """Commits per second before any fault, or None if not measured."""
-        time.sleep(WARM_S if self.options.before else 0)
+        self.measuring = self.options.before > 0
+        time.sleep(WARM_S if self.measuring else 0)
         begin = self.sample()
         time.sleep(self.options.before)
         self.before = (begin, self.sample())
+        self.measuring = False
         return throughput.baseline(self.history.acks, begin.at, self.before[1].at)
 
     def sample(self):
@@ -177,6 +182,7 @@ class Round:
         """Waits until throughput is back at the baseline."""
         healed = time.monotonic_ns()
         took, best, machine_busy, half = None, 0, False, None
+        self.measuring = rate is not None
         while rate is not None and took is None:
             now = time.monotonic_ns()
             took, best = throughput.recovery(list(self.history.acks), rate, healed, now)
@@ -188,6 +194,7 @@ class Round:
                 )
                 break
             time.sleep(0.25)
+        self.measuring = False
         self.history.log(
             p="main",
             type="info",

@@ -64,7 +64,8 @@ class Scanner(threading.Thread):
     def run(self):
         while not self.round.stop.is_set():
             try:
-                self.once()
+                if not self.round.measuring:
+                    self.once()
             except wire.NoResponse as error:
                 self.history.count(f"scan error: {error}"[:50])
             time.sleep(0.05 + self.random.random() * 0.3)

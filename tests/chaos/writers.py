@@ -60,6 +60,8 @@ class Writer(threading.Thread):
         kinds, weights = list(self.KINDS), list(self.KINDS.values())
         while not self.round.stop.is_set():
             kind = self.random.choices(kinds, weights)[0]
+            if kind == "stall" and self.round.measuring:
+                continue
             op = self.make(kind)
             try:
                 getattr(self, "do_" + kind)(op)
@@ -67,7 +69,8 @@ class Writer(threading.Thread):
                 self.history.count(f"error: {error}"[:50])
             if op.settled() == "info" and op.kind not in SHARED:
                 self.resolve(op)
-            time.sleep(self.random.random() * self.round.pause)
+            # The longer pause replaces the waits that are left out, so the load stays the same.
+            time.sleep(self.random.random() * self.round.pause * (2 if self.round.measuring else 1))
 
     # ---- requests ----
 
@@ -261,7 +264,7 @@ class Writer(threading.Thread):
 
     def do_commit(self, op):
         if self.load(op, self.table(), two_phase=True) == "success":
-            if self.random.random() < 0.3:
+            if self.random.random() < 0.3 and not self.round.measuring:
                 time.sleep(self.random.random())
             self.settle(op, "commit", self.random.random() < 0.3)
 
