@@ -61,6 +61,9 @@ def load_and_scan(run, dataset):
     )
     loads = [(1, "1 replica", clickhouse), *((3, "3 replicas", p) for p in (clickhouse, *postgres))]
     seconds = run.seconds / 2
+    # The other loads may have pushed these tables out of the page cache.
+    ours.reads(dataset, dataset.rows, len(ours.participants))
+    repeated(run.seconds, lambda: clickhouse.scan(dataset))
     return [
         row(f"load {dataset.name} as CSV, {text}", "rows/s", samples[n], p.name, samples[p.name])
         for n, text, p in loads
