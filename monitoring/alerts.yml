@@ -90,6 +90,14 @@ groups:
           summary: This node has under 1 GiB free, or will run out within four hours.
           runbook: docs/monitoring.md#tidegatediskfilling
 
+      - alert: TidegateStoreNearLimit
+        expr: tidegate_store_map_used_percent > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A file uses over 60% of blocks_map_bytes or meta_map_bytes.
+          runbook: docs/monitoring.md#tidegatestorenearlimit
+
       - alert: TidegateStateNearLimit
         expr: tidegate_state_bytes / tidegate_state_limit_bytes > 0.8
         for: 10m

@@ -129,6 +129,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_store_map_used_percent{cluster="bad"}
+        values: 65+0x60
+      - series: tidegate_store_map_used_percent{cluster="good"}
+        values: 55+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateStoreNearLimit", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_state_bytes{cluster="bad"}
         values: 90+0x60
       - series: tidegate_state_limit_bytes{cluster="bad"}

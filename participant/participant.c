@@ -78,10 +78,11 @@ struct participant {
     struct loop_work closing;
     bool stopping;
     int status;
-    atomic_uint_fast64_t heartbeat_ms;    /* when the last heartbeat was started */
-    atomic_uint_fast64_t reusable_bytes;  /* of the store, at that time */
-    atomic_uint_fast64_t disk_free_bytes; /* as reported then; includes reusable_bytes */
-    txn_id staged_after;                  /* cursor for the next heartbeat's list */
+    atomic_uint_fast64_t heartbeat_ms;     /* when the last heartbeat was started */
+    atomic_uint_fast64_t reusable_bytes;   /* of the store, at that time */
+    atomic_uint_fast64_t map_used_percent; /* likewise */
+    atomic_uint_fast64_t disk_free_bytes;  /* as reported then; includes reusable_bytes */
+    txn_id staged_after;                   /* cursor for the next heartbeat's list */
     tablet_id tablets_after;
 };
 
@@ -158,7 +159,11 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     if (err != 0)
         return err;
     err = store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
-    atomic_store(&p->reusable_bytes, store_reusable_bytes(p->store));
+    struct store_usage usage;
+    if (store_measure(p->store, &usage) == 0) {
+        atomic_store(&p->reusable_bytes, usage.reusable_bytes);
+        atomic_store(&p->map_used_percent, usage.map_used_percent);
+    }
     message->disk_free_bytes += atomic_load(&p->reusable_bytes);
     atomic_store(&p->disk_free_bytes, message->disk_free_bytes);
     if (err == 0)
@@ -427,6 +432,9 @@ static void refresh_compaction_metrics(struct participant *p)
                       "estimated bytes that only expired versions need", stats.reclaimable_bytes);
     metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's files",
                       atomic_load(&p->reusable_bytes));
+    metrics_set_gauge("tidegate_store_map_used_percent",
+                      "share of meta_map_bytes or blocks_map_bytes that the fullest file uses",
+                      atomic_load(&p->map_used_percent));
     metrics_set_gauge("tidegate_disk_free_bytes",
                       "free space on the disk and inside the store's files",
                       atomic_load(&p->disk_free_bytes));

@@ -278,7 +278,7 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
 static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_only,
                      struct tg_errmsg *msg)
 {
-    char reason[192];
+    char reason[256];
     const struct link *first = NULL;
 
     /* Prefer reporting a full disk, which the operator can act on. */
@@ -292,7 +292,8 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
     if (err == TG_NOSPACE)
         snprintf(reason, sizeof reason,
                  "disk full: %s on participant %u; add disk space, drop a table, or delete "
-                 "old versions with tidegate clean",
+                 "old versions with tidegate clean; if its disk has room, raise blocks_map_bytes "
+                 "and meta_map_bytes",
                  tg_strerror(err), first->node);
     else
         snprintf(reason, sizeof reason, "%s",

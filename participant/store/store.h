@@ -60,16 +60,18 @@ int store_identity_save(struct store *store, const struct store_identity *identi
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);
 
-/* Bytes of free pages inside the store's files. Each file reuses only its own. Blocks. */
-uint64_t store_reusable_bytes(struct store *store);
-
-/* Bytes in use in each environment, excluding free pages. */
 struct store_usage {
+    /* In use in each environment, excluding free pages. */
     uint64_t meta_bytes;
     uint64_t blocks_64k_bytes;
     uint64_t blocks_256k_bytes;
+    uint64_t reusable_bytes;   /* free pages inside the files; each reuses only its own */
+    uint64_t map_used_percent; /* of the environment that is closest to its maximum size */
 };
+/* Blocks. After an error, `usage` covers only some of the environments. */
 int store_measure(struct store *store, struct store_usage *usage);
+/* Only reusable_bytes, or 0 after an error. Blocks. */
+uint64_t store_reusable_bytes(struct store *store);
 
 /* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */
 #define RUN_PART_ID_MIN (UINT64_C(1) << 63)

@@ -1,24 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How much space the store uses, and how much it has left. */
+#include <sys/param.h>
 #include <sys/statvfs.h>
 
 #include "participant/store/store_internal.h"
-
-static uint64_t reusable_bytes(struct lmdb_env *env)
-{
-    struct lmdb_pages pages;
-    if (lmdb_env_pages(env, true, &pages) != 0)
-        return 0;
-    return (pages.usable + pages.fresh + pages.spare) * env->page_bytes;
-}
-
-uint64_t store_reusable_bytes(struct store *store)
-{
-    uint64_t bytes = reusable_bytes(&store->meta);
-    for (int i = 0; i < BLOCK_CLASSES; i++)
-        bytes += reusable_bytes(&store->blocks[i]);
-    return bytes;
-}
 
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes)
 {
@@ -30,21 +15,34 @@ int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_
     return 0;
 }
 
-static int used_bytes(struct lmdb_env *env, uint64_t *bytes)
+/* Sets *used_bytes and adds the environment to the totals in `usage`. */
+static int measure(struct lmdb_env *env, uint64_t *used_bytes, struct store_usage *usage)
 {
     struct lmdb_pages pages;
     int err = lmdb_env_pages(env, true, &pages);
-    uint64_t free_pages = pages.usable + pages.fresh + pages.pinned;
-    *bytes = err == 0 ? (pages.last - free_pages) * env->page_bytes : 0;
-    return err;
+    if (err != 0)
+        return err;
+    /* A commit between the two counts may free pages beyond `last`. */
+    uint64_t used = pages.last - MIN(pages.last, pages.usable + pages.fresh + pages.pinned);
+    *used_bytes = used * env->page_bytes;
+    usage->reusable_bytes += (pages.usable + pages.fresh + pages.spare) * env->page_bytes;
+    usage->map_used_percent = MAX(usage->map_used_percent, 100 * used / pages.map);
+    return 0;
 }
 
 int store_measure(struct store *store, struct store_usage *usage)
 {
-    int err = used_bytes(&store->meta, &usage->meta_bytes);
+    *usage = (struct store_usage){0};
+    int err = measure(&store->meta, &usage->meta_bytes, usage);
     if (err == 0)
-        err = used_bytes(&store->blocks[BLOCKS_64K], &usage->blocks_64k_bytes);
+        err = measure(&store->blocks[BLOCKS_64K], &usage->blocks_64k_bytes, usage);
     if (err == 0)
-        err = used_bytes(&store->blocks[BLOCKS_256K], &usage->blocks_256k_bytes);
+        err = measure(&store->blocks[BLOCKS_256K], &usage->blocks_256k_bytes, usage);
     return err;
+}
+
+uint64_t store_reusable_bytes(struct store *store)
+{
+    struct store_usage usage;
+    return store_measure(store, &usage) == 0 ? usage.reusable_bytes : 0;
 }

@@ -6,6 +6,7 @@ space freed by DROP TABLE is reused while the scan is open."""
 import http.client
 import os
 import socket
+from pathlib import Path
 
 import pytest
 
@@ -117,3 +118,29 @@ def test_full_map_with_slow_scan(cluster):
     c.tool("start")
     assert len(c.scan("other")) == KEYS
     assert len(node.tablets()) <= 2
+
+
+def test_full_map_is_reported_and_can_be_raised(cluster):
+    commas = {"column_separator": ","}
+    c = cluster(1, 1, participant=[f"blocks_map_bytes={MAP}"])
+    node = c.participants[0]
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING")
+
+    def used_percent():
+        return node.metric("tidegate_store_map_used_percent")
+
+    assert used_percent() < 5
+    loads = 0
+    while (response := c.load("t", batch(loads, range(KEYS)), commas))["Status"] == "Success":
+        loads += 1
+        assert loads < 100
+    assert_load_failed(response, "raise blocks_map_bytes and meta_map_bytes)")
+    wait_until("the alert's threshold is passed", lambda: 60 < used_percent() <= 100)
+    node.kill()
+    conf = Path(node.conf)
+    conf.write_text(conf.read_text().replace(str(MAP), str(16 * MAP)))
+    node.start()
+    c.load_eventually("t", batch(loads, range(KEYS)), {**commas, "label": "after"})
+    assert len(c.scan("t")) == (loads + 1) * KEYS
+    wait_until("the new limit is reported", lambda: 0 < used_percent() < 20)
