@@ -266,8 +266,8 @@ def plot(curves):
 
 def sizing(curves):
     """Yields (what, figure)."""
-    if "load_size" in curves:
-        cost = curves["load_size"]["points"][-1]["cpu"]["bulk load, µs/MB"]
+    if "participants" in curves:
+        cost = max(point["cpu"]["bulk load, µs/MB"] for point in curves["participants"]["points"])
         yield "Bulk CSV per core, three replicas", f"{number(1e6 / cost)} MB/s"
     if "clients" in curves:
         points = {point["x"]: point for point in curves["clients"]["points"]}
