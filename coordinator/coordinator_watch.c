@@ -22,7 +22,7 @@ static void on_cluster_init(struct consensus_request *request, int err,
                  consensus_state(c->dispatch.consensus)->cluster_uuid);
 }
 
-/* The first leader of a new cluster assigns its UUID. */
+/* The first leader of a new cluster assigns its UUID and feature level. */
 static void form_cluster(struct coordinator *c)
 {
     struct command command = {.type = COMMAND_CLUSTER_INIT};
@@ -30,6 +30,8 @@ static void form_cluster(struct coordinator *c)
     if (c->init_in_flight || consensus_state(c->dispatch.consensus)->cluster_uuid[0] != '\0')
         return;
     uuid_generate(random_system(), command.cluster_init.uuid);
+    if (c->dispatch.feature_level > 1)
+        command.cluster_init.feature_level = c->dispatch.feature_level;
     c->init_in_flight = true;
     c->init.done = on_cluster_init;
     c->init.data = c;

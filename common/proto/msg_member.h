@@ -11,7 +11,7 @@
 enum { UUID_BYTES = 37 };
 
 /* The highest feature level that this build understands. See docs/upgrading.md. */
-enum { FEATURE_LEVEL_MAX = 1 };
+enum { FEATURE_LEVEL_MAX = 2 };
 
 #define MSG_REGISTER_FIELDS(F)                                                                 \
     F(UINT(node_id), requested_id) /* 0 for any id */                                          \

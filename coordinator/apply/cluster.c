@@ -17,6 +17,8 @@ int apply_cluster_init(struct state *state, const struct command_cluster_init *c
         return 0;
     }
     memcpy(state->cluster_uuid, command->uuid, sizeof state->cluster_uuid);
+    if (command->feature_level > state->feature_level)
+        state->feature_level = command->feature_level;
     return 0;
 }
 

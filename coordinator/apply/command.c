@@ -99,8 +99,10 @@ int command_decode(struct cursor *cursor, struct command *command)
     else
         cursor_fail(cursor, TG_UNSUPPORTED);
     /* A level may also change what known commands do, so an older build must stop here. */
-    if (command->type == COMMAND_RAISE_FEATURE_LEVEL &&
-        command->feature_level.level > FEATURE_LEVEL_MAX)
+    if ((command->type == COMMAND_RAISE_FEATURE_LEVEL &&
+         command->feature_level.level > FEATURE_LEVEL_MAX) ||
+        (command->type == COMMAND_CLUSTER_INIT &&
+         command->cluster_init.feature_level > FEATURE_LEVEL_MAX))
         cursor_fail(cursor, TG_UNSUPPORTED);
     if (cursor->err != 0)
         command_close(command);

@@ -32,8 +32,11 @@ enum {
 
 /* ---- Cluster and membership ---- */
 
-/* CLUSTER_INIT sets the cluster's UUID. Only the first one has an effect. */
-#define COMMAND_CLUSTER_INIT_FIELDS(F) F(CHARS(UUID_BYTES), uuid)
+/* CLUSTER_INIT sets the cluster's UUID. Only the first one has an effect. A new cluster has no older
+ * nodes to wait for, so it starts at the feature level of its first leader. */
+#define COMMAND_CLUSTER_INIT_FIELDS(F) \
+    F(CHARS(UUID_BYTES), uuid)         \
+    F(ADDED(UINT(uint32_t)), feature_level) /* 0 for level 1, which lacks this field */
 
 /* SET_LIMITS replicates the leader's options, so that all coordinators enforce the same limits. */
 #define LIMITS_FIELDS(F)                                                                  \

@@ -34,7 +34,7 @@ static void next_propose(struct coordinator *c)
 {
     static struct consensus_request requests[2];
     struct command commands[] = {{.type = COMMAND_NEXT},
-                                 {.type = COMMAND_CLUSTER_INIT, .cluster_init = {"x", true}}};
+                                 {.type = COMMAND_CLUSTER_INIT, .cluster_init = {"x", .next = true}}};
     for (int i = 0; i < 2; i++)
         if (requests[i].done == NULL) {
             requests[i].done = next_done;

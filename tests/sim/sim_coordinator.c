@@ -192,7 +192,8 @@ static void on_leadership(void *data, bool leads)
     coordinator->net->result->leaders++;
     health_reset(&coordinator->health, clock_monotonic_ms(&coordinator->clock.clock));
     if (coordinator->core.state.cluster_uuid[0] == '\0') {
-        struct command command = {.type = COMMAND_CLUSTER_INIT};
+        struct command command = {.type = COMMAND_CLUSTER_INIT,
+                                  .cluster_init.feature_level = FEATURE_LEVEL_MAX};
         struct consensus_request *request = calloc(1, sizeof *request);
         TG_CHECK(request != NULL);
         request->done = on_init_done;

@@ -331,6 +331,7 @@ static void add_coordinator(struct sim_nemesis *nemesis, struct sim_coordinator 
         return;
     sim_coordinator_info((unsigned)list->next_id - 1, &info);
     command.coordinator.id = info.id;
+    command.coordinator.feature_level = FEATURE_LEVEL_MAX;
     command.coordinator.nonce = sim_world_between(world_of(nemesis), 1, UINT64_MAX / 2);
     memcpy(command.coordinator.raft, info.raft, sizeof command.coordinator.raft);
     memcpy(command.coordinator.rpc, info.rpc, sizeof command.coordinator.rpc);

@@ -346,6 +346,7 @@ void sim_participant_fill_register(const struct sim_participant *participant,
     memset(message, 0, sizeof *message);
     message->requested_id = participant->node;
     message->rejoin = participant->rejoins;
+    message->feature_level = FEATURE_LEVEL_MAX;
     message->previous_nonce = identity->nonce;
     message->new_nonce = identity->pending_nonce;
     memcpy(message->cluster_uuid, identity->cluster_uuid, sizeof message->cluster_uuid);

@@ -119,6 +119,18 @@ static void test_old_nodes_are_refused(void **state)
     assert_int_equal(add_coordinator(b, NEW), 0);
 }
 
+static void test_only_a_new_cluster_starts_at_the_level_of_its_leader(void **state)
+{
+    struct state_builder *b = *state;
+    struct command init = {.type = COMMAND_CLUSTER_INIT, .cluster_init = {"uuid", OLD}};
+
+    assert_int_equal(apply(b, init), 0);
+    assert_int_equal(b->state.feature_level, 1);
+    b->state.cluster_uuid[0] = '\0';
+    assert_int_equal(apply(b, init), 0);
+    assert_int_equal(b->state.feature_level, OLD);
+}
+
 static void test_unknown_level_is_not_decoded(void **state)
 {
     (void)state;
@@ -143,6 +155,7 @@ int main(void)
         TEST(test_status_must_be_newer_than_the_last_upgrade),
         TEST(test_node_that_arrives_first_prevents_raise),
         TEST(test_old_nodes_are_refused),
+        TEST(test_only_a_new_cluster_starts_at_the_level_of_its_leader),
         TEST(test_unknown_level_is_not_decoded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
