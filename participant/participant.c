@@ -64,7 +64,7 @@ struct participant {
     struct task_service *tasks;
     struct task_source kafka;
     struct sql_service *sql;
-    struct dml_memory sql_memory;
+    struct memory_budget sql_memory;
     struct thrift_server *thrift; /* NULL if the port is off */
     struct read_pins pins;
     struct rpc_handlers handlers;
@@ -386,6 +386,7 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
     const unsigned threads = (unsigned)p->options->sql_statements_max;
 
     p->sql_memory.limit = p->options->sql_memory_bytes;
+    p->sql_memory.holders = "statements";
     p->sql_memory.advice = "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT;
     p->api.connectors =
         (struct connector_resources){.sql = resources, .plan_ttl_s = p->options->scan_plan_ttl_s};

@@ -2,7 +2,6 @@
 /* Errors, memory accounting and constants. */
 #include "common/dml/context.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -70,15 +69,10 @@ void *dml_calloc(struct dml_context *ctx, size_t count, size_t size)
 
 bool dml_charge(struct dml_context *ctx, size_t *charged, size_t bytes)
 {
-    struct dml_memory *memory = ctx->memory;
-    const uint64_t change = (uint64_t)bytes - *charged; /* wraps around for a decrease */
-
-    if (change != 0 && atomic_fetch_add(&memory->used, change) + change > memory->limit &&
-        bytes > *charged)
-        dml_fail(ctx, TG_TOO_LARGE,
-                 "running statements need more than %" PRIu64 " MiB of memory; %s",
-                 memory->limit >> 20, memory->advice);
-    *charged = bytes;
+    if (!memory_budget_resize(ctx->memory, charged, bytes) && ctx->err == 0) {
+        memory_budget_fail(ctx->memory, bytes - *charged, &ctx->msg);
+        ctx->err = TG_TOO_LARGE;
+    }
     return ctx->err == 0;
 }
 

@@ -8,23 +8,17 @@
 
 #include <stdatomic.h>
 
+#include "common/base/memory_budget.h"
 #include "common/expr/expr.h"
 #include "common/proto/msg_sql.h"
 
 enum { DML_BATCH_ROWS = 8192 /* as in a block, so that reads are not split */ };
 
-/* Bytes of rows, groups and intermediate results, over all statements of a process. */
-struct dml_memory {
-    uint64_t limit;
-    const char *advice; /* ends the error message */
-    atomic_uint_fast64_t used;
-};
-
 /* The caller sets the first four members and zeroes the rest. The pointers are borrowed. */
 struct dml_context {
     const struct sql_session *session;
     struct expr_env env;
-    struct dml_memory *memory;
+    struct memory_budget *memory;
     const atomic_bool *stop; /* optional; cancels the statement */
     struct time_zone zone;
     int err;

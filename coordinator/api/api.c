@@ -38,6 +38,7 @@ int api_open(struct leader_link *link, const struct api_options *options,
     }
     a->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
     a->sql_memory.limit = SQL_MEMORY_BYTES;
+    a->sql_memory.holders = "statements";
     a->sql_memory.advice = "select less";
     a->link = link;
     a->options = *options;

@@ -17,7 +17,7 @@ struct sql_resources {
     struct table_reader_context reader;
     struct load_context *loads;
     struct leader_client *leader;
-    struct dml_memory *memory;
+    struct memory_budget *memory;
     struct guard *guard;
 };
 

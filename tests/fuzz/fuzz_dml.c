@@ -60,7 +60,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct sql_session session = {
         .db = "d", .variable_count = 1, .variables = &(struct sql_variable){"v", "1", true}};
-    struct dml_memory memory = {.limit = 1 << 20, .advice = ""};
+    struct memory_budget memory = {.limit = 1 << 20, .holders = "", .advice = ""};
     struct dml_context ctx = {.session = &session, .memory = &memory};
     struct dml_statement statement;
     struct vector text;

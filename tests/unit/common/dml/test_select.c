@@ -25,7 +25,8 @@ static const char *const CELLS[ROWS][COLUMNS] = {
 static struct vector small[COLUMNS], big;
 static struct sql_variable variables[] = {{"autocommit", "1", true}, {"user()", "root", false}};
 static struct sql_session session = {.db = "d", .variable_count = 2, .variables = variables};
-static struct dml_memory memory = {.limit = 64 << 20, .advice = "advice"};
+static struct memory_budget memory = {
+    .limit = 64 << 20, .holders = "statements", .advice = "advice"};
 static struct buf result, heading;
 static uint32_t table_count;
 
@@ -213,10 +214,10 @@ static void test_memory_is_bounded(void **state)
     (void)state;
     memory.limit = 768 << 10;
     GIVES("select k from big order by k desc limit 100, 2", "[99899],[99898]");
-    fails("select k from big order by k desc", "memory; advice");
-    fails("select count(distinct k) from big", "memory; advice");
-    fails("select count(*) from big group by k", "memory; advice");
-    fails("select repeat('x', 1000) from big", "memory; advice");
+    fails("select k from big order by k desc", "more; advice");
+    fails("select count(distinct k) from big", "more; advice");
+    fails("select count(*) from big group by k", "more; advice");
+    fails("select repeat('x', 1000) from big", "more; advice");
     memory.limit = 64 << 20;
 }
 

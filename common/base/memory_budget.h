@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Limits on the memory that requests hold. Memory is charged before it is allocated, so that a request
+ * is refused instead of the kernel killing the process.
+ *
+ * Budgets form a tree with one root per node. A charge counts toward a budget and all its ancestors, and
+ * must fit each of them, so the limits of children may add up to more than their parent's.
+ *
+ * All sizes are bytes. Every function is thread-safe, none blocks, and a NULL budget has no limit. */
+#ifndef TG_COMMON_BASE_MEMORY_BUDGET_H
+#define TG_COMMON_BASE_MEMORY_BUDGET_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/base/err.h"
+
+/* The owner sets the first four members before the first charge, and zeroes the rest. */
+struct memory_budget {
+    struct memory_budget *parent; /* borrowed; NULL for the root */
+    uint64_t limit;
+    const char *holders; /* for messages, in the plural: "loads" */
+    const char *advice;  /* ends them: "retry later or raise loads_memory_bytes" */
+    atomic_uint_fast64_t used;
+};
+
+/* Returns false, and charges nothing, if the bytes do not fit. */
+bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes);
+/* Charges even beyond the limits. For memory that is bounded otherwise and cannot be refused. */
+void memory_budget_force(struct memory_budget *budget, uint64_t bytes);
+void memory_budget_release(struct memory_budget *budget, uint64_t bytes);
+/* Changes one object's charge, *held, to `bytes`. Returns false, and changes nothing, if the increase does
+ * not fit. The owner must finally change it to 0. */
+bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t bytes);
+
+/* The largest charge that would fit now. */
+uint64_t memory_budget_available(const struct memory_budget *budget);
+/* Explains why `bytes` were refused, naming the budget or ancestor with the least room. `budget` is not
+ * NULL. Returns TG_NOMEM. */
+int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg);
+
+/* The default limit of a node's root: half of the lower of physical memory and the limit of the process's
+ * control group. The rest is for the page cache, thread stacks and the allocator's overhead. */
+uint64_t memory_budget_default(void);
+
+/* Reads a file into `text`, NUL-terminated and truncated to `size`. Returns false if it cannot. */
+typedef bool memory_read_file(void *data, const char *path, char *text, size_t size);
+/* The lowest memory limit of the process's control group and its ancestors, version 2 or 1, or UINT64_MAX
+ * if there is none. See cgroups(7). Does no I/O of its own. */
+uint64_t memory_cgroup_limit(memory_read_file *read_file, void *data);
+
+#endif
