@@ -2,11 +2,12 @@
 /* Interprets record layouts. Recursion depth depends on the layouts, never on the input. */
 #include "common/codec/record.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/err.h"
+#include "common/base/log.h"
 #include "common/codec/msgpack.h"
 
 static uint64_t load_uint(const void *value, size_t size)
@@ -208,7 +209,31 @@ uint32_t record_level(record_type *type, const void *record)
     return level;
 }
 
+void record_print_scalars(record_type *type, const void *record, struct buf *out)
+{
+    const struct record_layout *layout = type();
+    for (uint32_t i = 0; i < layout->field_count; i++) {
+        const struct record_field *field = &layout->fields[i];
+        const char *value = (const char *)record + field->offset;
+        if (field->shape != RECORD_SINGLE || is_zero(field, record))
+            continue;
+        if (field->kind == RECORD_INLINE)
+            record_print_scalars(field->nested, value, out);
+        else if (field->kind == RECORD_CHARS)
+            buf_printf(out, " %s=%s", field->name, log_quote(value));
+        else if (field->kind == RECORD_UINT || field->kind == RECORD_BOOL)
+            buf_printf(out, " %s=%" PRIu64, field->name, load_uint(value, field->size));
+    }
+}
+
 /* ---- Decoding ---- */
+
+struct reader {
+    struct cursor *cursor;
+    bool lenient;  /* a violated limit does not fail the cursor */
+    bool violated; /* the record is then incomplete, and no hook may see it */
+    struct tg_errmsg *msg;
+};
 
 /* Fails the cursor unless the condition holds. Returns whether decoding may continue. */
 static bool require(struct cursor *cursor, bool condition)
@@ -218,20 +243,66 @@ static bool require(struct cursor *cursor, bool condition)
     return cursor->err == 0;
 }
 
-static void read_record(const struct record_layout *layout, bool spliced, bool skip_unknown,
-                        struct cursor *cursor, char *record);
+/* Records a violated limit. Returns where to describe it, which is NULL except for the first. */
+static struct tg_errmsg *violate(struct reader *reader)
+{
+    bool first = !reader->violated;
+    reader->violated = true;
+    require(reader->cursor, reader->lenient);
+    return first ? reader->msg : NULL;
+}
 
-static void read_value(const struct record_field *field, bool skip_unknown, struct cursor *cursor,
+static bool within(struct reader *reader, const char *what, const struct record_field *field,
+                   uint64_t value, uint64_t min, uint64_t max)
+{
+    if (value >= min && value <= max)
+        return reader->cursor->err == 0;
+    tg_fail(violate(reader), TG_INVALID, "%s %s is %" PRIu64 ", not in %" PRIu64 "..%" PRIu64, what,
+            field->name, value, min, max);
+    return false;
+}
+
+static bool fits(struct reader *reader, const struct record_field *field, size_t len, uint64_t max)
+{
+    return within(reader, "the length of", field, len, 0, max);
+}
+
+static void read_record(const struct record_layout *layout, const char *name, bool spliced,
+                        bool skip_unknown, struct reader *reader, char *record);
+
+/* Reads a CHARS or TEXT value. */
+static void read_string(const struct record_field *field, struct reader *reader, void *value)
+{
+    struct cursor *cursor = reader->cursor;
+    bool owned = field->kind == RECORD_TEXT;
+    if (owned && mp_read_nil(cursor))
+        return;
+    struct slice text = mp_read_str(cursor, SIZE_MAX);
+    if (!require(cursor, text.len == 0 || memchr(text.data, 0, text.len) == NULL) ||
+        !fits(reader, field, text.len, owned ? field->max : field->size - 1))
+        return;
+    char *copy = value;
+    if (owned && (copy = *(char **)value = malloc(text.len + 1)) == NULL) {
+        cursor_fail(cursor, TG_NOMEM);
+        return;
+    }
+    if (text.len > 0)
+        memcpy(copy, text.data, text.len);
+    copy[text.len] = '\0';
+}
+
+static void read_value(const struct record_field *field, bool skip_unknown, struct reader *reader,
                        void *value)
 {
+    struct cursor *cursor = reader->cursor;
     switch (field->kind) {
     case RECORD_BOOL:
         *(bool *)value = mp_read_bool(cursor);
         break;
     case RECORD_UINT: {
-        uint64_t number = mp_read_uint_max(cursor, field->max);
-        store_uint(value, field->size, number);
-        require(cursor, number >= field->min);
+        uint64_t number = mp_read_uint(cursor);
+        if (within(reader, "the value of", field, number, field->min, field->max))
+            store_uint(value, field->size, number);
         break;
     }
     case RECORD_INT: {
@@ -241,10 +312,8 @@ static void read_value(const struct record_field *field, bool skip_unknown, stru
         break;
     }
     case RECORD_CHARS:
-        mp_read_cstr(cursor, value, field->size);
-        break;
     case RECORD_TEXT:
-        *(char **)value = mp_read_text(cursor, field->max);
+        read_string(field, reader, value);
         break;
     case RECORD_RAW: {
         struct slice bytes = mp_read_bin(cursor, field->size);
@@ -253,32 +322,37 @@ static void read_value(const struct record_field *field, bool skip_unknown, stru
         break;
     }
     case RECORD_BUF: {
-        struct slice bytes = mp_read_bin(cursor, field->max);
-        buf_append(value, bytes.data, bytes.len);
+        struct slice bytes = mp_read_bin(cursor, SIZE_MAX);
+        if (fits(reader, field, bytes.len, field->max))
+            buf_append(value, bytes.data, bytes.len);
         cursor_fail(cursor, ((struct buf *)value)->err);
         break;
     }
     case RECORD_NESTED:
     case RECORD_INLINE:
-        read_record(field->nested(), field->kind == RECORD_INLINE, skip_unknown, cursor, value);
+        read_record(field->nested(), field->name, field->kind == RECORD_INLINE, skip_unknown,
+                    reader, value);
         break;
     case RECORD_CUSTOM:
     case RECORD_COMPUTED:
-        field->hooks->decode(cursor, value);
+        if (reader->violated)
+            mp_skip(cursor);
+        else
+            field->hooks->decode(cursor, value);
         break;
     }
 }
 
 /* Gives the field `count` zeroed values. Returns false if there are none to fill. */
-static bool make_values(const struct record_field *field, struct cursor *cursor, char *record,
+static bool make_values(const struct record_field *field, struct reader *reader, char *record,
                         size_t count)
 {
-    if (!require(cursor, count <= field->count_max) || count == 0)
+    if (!fits(reader, field, count, field->count_max) || count == 0)
         return false;
     if (is_allocated(field)) {
         void *values = calloc(count, field->size);
         if (values == NULL) {
-            cursor_fail(cursor, TG_NOMEM);
+            cursor_fail(reader->cursor, TG_NOMEM);
             return false;
         }
         memcpy(record + field->offset, &values, sizeof values);
@@ -288,12 +362,19 @@ static bool make_values(const struct record_field *field, struct cursor *cursor,
     return true;
 }
 
-static void read_field(const struct record_field *field, bool skip_unknown, struct cursor *cursor,
+static void skip_elements(struct cursor *cursor, uint32_t count)
+{
+    for (uint32_t i = 0; i < count && cursor->err == 0; i++)
+        mp_skip(cursor);
+}
+
+static void read_field(const struct record_field *field, bool skip_unknown, struct reader *reader,
                        char *record)
 {
+    struct cursor *cursor = reader->cursor;
     if (field->shape == RECORD_BIN) {
-        struct slice bytes = mp_read_bin(cursor, field->count_max);
-        if (make_values(field, cursor, record, bytes.len))
+        struct slice bytes = mp_read_bin(cursor, SIZE_MAX);
+        if (make_values(field, reader, record, bytes.len))
             memcpy(values_of(field, record), bytes.data, bytes.len);
         return;
     }
@@ -303,12 +384,14 @@ static void read_field(const struct record_field *field, bool skip_unknown, stru
         uint32_t width = value_width(field);
         TG_CHECK(width > 0);
         count = elements / width;
-        if (!require(cursor, elements % width == 0) || !make_values(field, cursor, record, count))
+        if (!require(cursor, elements % width == 0) || !make_values(field, reader, record, count)) {
+            skip_elements(cursor, elements);
             return;
+        }
     }
     char *values = values_of(field, record);
     for (uint32_t i = 0; i < count && cursor->err == 0; i++)
-        read_value(field, skip_unknown, cursor, values + i * field->size);
+        read_value(field, skip_unknown, reader, values + i * field->size);
 }
 
 /* Reads the array header and version. Returns the number of elements that follow. */
@@ -322,9 +405,10 @@ static uint32_t read_header(const struct record_layout *layout, struct cursor *c
     return elements - 1;
 }
 
-static void read_record(const struct record_layout *layout, bool spliced, bool skip_unknown,
-                        struct cursor *cursor, char *record)
+static void read_record(const struct record_layout *layout, const char *name, bool spliced,
+                        bool skip_unknown, struct reader *reader, char *record)
 {
+    struct cursor *cursor = reader->cursor;
     bool framed = !spliced && !layout->bare;
     uint32_t left = framed ? read_header(layout, cursor) : 0;
     skip_unknown = skip_unknown && layout->skip_unknown;
@@ -338,19 +422,51 @@ static void read_record(const struct record_layout *layout, bool spliced, bool s
                 return;
             left -= width;
         }
-        read_field(field, skip_unknown, cursor, record);
+        read_field(field, skip_unknown, reader, record);
     }
-    for (uint32_t i = 0; i < left && cursor->err == 0; i++)
-        mp_skip(cursor);
+    skip_elements(cursor, left);
     if (left > 0 && !skip_unknown)
         cursor_fail(cursor, TG_UNSUPPORTED);
-    if (cursor->err == 0 && layout->validate != NULL)
-        require(cursor, layout->validate(record));
+    if (cursor->err == 0 && !reader->violated && layout->validate != NULL &&
+        !layout->validate(record))
+        tg_fail(violate(reader), TG_INVALID, "the fields of %s contradict each other", name);
 }
 
 void record_read(record_type *type, struct cursor *cursor, void *record)
 {
-    read_record(type(), false, true, cursor, record);
+    read_record(type(), "the record", false, true, &(struct reader){.cursor = cursor}, record);
+}
+
+int record_read_lenient(record_type *type, struct cursor *cursor, void *record,
+                        struct tg_errmsg *msg)
+{
+    struct reader reader = {.cursor = cursor, .lenient = true, .msg = msg};
+    read_record(type(), "the record", false, true, &reader, record);
+    if (cursor->err != 0)
+        return tg_fail(msg, cursor->err, "%s", tg_strerror(cursor->err));
+    return reader.violated ? TG_INVALID : 0;
+}
+
+int record_encode_checked(record_type *type, const void *record, struct buf *out)
+{
+    size_t start = out->len;
+    record_encode(type, record, out);
+    if (out->err != 0)
+        return out->err;
+    void *again = calloc(1, type()->size);
+    if (again == NULL)
+        return out->err = TG_NOMEM;
+    struct cursor cursor;
+    struct tg_errmsg msg;
+    cursor_init(&cursor, out->data + start, out->len - start);
+    int err = record_read_lenient(type, &cursor, again, &msg);
+    record_close(type, again);
+    free(again);
+    if (err == 0 || err == TG_NOMEM)
+        return out->err = err;
+    log_error("codec", "refused to store a record that does not decode reason=%s",
+              log_quote(msg.text));
+    return out->err = TG_INVALID;
 }
 
 int record_decode(record_type *type, struct slice bytes, void *record)

@@ -48,6 +48,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/base/err.h"
 
 /* A record type is a function, <tag>_record, that returns its layout. (A function body gives the
  * field macros a scope in which to name the struct.) */
@@ -55,6 +56,10 @@ typedef const struct record_layout *record_type(void);
 
 /* Appends the record to out. Errors are sticky in out->err. */
 void record_encode(record_type *type, const void *record, struct buf *out);
+
+/* The same for a record that will be stored. It is decoded again, so that nothing is written that a
+ * reader would refuse; the reason is then logged, and the error is TG_INVALID. Returns out->err. */
+int record_encode_checked(record_type *type, const void *record, struct buf *out);
 
 /* Decodes exactly `bytes` into uninitialized memory. Returns 0, TG_CORRUPT, TG_UNSUPPORTED or
  * TG_NOMEM; on error the record is zeroed and owns nothing. A list is allocated only after its count
@@ -64,6 +69,16 @@ int record_decode(record_type *type, struct slice bytes, void *record);
 /* Decodes the next record of a stream. Listed members must be zero beforehand; others are left
  * alone. Errors are sticky in the cursor, and the caller frees the record even after one. */
 void record_read(record_type *type, struct cursor *cursor, void *record);
+
+/* Like record_read, but tells two kinds of failure apart. If every element has the right type and
+ * only a range, a length, a count or a validate hook is violated, it returns TG_INVALID, names the
+ * first violation in msg (may be NULL), and leaves the cursor intact after the record. Otherwise it
+ * returns the cursor's error. */
+int record_read_lenient(record_type *type, struct cursor *cursor, void *record,
+                        struct tg_errmsg *msg);
+
+/* Appends " name=value" for the nonzero numbers, flags and CHARS of the record and its INLINE parts. */
+void record_print_scalars(record_type *type, const void *record, struct buf *out);
 
 /* The feature level that a reader needs: the highest of any nonzero SINCE field, or 0. */
 uint32_t record_level(record_type *type, const void *record);
@@ -126,6 +141,7 @@ enum record_kind {
 enum record_shape { RECORD_SINGLE, RECORD_LIST, RECORD_ARRAY, RECORD_BIN };
 
 struct record_field {
+    const char *name;
     size_t offset;
     bool added;
     uint32_t level;
@@ -173,9 +189,9 @@ struct record_field {
 #define RECORD_MEMBER(type, name)     RECORD_EXPAND(RECORD_MEMBER_, name, RECORD_F_##type)
 #define RECORD_DESCRIPTOR(type, name) RECORD_EXPAND(RECORD_DESCRIPTOR_, name, RECORD_F_##type)
 #define RECORD_MEMBER_(name, extra, T, dims, ...) extra T name dims;
-#define RECORD_DESCRIPTOR_(name, extra, T, dims, ...)                                       \
-    {.offset = _Generic(&((record_self *)0)->name, T (*) dims: offsetof(record_self, name)), \
-     __VA_ARGS__},
+#define RECORD_DESCRIPTOR_(member, extra, T, dims, ...)                                          \
+    {.offset = _Generic(&((record_self *)0)->member, T (*) dims: offsetof(record_self, member)), \
+     .name = #member, __VA_ARGS__},
 /* clang-format on */
 
 #endif

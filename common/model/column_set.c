@@ -27,7 +27,7 @@ static RECORD_DEFINE_AS(set_record, struct schema, SET_FIELDS, );
 
 void column_set_encode(const struct schema *set, struct buf *out)
 {
-    record_encode(set_record, set, out);
+    record_encode_checked(set_record, set, out);
 }
 
 int column_set_add(struct schema *set, const struct schema_column *column,

@@ -196,6 +196,15 @@ static enum type_parse_result parse_default(const struct schema_column *column)
     return result;
 }
 
+int schema_check_default_now(const struct schema_column *column, struct tg_errmsg *msg)
+{
+    if (column->type.kind != TYPE_DATETIME && column->type.kind != TYPE_DATE)
+        return tg_fail(msg, TG_INVALID,
+                       "column '%s': the current time can only be the default of DATE and DATETIME",
+                       column->name);
+    return 0;
+}
+
 static int check_default(const struct schema *schema, const struct schema_column *column,
                          struct tg_errmsg *msg)
 {
@@ -208,12 +217,7 @@ static int check_default(const struct schema *schema, const struct schema_column
                            column->name);
         return 0;
     case DEFAULT_NOW:
-        if (column->type.kind != TYPE_DATETIME && column->type.kind != TYPE_DATE)
-            return tg_fail(msg, TG_INVALID,
-                           "column '%s': the current time can only be the default of DATE and "
-                           "DATETIME",
-                           column->name);
-        return 0;
+        return schema_check_default_now(column, msg);
     case DEFAULT_AUTO_INCREMENT:
         if (column->type.kind != TYPE_BIGINT || column->nullable)
             return tg_fail(msg, TG_INVALID, "column '%s': AUTO_INCREMENT requires BIGINT NOT NULL",

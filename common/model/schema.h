@@ -112,6 +112,8 @@ int schema_check_name(const char *name, struct tg_errmsg *msg);
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
 /* Checks a column's type, including its tree. Returns 0 or TG_INVALID. */
 int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg);
+/* Checks that the column's type can have DEFAULT_NOW. Returns 0 or TG_INVALID. */
+int schema_check_default_now(const struct schema_column *column, struct tg_errmsg *msg);
 /* Whether the initial value has the size of the column's type. */
 bool schema_initial_fits(const struct schema_column *column);
 /* Appends a column's complete type as SQL. */

@@ -65,11 +65,43 @@ static void skip_batch(struct apply_result *results, uint32_t results_max, uint3
     }
 }
 
-static const char *decode_error(int err)
+static int fail_decode(int err, struct tg_errmsg *msg)
 {
-    return err == TG_UNSUPPORTED ? "it was written by an incompatible version; run the same "
-                                   "version as the other coordinators"
-                                 : tg_strerror(err);
+    if (err == TG_UNSUPPORTED)
+        return tg_fail(msg, err,
+                       "it was written by an incompatible version; run the same version as the "
+                       "other coordinators");
+    return err == TG_INVALID ? TG_CORRUPT : tg_fail(msg, err, "%s", tg_strerror(err));
+}
+
+/* Version 0.1.0 logged commands without decoding them, and exits at one that violates a limit. It
+ * reports and stores nothing of that batch first, so no coordinator has acted on it, and all can
+ * refuse the command now. From level 2 on every leader checks what it logs. A violation then means
+ * that this copy or this build differs from the leader's, and continuing would diverge. */
+static bool may_be_unchecked(const struct state *state)
+{
+    return state->feature_level < 2;
+}
+
+static int apply_next(struct state *state, struct cursor *cursor, struct command *command,
+                      struct apply_result *result, struct tg_errmsg *msg)
+{
+    struct tg_errmsg reason;
+    int err = command_read(cursor, command, &reason);
+
+    if (err == 0) {
+        state_apply(state, command, result);
+    } else if (err == TG_INVALID && may_be_unchecked(state)) {
+        log_warn("consensus", "refused invalid command in the log type=%s user=%s reason=%s",
+                 command_type_name(command->type), log_quote(command->user),
+                 log_quote(reason.text));
+        *result = (struct apply_result){.err = err, .msg = reason};
+        err = 0;
+    } else {
+        err = fail_decode(tg_fail(msg, err, "%s", reason.text), msg);
+    }
+    command_close(command);
+    return err;
 }
 
 int batch_apply(struct state *state, struct slice bytes, struct apply_result *results,
@@ -81,8 +113,8 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
     *count = 0;
     int err = batch_decode_header(&cursor, &header);
     if (err != 0)
-        return tg_fail(msg, err, "could not decode a batch of %zu bytes: %s", bytes.len,
-                       decode_error(err));
+        return tg_wrap(msg, fail_decode(err, msg), "could not decode a batch of %zu bytes",
+                       bytes.len);
     *count = header.count;
     if (header.timestamp_us == BATCH_TIMESTAMP_NEXT)
         header.timestamp_us = state->timestamp_us + 1;
@@ -94,13 +126,10 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
     for (uint32_t i = 0; i < header.count; i++) {
         struct apply_result *result = i < results_max ? &results[i] : &discarded;
         struct command command;
-        err = command_decode(&cursor, &command);
+        err = apply_next(state, &cursor, &command, result, msg);
         if (err != 0)
-            return tg_fail(msg, err, "could not decode command %u of %u (type %u, %s): %s", i + 1,
-                           header.count, command.type, command_type_name(command.type),
-                           decode_error(err));
-        state_apply(state, &command, result);
-        command_close(&command);
+            return tg_wrap(msg, err, "could not decode command %u of %u (type %u, %s)", i + 1,
+                           header.count, command.type, command_type_name(command.type));
     }
     if (batch_decode_end(&cursor) != 0)
         return tg_fail(msg, TG_CORRUPT, "unexpected data after the last command of a batch");

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "common/codec/msgpack.h"
 
 /* RPC messages have a separate layout in the log, so that an RPC can change without changing the
@@ -88,14 +89,17 @@ void command_encode(const struct command *command, struct buf *out)
     record_encode(info_of(command)->record, (const char *)command + BODY_OFFSET, out);
 }
 
-int command_decode(struct cursor *cursor, struct command *command)
+int command_read(struct cursor *cursor, struct command *command, struct tg_errmsg *msg)
 {
+    int err = 0;
+
     memset(command, 0, sizeof *command);
     if (mp_read_nil(cursor))
         mp_read_cstr(cursor, command->user, sizeof command->user);
     command->type = (enum command_type)mp_read_uint_max(cursor, UINT16_MAX);
     if (is_known(command->type))
-        record_read(info_of(command)->record, cursor, (char *)command + BODY_OFFSET);
+        err = record_read_lenient(info_of(command)->record, cursor, (char *)command + BODY_OFFSET,
+                                  msg);
     else
         cursor_fail(cursor, TG_UNSUPPORTED);
     /* A level may also change what known commands do, so an older build must stop here. */
@@ -104,9 +108,40 @@ int command_decode(struct cursor *cursor, struct command *command)
         (command->type == COMMAND_CLUSTER_INIT &&
          command->cluster_init.feature_level > FEATURE_LEVEL_MAX))
         cursor_fail(cursor, TG_UNSUPPORTED);
-    if (cursor->err != 0)
+    return cursor->err != 0 ? tg_fail(msg, cursor->err, "%s", tg_strerror(cursor->err)) : err;
+}
+
+int command_decode(struct cursor *cursor, struct command *command)
+{
+    if (command_read(cursor, command, NULL) != 0) {
+        cursor_fail(cursor, TG_CORRUPT);
         command_close(command);
+    }
     return cursor->err;
+}
+
+int command_check(struct slice encoded, struct tg_errmsg *msg)
+{
+    struct cursor cursor;
+    struct command command;
+
+    cursor_init(&cursor, encoded.data, encoded.len);
+    int err = command_read(&cursor, &command, msg);
+    command_close(&command);
+    TG_CHECK(err != 0 || cursor_left(&cursor) == 0);
+    if (err == 0 || err == TG_NOMEM)
+        return err;
+    return tg_wrap(msg, TG_INVALID, "nothing was changed, because the log cannot store this %s",
+                   command_type_name(command.type));
+}
+
+void command_print(const struct command *command, struct buf *out)
+{
+    buf_append_str(out, command_type_name(command->type));
+    if (command->user[0] != '\0')
+        buf_printf(out, " by=%s", log_quote(command->user));
+    if (is_known(command->type))
+        record_print_scalars(info_of(command)->record, (const char *)command + BODY_OFFSET, out);
 }
 
 void command_close(struct command *command)

@@ -526,6 +526,15 @@ void command_encode(const struct command *command, struct buf *out);
 /* Decodes the next command. Returns 0, TG_CORRUPT, TG_NOMEM or TG_UNSUPPORTED (unknown type,
  * field or feature level). After an error the command owns nothing; its type is kept for the error message. */
 int command_decode(struct cursor *cursor, struct command *command);
+/* Like command_decode, but returns TG_INVALID and leaves the cursor after the command if that is well
+ * formed and only violates a limit (see record_read_lenient). The caller always closes the command. */
+int command_read(struct cursor *cursor, struct command *command, struct tg_errmsg *msg);
+/* Whether every coordinator can decode the output of command_encode. Returns 0, TG_NOMEM, or
+ * TG_INVALID with a message for the client. */
+int command_check(struct slice encoded, struct tg_errmsg *msg);
+/* Appends one line for an operator: the type, the user, and the top-level names and numbers. Those
+ * include no password or credential. */
+void command_print(const struct command *command, struct buf *out);
 /* Frees what the command owns. Accepts a zeroed command. */
 void command_close(struct command *command);
 

@@ -17,7 +17,8 @@
 /* A proposal or barrier. Owned by the caller; must stay valid until done is called. */
 struct consensus_request {
     /* Called once, never from within the call that submitted the request. err is:
-     * - 0: applied locally; result holds the command's outcome.
+     * - 0: result holds the command's outcome. It was applied locally, or else refused with
+     * TG_INVALID before it reached the log, because it does not decode.
      * - TG_UNKNOWN_OUTCOME: leadership was lost; the next leader may or may not commit it.
      * - Anything else: definitely not in the log. TG_NOT_LEADER, TG_BUSY (queue full),
      * TG_NOSPACE (log disk below its reserve), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
@@ -27,6 +28,7 @@ struct consensus_request {
     uint32_t encoded_bytes;
     uint32_t timestamps; /* that the command may consume */
     int err;
+    struct apply_result *refusal;
     bool changes_past_reads;
     uint64_t min_timestamp_us;
     uint64_t due_us;

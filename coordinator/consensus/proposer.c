@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/log.h"
 #include "coordinator/apply/batch.h"
 
 enum {
@@ -41,7 +42,20 @@ static struct consensus_request *request_list_take(struct request_list *list)
 static void proposer_finish(struct proposer *proposer, struct consensus_request *request, int err)
 {
     request->err = err;
+    request->refusal = NULL;
     request_list_add(&proposer->finished, request);
+}
+
+/* Finishes a command as if state_apply had refused it, so that its client gets the message. */
+static void proposer_refuse(struct proposer *proposer, struct consensus_request *request,
+                            const struct tg_errmsg *msg)
+{
+    struct apply_result *refusal = malloc(sizeof *refusal);
+    log_warn("consensus", "refused command reason=%s", log_quote(msg->text));
+    proposer_finish(proposer, request, refusal != NULL ? 0 : TG_NOMEM);
+    if (refusal != NULL)
+        *refusal = (struct apply_result){.err = TG_INVALID, .msg = *msg};
+    request->refusal = refusal;
 }
 
 void proposer_init(struct proposer *proposer, uint32_t window)
@@ -120,6 +134,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         return;
     }
     struct buf *bytes = &proposer->waiting_bytes;
+    struct tg_errmsg msg;
     size_t before = bytes->len;
     command_encode(command, bytes);
     size_t size = bytes->len - before;
@@ -127,10 +142,15 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         err = TG_NOMEM;
     else if (size > proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES)
         err = TG_TOO_LARGE;
+    else
+        err = command_check(slice_of(bytes->data + before, size), &msg);
     if (err != 0) {
         bytes->len = before;
         bytes->err = 0;
-        proposer_finish(proposer, request, err);
+        if (err == TG_INVALID)
+            proposer_refuse(proposer, request, &msg);
+        else
+            proposer_finish(proposer, request, err);
         return;
     }
     request->encoded_bytes = (uint32_t)size;
@@ -387,7 +407,9 @@ bool proposer_deliver(struct proposer *proposer)
     proposer->finished = (struct request_list){0};
     struct consensus_request *request;
     while ((request = request_list_take(&finished)) != NULL) {
-        proposer_complete(proposer, request, request->err, NULL);
+        struct apply_result *refusal = request->refusal; /* done may free the request */
+        proposer_complete(proposer, request, request->err, refusal);
+        free(refusal);
         any = true;
     }
     return any;

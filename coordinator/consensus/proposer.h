@@ -94,7 +94,8 @@ void proposer_step_down(struct proposer *proposer);
 void proposer_set_disk(struct proposer *proposer, enum proposer_disk disk);
 
 /* Encodes and queues a command. Rejections are reported through done: TG_NOT_LEADER, TG_BUSY,
- * TG_NOSPACE, TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
+ * TG_NOSPACE, TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. The encoding is decoded again, because an entry
+ * that fails to decode stops every coordinator; such a command gets a result with TG_INVALID. */
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request);
 /* Queues a barrier; see consensus_ops.barrier. It fails with TG_FUTURE if min_timestamp_us is more than

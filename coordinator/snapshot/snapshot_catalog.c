@@ -363,10 +363,11 @@ static int compare_tablets(const struct tablet *a, const struct tablet *b)
 void catalog_decode(struct cursor *cursor, struct catalog *catalog)
 {
     mp_expect_array(cursor, 2);
-    uint32_t databases = mp_read_array(cursor, DATABASES_MAX + 1); /* the archive is exempt */
+    /* Their limits are left to apply, which exempts the archive and its dropped predecessors. */
+    uint32_t databases = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < databases; i++)
         decode_database(cursor, catalog);
-    uint32_t tables = mp_read_array(cursor, TABLES_MAX + 1);
+    uint32_t tables = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < tables; i++)
         decode_table(cursor, catalog);
     HASH_SRT(hh, catalog->tablets, compare_tablets); /* the order in which they were created */

@@ -68,6 +68,9 @@ static int parse_default(struct sql_lexer *lexer, struct schema_column *column)
         !sql_lexer_take(lexer, "NOW"))
         return parse_constant(lexer, column);
     column->default_kind = DEFAULT_NOW;
+    struct tg_errmsg reason;
+    if (schema_check_default_now(column, &reason) != 0)
+        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (!sql_lexer_take(lexer, "("))
         return lexer->err;
     if (!sql_lexer_is(lexer, ")"))

@@ -36,9 +36,10 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
     writer->digest = digest_stream_open();
     if (schema->id > 1)
         column_set_encode(schema, &writer->meta.columns);
-    return writer->digest != NULL && writer->meta.columns.err == 0
-               ? list_rules(schema, &writer->meta.rules)
-               : TG_NOMEM;
+    if (writer->digest == NULL)
+        return TG_NOMEM;
+    return writer->meta.columns.err != 0 ? writer->meta.columns.err
+                                         : list_rules(schema, &writer->meta.rules);
 }
 
 void rowset_writer_close(struct rowset_writer *writer)

@@ -316,7 +316,9 @@ int changelog_store_apply(struct store *store, struct changelog_change *change)
                       .kept_count = change->kept.len / sizeof(struct pack_entry)};
     size_t bytes = change->manifest.len + RECORD_BYTES;
 
-    if (change->kept.err != 0 || change->packs.err != 0 || change->manifest.err != 0)
+    if (change->manifest.err != 0)
+        return change->manifest.err;
+    if (change->kept.err != 0 || change->packs.err != 0)
         return TG_NOMEM;
     for (size_t i = 0; i < change->packs.len / sizeof *packs; i++)
         bytes += packs[i].bytes.len;

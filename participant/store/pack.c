@@ -39,11 +39,12 @@ int pack_encode(const struct pack *pack, struct buf *out)
     struct buf raw = BUF_INIT;
     ZSTD_CCtx *context = ZSTD_createCCtx();
 
-    record_encode(pack_record, pack, &raw);
+    record_encode_checked(pack_record, pack, &raw);
     size_t len = ZSTD_compressBound(raw.len);
-    int err = context == NULL || raw.err != 0 ? TG_NOMEM
-              : len > PACK_BYTES_MAX          ? TG_LIMIT
-                                              : buf_reserve(out, len);
+    int err = context == NULL        ? TG_NOMEM
+              : raw.err != 0         ? raw.err
+              : len > PACK_BYTES_MAX ? TG_LIMIT
+                                     : buf_reserve(out, len);
     if (err == 0) {
         ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
         ZSTD_CCtx_setParameter(context, ZSTD_c_checksumFlag, 1);

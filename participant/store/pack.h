@@ -40,7 +40,7 @@ RECORD_DECLARE(pack_entry, PACK_ENTRY_FIELDS);
     F(LIST(RECORD(pack_entry), count, PACK_ENTRIES_MAX), entries)
 RECORD_DECLARE(pack, PACK_FIELDS);
 
-/* Appends the frame. Returns 0, TG_NOMEM or TG_LIMIT. */
+/* Appends the frame. Returns 0, TG_NOMEM, TG_LIMIT, or TG_INVALID if it would not decode. */
 int pack_encode(const struct pack *pack, struct buf *out);
 /* Returns 0, TG_CORRUPT or TG_NOMEM. On error the pack is empty. */
 int pack_decode(struct slice bytes, struct pack *pack);

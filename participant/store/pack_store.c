@@ -35,7 +35,7 @@ void checkpoint_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
     struct buf record = BUF_INIT;
 
     store_key_tablet(&key, tablet);
-    record_encode(checkpoint_record, checkpoint, &record);
+    record_encode_checked(checkpoint_record, checkpoint, &record);
     struct buf value = {.err = record.err};
     record_value_encode(store_key_slice(&key), slice_of(record.data, record.len), &value);
     lmdb_txn_put_buf(txn, store->db_checkpoint, store_key_slice(&key), &value);

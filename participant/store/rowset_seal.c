@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/codec/record.h"
 #include "participant/store/rowset_open.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
@@ -196,7 +197,7 @@ static int make_record(const struct rowset_meta *meta, bool is_inline, struct sl
 {
     TG_CHECK(!is_inline || content.len <= ROWSET_INLINE_BYTES_MAX);
     struct buf encoded = BUF_INIT;
-    rowset_meta_encode(meta, &encoded);
+    record_encode_checked(rowset_meta_record, meta, &encoded);
     struct rowset_value value = {.is_inline = is_inline,
                                  .txn = meta->txn,
                                  .digest = meta->digest,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/failpoint.h"
+#include "common/codec/record.h"
 #include "participant/store/disk_reserve.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_drop.h"
@@ -179,7 +180,7 @@ int run_store_write(struct store *store, const struct rowset_meta *meta, struct 
         err = FAILPOINT_ERROR("compact.mid_write", TG_NOSPACE);
     if (err != 0 || !finish)
         return err;
-    rowset_meta_encode(meta, &encoded);
+    record_encode_checked(rowset_meta_record, meta, &encoded);
     value.meta = slice_of(encoded.data, encoded.len);
     value.content = slice_of(pending->data, pending->len);
     record.value.err = encoded.err;

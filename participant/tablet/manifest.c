@@ -128,7 +128,7 @@ static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_val
 
 void manifest_encode(const struct manifest *manifest, struct buf *out)
 {
-    record_encode(manifest_record, manifest, out);
+    record_encode_checked(manifest_record, manifest, out);
 }
 
 int manifest_decode(struct slice bytes, struct manifest **manifest)

@@ -105,6 +105,46 @@ static void test_limits(void **state)
     record_close(sample_record, &sample);
 }
 
+static void test_violated_limit_differs_from_wrong_shape(void **state)
+{
+    (void)state;
+    const struct {
+        struct slice bytes;
+        int err;
+        const char *message;
+    } cases[] = {
+        {LITERAL(PREFIX "\x92\x0a\x0b\x90"), TG_INVALID, "the value of low is 10, not in 1..9"},
+        {LITERAL(PREFIX "\x92\x02\x01\x90"), TG_INVALID, "the fields of flat contradict"},
+        {LITERAL(PREFIX "\x96\x01\x01\x01\x01\x01\x01\x91\xa3xyz"), TG_INVALID,
+         "the length of flat is 3, not in 0..2"},
+        {LITERAL(PREFIX "\x90\x91\xa3xyz"), TG_INVALID, "the length of names is 3"},
+        {LITERAL(PREFIX "\x92\x0a\x0b\x91\x01"), TG_CORRUPT, "corrupt"}, /* then a wrong type */
+        {LITERAL(PREFIX "\x92\x0a\x0b"), TG_CORRUPT, "corrupt"},         /* then truncated */
+        {LITERAL("\x9d\x07\xc3\xfe" MIDDLE "\x92\x0a\x0b\x90\x01"), TG_UNSUPPORTED,
+         "not supported"}, /* then an unknown field */
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct sample sample = {0};
+        struct tg_errmsg msg;
+        struct cursor cursor;
+        cursor_init(&cursor, cases[i].bytes.data, cases[i].bytes.len);
+        assert_int_equal(record_read_lenient(sample_record, &cursor, &sample, &msg), cases[i].err);
+        assert_non_null(strstr(msg.text, cases[i].message));
+        assert_int_equal(cursor_finish(&cursor), cases[i].err == TG_INVALID ? 0 : cases[i].err);
+        record_close(sample_record, &sample);
+    }
+}
+
+static void test_checked_encoding_refuses_what_does_not_decode(void **state)
+{
+    (void)state;
+    struct buf out = BUF_INIT;
+    assert_int_equal(record_encode_checked(span_record, &(struct span){1, 2}, &out), 0);
+    assert_int_equal(record_encode_checked(span_record, &(struct span){2, 1}, &out), TG_INVALID);
+    assert_int_equal(out.err, TG_INVALID);
+    buf_close(&out);
+}
+
 static void encode_length(const void *record, struct buf *out)
 {
     const struct span *span = record;
@@ -181,6 +221,8 @@ int main(void)
         cmocka_unit_test(test_round_trip),
         cmocka_unit_test(test_truncated_input),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_violated_limit_differs_from_wrong_shape),
+        cmocka_unit_test(test_checked_encoding_refuses_what_does_not_decode),
         cmocka_unit_test(test_computed_field),
         cmocka_unit_test(test_new_reader_old_bytes),
         cmocka_unit_test(test_old_reader_new_bytes),

@@ -299,6 +299,55 @@ static void test_undecodable_entry_stops_apply(void **unused)
     }
 }
 
+/* Applies a batch of CREATE_DB a, a command from a log of version 0.1.0, and CREATE_DB b. */
+static int apply_unchecked_batch(struct state *state, struct apply_result results[3],
+                                 struct tg_errmsg *msg)
+{
+    /* ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7) */
+    static const char logged[] =
+        "\xc0\xa4\x72\x6f\x6f\x74\x73\x97\xa1\x64\xa1\x74\x00\xcf\x27\x07\x7b\xeb\xdc\x3c"
+        "\x42\x79\xcf\x3d\x40\x87\x4a\x94\x73\xb2\x61\x91\x91\x97\x00\x9c\x01\xa1\x63\x09"
+        "\x14\x0a\x00\xc3\xc2\x03\xc0\xc0\x07\xc2\xc2\xc2\xa0\xa0\xa0";
+    struct buf bytes = BUF_INIT;
+    uint32_t count;
+    batch_begin(&(struct batch_header){.timestamp_us = 1, .count = 3}, &bytes);
+    command_encode(&(struct command){.type = COMMAND_CREATE_DB, .name.db = "a"}, &bytes);
+    buf_append(&bytes, logged, sizeof logged - 1);
+    command_encode(&(struct command){.type = COMMAND_CREATE_DB, .name.db = "b"}, &bytes);
+    batch_end(&bytes);
+    int err = batch_apply(state, buf_slice(&bytes), results, 3, &count, msg);
+    buf_close(&bytes);
+    return err;
+}
+
+static void test_command_out_of_range_from_the_first_release_is_refused(void **unused)
+{
+    (void)unused;
+    struct apply_result results[3];
+    struct state state;
+    assert_int_equal(state_init(&state), 0);
+    assert_int_equal(apply_unchecked_batch(&state, results, NULL), 0);
+    assert_int_equal(results[1].err, TG_INVALID);
+    assert_string_equal(results[1].msg.text, "the value of default_scale is 7, not in 0..6");
+    assert_non_null(catalog_database(&state.catalog, "a"));
+    assert_non_null(catalog_database(&state.catalog, "b"));
+    state_close(&state);
+}
+
+static void test_command_out_of_range_stops_apply_once_leaders_check(void **unused)
+{
+    (void)unused;
+    struct apply_result results[3];
+    struct tg_errmsg msg;
+    struct state state;
+    assert_int_equal(state_init(&state), 0);
+    state.feature_level = 2;
+    assert_int_equal(apply_unchecked_batch(&state, results, &msg), TG_CORRUPT);
+    assert_string_equal(msg.text, "could not decode command 2 of 3 (type 115, ALTER_COLUMNS): the "
+                                  "value of default_scale is 7, not in 0..6");
+    state_close(&state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -310,6 +359,8 @@ int main(void)
         cmocka_unit_test(test_batch_padding),
         cmocka_unit_test(test_level_follows_fields_in_use),
         cmocka_unit_test(test_undecodable_entry_stops_apply),
+        cmocka_unit_test(test_command_out_of_range_from_the_first_release_is_refused),
+        cmocka_unit_test(test_command_out_of_range_stops_apply_once_leaders_check),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

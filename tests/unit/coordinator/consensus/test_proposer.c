@@ -465,6 +465,31 @@ static void test_command_above_feature_level_is_not_proposed(void **state)
     fixture_close(f);
 }
 
+static void test_command_that_does_not_decode_is_not_proposed(void **state)
+{
+    (void)state;
+    struct fixture *f = fixture_open(1);
+    struct outcome before, invalid, after;
+    struct command command = {.type = COMMAND_JOB_REQUEST, .job_request.buckets = BUCKETS_MAX + 1};
+    lead(f);
+    create_db(f, "a", &before);
+    outcome_init(&invalid);
+    proposer_add_command(&f->proposer, &command, &invalid.request);
+    create_db(f, "b", &after);
+    struct proposer_batch *batch = next(f);
+    assert_int_equal(batch->commands.count, 2);
+    apply(f, batch);
+    proposer_deliver(&f->proposer);
+    assert_true(before.has_result && invalid.has_result && after.has_result);
+    assert_int_equal(before.result.err | after.result.err, 0);
+    assert_int_equal(invalid.result.err, TG_INVALID);
+    assert_string_equal(invalid.result.msg.text,
+                        "nothing was changed, because the log cannot store this JOB_REQUEST: the "
+                        "value of buckets is 1025, not in 0..1024");
+    assert_int_equal(f->proposer.changes_pending, 0);
+    fixture_close(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -482,6 +507,7 @@ int main(void)
         cmocka_unit_test(test_stale_batch_is_ignored),
         cmocka_unit_test(test_corrupt_or_unknown_batch_fails),
         cmocka_unit_test(test_command_above_feature_level_is_not_proposed),
+        cmocka_unit_test(test_command_that_does_not_decode_is_not_proposed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

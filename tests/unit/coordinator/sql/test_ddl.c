@@ -267,13 +267,30 @@ static void test_rejected_definitions(void **state)
     }
 }
 
+static void test_current_time_is_no_default_of_an_added_decimal(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(
+        parse("ALTER TABLE t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)", &ddl, &msg),
+        TG_INVALID);
+    assert_non_null(strstr(msg.text, "column 'c': the current time can only be the default of"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_create_table),         cmocka_unit_test(test_default_key),
-        cmocka_unit_test(test_other_statements),     cmocka_unit_test(test_error_positions),
-        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like),
-        cmocka_unit_test(test_key_attribute),        cmocka_unit_test(test_rejected_definitions),
+        cmocka_unit_test(test_create_table),
+        cmocka_unit_test(test_default_key),
+        cmocka_unit_test(test_other_statements),
+        cmocka_unit_test(test_error_positions),
+        cmocka_unit_test(test_truncated_statements),
+        cmocka_unit_test(test_like),
+        cmocka_unit_test(test_key_attribute),
+        cmocka_unit_test(test_rejected_definitions),
+        cmocka_unit_test(test_current_time_is_no_default_of_an_added_decimal),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
