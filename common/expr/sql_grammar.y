@@ -14,7 +14,8 @@
 %token_type {struct sql_node *}
 %default_type {struct sql_node *}
 %extra_argument {struct sql_builder *b}
-%stack_size 600
+/* Enough for the printed form of any tree, which takes up to 7 entries for each level. */
+%stack_size 1500
 %stack_overflow { sql_lexer_fail_at(&b->lexer, TG_INVALID, "the expression is nested too deeply"); }
 %syntax_error { sql_lexer_fail(&b->lexer, b->expected); }
 

@@ -2,8 +2,10 @@
 /* Classifies the tokens of the lexer and feeds them to the generated parser. */
 #include "common/expr/sql_parse.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/utf8.h"
 #include "common/expr/sql_grammar.h"
@@ -66,6 +68,20 @@ static const struct {
               {"true", TOKEN_TRUTH},
               {"when", TOKEN_WHEN},
               {"xor", TOKEN_XOR}};
+
+bool sql_is_function_word(const char *name)
+{
+    size_t len = 0;
+
+    while (isalnum((unsigned char)name[len]) || name[len] == '_')
+        len++;
+    if (!isalpha((unsigned char)name[0]) || name[len] != '\0' || len > SQL_TOKEN_BYTES)
+        return false;
+    for (size_t i = 0; i < sizeof TOKENS / sizeof TOKENS[0]; i++)
+        if (strcasecmp(name, TOKENS[i].text) == 0)
+            return TOKENS[i].token == TOKEN_DATE || TOKENS[i].token == TOKEN_CURRENT;
+    return true;
+}
 
 /* CAST also accepts MySQL's SIGNED and UNSIGNED, and there CHAR has no default length. */
 static struct sql_node *read_type(struct sql_builder *b)

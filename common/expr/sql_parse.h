@@ -19,5 +19,7 @@ int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
 const struct sql_node *sql_parse_next(struct sql_builder *b);
 /* Whether the token is a keyword that begins or continues a clause, and so is not a name. */
 bool sql_at_reserved_word(const struct sql_lexer *lexer);
+/* Whether `name` can be written as a function's name without backquotes. */
+bool sql_is_function_word(const char *name);
 
 #endif

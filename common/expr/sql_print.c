@@ -5,10 +5,13 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/expr/sql_parse.h"
+
 struct printer {
     sql_renamer *rename;
     void *ctx;
     struct buf *out;
+    size_t start; /* of the expression in `out` */
 };
 
 static void print_quoted(const char *text, char quote, struct buf *out)
@@ -29,9 +32,10 @@ static bool is_call(const struct sql_node *node, const char *name)
 
 static bool is_infix(const struct sql_node *node)
 {
-    static const char *const words[] = {"and", "or",   "xor",    "div",
-                                        "mod", "like", "regexp", "rlike"};
-    bool found = strspn(node->text, "<=>!+-*/%&|^") > 0;
+    static const char *const words[] = {
+        "<=>", "<=", ">=", "<>", "!=",  "==", "=",   "<",   ">",   "+",    "-",      "*",    "/",
+        "%",   "&",  "|",  "^",  "and", "or", "xor", "div", "mod", "like", "regexp", "rlike"};
+    bool found = false;
 
     for (size_t i = 0; i < sizeof words / sizeof *words; i++)
         found = found || is_call(node, words[i]);
@@ -52,18 +56,20 @@ static void print_arguments(const struct printer *p, const struct sql_node *node
 
 static void print_call(const struct printer *p, const struct sql_node *node, bool is_operand)
 {
-    bool is_operation = is_infix(node) || is_call(node, "in") || is_call(node, "not");
+    const bool is_in = is_call(node, "in") && node->count > 1;
+    const bool is_not = is_call(node, "not") && node->count == 1;
+    const bool is_operation = is_infix(node) || is_in || is_not;
 
     buf_append_str(p->out, is_operand && is_operation ? "(" : "");
     if (is_infix(node)) {
         print_node(p, node->args[0], true);
         buf_printf(p->out, " %s ", node->text);
         print_node(p, node->args[1], true);
-    } else if (is_call(node, "in") && node->count > 1) {
+    } else if (is_in) {
         print_node(p, node->args[0], true);
         buf_append_str(p->out, " in ");
         print_arguments(p, node, 1);
-    } else if (is_call(node, "case")) {
+    } else if (is_call(node, "case") && node->count >= 3 && node->count % 2 == 1) {
         buf_append_str(p->out, "case");
         for (uint32_t i = 0; i < node->count; i++) {
             buf_append_str(p->out, i % 2 == 1            ? " then "
@@ -73,7 +79,10 @@ static void print_call(const struct printer *p, const struct sql_node *node, boo
         }
         buf_append_str(p->out, " end");
     } else {
-        buf_append_str(p->out, node->text);
+        if (is_not || sql_is_function_word(node->text))
+            buf_append_str(p->out, node->text);
+        else
+            print_quoted(node->text, '`', p->out);
         print_arguments(p, node, 0);
     }
     buf_append_str(p->out, is_operand && is_operation ? ")" : "");
@@ -81,6 +90,11 @@ static void print_call(const struct printer *p, const struct sql_node *node, boo
 
 static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand)
 {
+    /* BETWEEN and CASE repeat an operand, so nesting them multiplies the text. */
+    if (p->out->err == 0 && p->out->len - p->start > SQL_EXPRESSION_BYTES_MAX)
+        p->out->err = TG_TOO_LARGE;
+    if (p->out->err != 0)
+        return;
     if (node->kind == SQL_NODE_CALL) {
         print_call(p, node, is_operand);
     } else if (node->kind == SQL_NODE_CAST) {
@@ -100,5 +114,5 @@ static void print_node(const struct printer *p, const struct sql_node *node, boo
 
 void sql_print(const struct sql_node *node, sql_renamer *rename, void *ctx, struct buf *out)
 {
-    print_node(&(struct printer){rename, ctx, out}, node, false);
+    print_node(&(struct printer){rename, ctx, out, out->len}, node, false);
 }

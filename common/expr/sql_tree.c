@@ -103,6 +103,8 @@ struct sql_node *sql_node_aggregate(struct sql_builder *b, const char *name, con
 {
     char call[64];
 
+    if (strlen(name) > 40)
+        sql_lexer_fail_at(&b->lexer, TG_INVALID, "unknown function '%.64s'", name);
     snprintf(call, sizeof call, "%.40s(%.16s)", name, modifier);
     return sql_node_new(b, SQL_NODE_CALL, call);
 }
@@ -147,6 +149,8 @@ struct sql_node *sql_node_interval(struct sql_builder *b, const char *function,
     if (!add && strcasecmp(function, "date_sub") != 0 && strcasecmp(function, "subdate") != 0)
         sql_lexer_fail_at(&b->lexer, TG_SYNTAX, "function '%.64s' does not take an INTERVAL",
                           function);
+    if (strlen(unit) > 32)
+        sql_lexer_fail_at(&b->lexer, TG_SYNTAX, "unknown unit '%.64s'", unit);
     snprintf(name, sizeof name, "%.32ss_%s", unit, add ? "add" : "sub");
     return sql_node_call(b, name, time, amount);
 }

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/base/ascii.h"
 #include "common/model/time_zone.h"
 
 RECORD_DEFINE(row_ttl_change, ROW_TTL_CHANGE_FIELDS, );
@@ -95,22 +94,15 @@ const struct schema_column *row_ttl_column(const struct schema *schema)
     return column->type.kind == TYPE_DATE || column->type.kind == TYPE_DATETIME ? column : NULL;
 }
 
-void row_ttl_print_condition(const struct schema *schema, uint64_t time_us, struct buf *out)
+bool row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX])
 {
     const struct schema_column *column = row_ttl_column(schema);
     const struct time_zone zone = {.offset = schema->ttl.offset};
     int64_t expired_us = (int64_t)(time_us - schema->ttl.seconds * UINT64_C(1000000));
-    char text[TYPE_TEXT_MAX];
     union type_value value;
 
-    /* A bound outside the calendar expires nothing. */
-    if (!type_from_instant(column->type, expired_us, &zone, &value)) {
-        buf_append_str(out, "true");
-        return;
-    }
+    if (!type_from_instant(column->type, expired_us, &zone, &value))
+        return false;
     type_print(column->type, &value, text);
-    ascii_backquote(column->name, out);
-    buf_printf(out, " > '%s' OR ", text);
-    ascii_backquote(column->name, out);
-    buf_append_str(out, " IS NULL");
+    return true;
 }

@@ -28,7 +28,8 @@ int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema,
 
 /* NULL if there is no TTL. */
 const struct schema_column *row_ttl_column(const struct schema *schema);
-/* Appends an SQL condition for the rows that have not expired at a Unix time. There must be a TTL. */
-void row_ttl_print_condition(const struct schema *schema, uint64_t time_us, struct buf *out);
+/* Prints the latest value of the column that has expired at a Unix time; NULL never expires. Returns
+ * false if that is outside the calendar, and nothing has expired. There must be a TTL. */
+bool row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX]);
 
 #endif

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/expr/sql_parse.h"
 #include "common/proto/txn_2pc_response.h"
@@ -144,15 +145,21 @@ static void parse_expression(struct sql_lexer *lexer, struct buf *out)
     sql_tree_close(&tree);
 }
 
-/* ( name [= expression], ... ), appended to a list. The quote is "" for partitions. */
-static void parse_list(struct sql_lexer *lexer, const char *quote, bool assigns, struct buf *out)
+/* ( name [= expression], ... ), appended to a list. Partitions are not `quoted`. */
+static void parse_list(struct sql_lexer *lexer, bool quoted, bool assigns, struct buf *out)
 {
     sql_lexer_expect(lexer, "(");
     do {
         char name[NAME_BYTES] = "";
 
         sql_lexer_name(lexer, "a name", name, sizeof name);
-        buf_printf(out, "%s%s%s%s", out->len > 0 ? "," : "", quote, name, quote);
+        buf_append_str(out, out->len > 0 ? "," : "");
+        if (quoted)
+            ascii_backquote(name, out);
+        else if (strchr(name, ',') == NULL)
+            buf_append_str(out, name);
+        else
+            sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is not a valid partition name", name);
         if (assigns && sql_lexer_take(lexer, "=")) {
             buf_append_u8(out, '=');
             parse_expression(lexer, out);
@@ -189,9 +196,9 @@ static bool parse_clause(struct sql_lexer *lexer, bool is_broker, struct propert
         parse_value(lexer, headers, "column_separator");
     } else if (after_columns && is_broker && take_words(lexer, "FROM PATH AS")) {
         header = "columns_from_path";
-        parse_list(lexer, "`", false, &text);
+        parse_list(lexer, true, false, &text);
     } else if (after_columns || sql_lexer_is(lexer, "(") || sql_lexer_take(lexer, "SET")) {
-        parse_list(lexer, "`", true, columns);
+        parse_list(lexer, true, true, columns);
     } else if (take_words(lexer, "LINES TERMINATED BY")) {
         parse_value(lexer, headers, "line_delimiter");
     } else if (is_broker && take_words(lexer, "FORMAT AS")) {
@@ -202,7 +209,7 @@ static bool parse_clause(struct sql_lexer *lexer, bool is_broker, struct propert
         parse_input_properties(lexer, headers);
     } else if (sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS")) {
         header = "partitions";
-        parse_list(lexer, "", false, &text);
+        parse_list(lexer, false, false, &text);
     } else if (sql_lexer_take(lexer, "WHERE")) {
         header = "where";
         parse_expression(lexer, &text);

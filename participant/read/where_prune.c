@@ -147,19 +147,20 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
 static int add_ttl(const struct read_request *request, const struct msg_read_point_reply *point,
                    struct sql_tree *tree, struct tg_errmsg *msg)
 {
-    struct buf text = BUF_INIT;
+    struct sql_builder b = {.tree = tree, .lexer.msg = msg};
+    struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
+    char bound[TYPE_TEXT_MAX];
 
-    buf_append_u8(&text, '(');
-    row_ttl_print_condition(&point->schema, point->ttl_us, &text);
-    if (request->where.root != NULL) {
-        buf_append_str(&text, ") AND (");
-        sql_print(request->where.root, NULL, NULL, &text);
-    }
-    buf_append_u8(&text, ')');
-    const char *condition = buf_cstr(&text);
-    int err = condition != NULL ? sql_parse_expression(condition, NULL, tree, msg) : TG_NOMEM;
-    buf_close(&text);
-    return err;
+    tree->root = where;
+    if (!row_ttl_bound(&point->schema, point->ttl_us, bound))
+        return 0;
+    struct sql_node *column =
+        sql_node_new(&b, SQL_NODE_COLUMN, row_ttl_column(&point->schema)->name);
+    struct sql_node *live = sql_node_call(
+        &b, "or", sql_node_call(&b, ">", column, sql_node_new(&b, SQL_NODE_STRING, bound)),
+        sql_node_call(&b, "isnull", column, NULL));
+    tree->root = where != NULL ? sql_node_call(&b, "and", live, where) : live;
+    return b.lexer.err;
 }
 
 int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,

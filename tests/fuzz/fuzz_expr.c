@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the parser, binder and evaluator. The first line is an expression, and the rest is the
- * value of every column. Evaluation must give valid UTF-8, and the same result for equal rows. */
+ * value of every column. Evaluation must give valid UTF-8, and the same result for equal rows.
+ * Printing and parsing an expression must give the same tree. */
 #include "common/base/check.h"
 #include "common/base/utf8.h"
 #include "common/expr/expr.h"
 #include "common/expr/sql_parse.h"
+#include "common/expr/sql_print.h"
 #include "participant/index/block_summary.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -34,6 +36,19 @@ static void check_pruning(struct expr_program *p, const struct sql_node *root, s
              !block_summary_excludes(&summary, &ranges));
     value_ranges_close(&ranges);
     buf_close(&bytes);
+}
+
+static void check_printing(const struct sql_node *root)
+{
+    struct buf text = BUF_INIT;
+    struct sql_tree tree = {0};
+
+    sql_print(root, NULL, NULL, &text);
+    if (text.err != TG_TOO_LARGE && text.len <= SQL_EXPRESSION_BYTES_MAX)
+        TG_CHECK(sql_parse_expression(buf_cstr(&text), NULL, &tree, NULL) == 0 &&
+                 sql_node_equal(root, tree.root));
+    sql_tree_close(&tree);
+    buf_close(&text);
 }
 
 static void run(const struct sql_node *root, const char *value)
@@ -69,8 +84,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     if (*value != 0)
         *value++ = 0;
-    if (sql_parse_expression(text, NULL, &tree, NULL) == 0)
+    if (sql_parse_expression(text, NULL, &tree, NULL) == 0) {
+        check_printing(tree.root);
         run(tree.root, value);
+    }
     sql_tree_close(&tree);
     free(text);
     return 0;

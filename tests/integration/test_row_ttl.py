@@ -2,9 +2,11 @@
 """Row TTL (docs/retention.md#row-ttl)."""
 
 from datetime import datetime, timedelta
+from urllib.parse import quote
 
 import pytest
 
+import tide
 from test_feed import fetch
 from test_key_models import Table
 
@@ -35,6 +37,10 @@ def test_rows_expire_at_the_time_of_the_read(cluster, model):
     assert keys(f"_scan?columns=k&as_of={ends[k] - 1}") == alive
     assert keys("_range?version=1&where=k%3D0+or+k%3E0&limit=1") == [k]
     assert c.sql(f"SELECT k FROM t WHERE k = {k}", "d")["data"] == []
+    assert keys(f"_get?key={k}&where=false+OR+true") == []
+    escape = "/api/d/t/_scan?where=" + quote("`true) OR (abs`(1)")
+    refused = tide.request(c.address(), "GET", escape)
+    assert refused.status == 400 and "unknown function 'true) OR (abs'" in refused.text()
     assert len(t.changes("0&mode=net")) == len(ends) + 1
 
     c.sql("ALTER TABLE t DROP COLUMN seen", "d", fails=True)

@@ -286,9 +286,12 @@ static char *make_condition(const struct tablet_read *part, const struct schema 
     if (part->query.id_min != 0)
         buf_printf(&text, "id >= %ld", part->query.id_min);
     if (applies_ttl(part->read, &part->query) && row_ttl_column(schema) != NULL) {
-        buf_append_str(&text, text.len > 0 ? " AND (" : "(");
-        row_ttl_print_condition(schema, part->read->point.ttl_us, &text);
-        buf_append_str(&text, ")");
+        const char *name = row_ttl_column(schema)->name;
+        char bound[TYPE_TEXT_MAX];
+
+        if (row_ttl_bound(schema, part->read->point.ttl_us, bound))
+            buf_printf(&text, "%s(`%s` > '%s' OR `%s` IS NULL)", text.len > 0 ? " AND " : "", name,
+                       bound, name);
         part->readers->net->result->ttl_reads++;
     }
     char *condition = text.len > 0 ? strdup(buf_cstr(&text)) : NULL;

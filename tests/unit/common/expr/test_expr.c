@@ -244,6 +244,47 @@ static void test_errors(void **state)
     check(EXAMPLES);
 }
 
+static void assert_prints_as_itself(const char *source)
+{
+    struct sql_tree tree, again;
+    struct buf text = BUF_INIT;
+
+    assert_int_equal(sql_parse_expression(source, NULL, &tree, NULL), 0);
+    sql_print(tree.root, NULL, NULL, &text);
+    if (sql_parse_expression(buf_cstr(&text), NULL, &again, NULL) != 0 ||
+        !sql_node_equal(tree.root, again.root))
+        fail_msg("%s prints as %s", source, buf_cstr(&text));
+    sql_tree_close(&tree);
+    sql_tree_close(&again);
+    buf_close(&text);
+}
+
+static void test_printing_keeps_the_tree(void **state)
+{
+    static const char *const NAMES[] = {
+        "true) OR (abs", "+ 1 OR", "+",    "~",  "<=>",  "&&",       "",     "a``b", "1e5", "in",
+        "not",           "case",   "null", "or", "date", "count(*)", "cast", "end",  "#",   "ä"};
+    static const char *const ARGUMENTS[] = {"", "a", "a, NOT b", "1, 2, 3", "1, 2, 3, 4"};
+    struct buf text = BUF_INIT;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof NAMES / sizeof *NAMES; i++) {
+        for (size_t j = 0; j < sizeof ARGUMENTS / sizeof *ARGUMENTS; j++) {
+            buf_clear(&text);
+            buf_printf(&text, "x = `%s`(%s) + 1", NAMES[i], ARGUMENTS[j]);
+            assert_prints_as_itself(buf_cstr(&text));
+        }
+    }
+    assert_prints_as_itself("a + INTERVAL 1 `) OR (day` > count(*) + length('\\\\%')");
+    buf_clear(&text);
+    for (int i = 0; i < 70; i++) /* printed with more parentheses */
+        buf_append_str(&text, "a OR 1 IN (1, ");
+    for (int i = 0; i <= 70; i++)
+        buf_append_str(&text, i == 0 ? "a" : ")");
+    assert_prints_as_itself(buf_cstr(&text));
+    buf_close(&text);
+}
+
 static void test_limits(void **state)
 {
     static const char *const REPEATED[][2] = {
@@ -281,6 +322,7 @@ int main(void)
         cmocka_unit_test(test_times),
         cmocka_unit_test(test_json),
         cmocka_unit_test(test_errors),
+        cmocka_unit_test(test_printing_keeps_the_tree),
         cmocka_unit_test(test_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
