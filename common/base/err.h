@@ -43,7 +43,8 @@
     X(DIGEST, -32, "digest mismatch", 500, false, false)                             \
     X(REFUSED, -33, "refused", 403, false, false)                                    \
     X(INCOMPLETE, -34, "input is incomplete", 400, false, false)                     \
-    X(CONFLICT, -35, "the table has changed", 409, false, false)
+    X(CONFLICT, -35, "the table has changed", 409, false, false)                     \
+    X(ALTERED, -36, "the table was altered during the load", 503, false, false)
 
 enum tg_err {
     TG_OK = 0,

@@ -41,6 +41,8 @@ struct field_rows {
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
+    /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
+    uint32_t absent_begin, absent_end;
     bool done;   /* no complete row remains in the reader's buffer */
     bool broken; /* the load must fail, with the reason of the last bad row */
 };

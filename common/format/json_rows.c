@@ -42,6 +42,7 @@ struct json_rows {
     uint32_t rows;
     struct buf text;
     size_t text_front;        /* end of the shared constants */
+    uint32_t absent_begin;    /* from here on, they stand for missing keys */
     struct field_rule *rules; /* per field */
     struct json_pool *pool;   /* for strings that may hold JSON text */
     uint32_t *begins;
@@ -84,7 +85,11 @@ static void fill_fields(struct json_rows *r)
     const struct shared_text null = add_shared(r, "\\N");
     const struct shared_text zero = add_shared(r, "0");
     const struct shared_text one = add_shared(r, "1");
+    const struct shared_text no = add_shared(r, "false");
+    const struct shared_text yes = add_shared(r, "true");
+    const struct shared_text absent = add_shared(r, "\\N");
 
+    r->absent_begin = absent.begin;
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct row_field *field = &r->mapping->fields[i];
         r->name_len[i] = (uint32_t)strlen(field->name);
@@ -93,7 +98,8 @@ static void fill_fields(struct json_rows *r)
             slot = (slot + 1) & r->slot_mask;
         r->slots[slot] = (int32_t)i + 1;
         struct field_rule *rule = &r->rules[i];
-        rule->absent = rule->null = field->is_sign ? zero : null;
+        rule->absent = field->is_sign ? zero : absent;
+        rule->null = field->is_sign ? zero : null;
         rule->bools[0] = zero;
         rule->bools[1] = one;
         rule->is_stored = (field->target >= 0 || field->input != NULL) && !field->is_sign;
@@ -107,10 +113,11 @@ static void fill_fields(struct json_rows *r)
         if (target->absent != NULL)
             rule->absent = add_shared(r, target->absent);
         if (rule->is_document) {
-            rule->bools[0] = add_shared(r, "false");
-            rule->bools[1] = add_shared(r, "true");
+            rule->bools[0] = no;
+            rule->bools[1] = yes;
         }
     }
+    buf_append_u8(&r->text, ' '); /* so that an empty default begins before the rows */
     r->text_front = r->text.len;
 }
 
@@ -658,5 +665,7 @@ void json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .bad = r->bad,
                                .bad_count = r->bad_count,
                                .literals = r->literals,
-                               .literal_count = r->literal_count};
+                               .literal_count = r->literal_count,
+                               .absent_begin = r->absent_begin,
+                               .absent_end = (uint32_t)r->text_front};
 }

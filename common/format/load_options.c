@@ -414,7 +414,8 @@ static int read_rules(const struct reader *r)
     if (err != 0 || (err = read_flag(r, "negative", &o->negative)) != 0)
         return err;
     if (mode != NULL) {
-        o->partial = strcasecmp(mode, "UPDATE_FIXED_COLUMNS") == 0;
+        o->partial = strcasecmp(mode, "UPDATE_FIXED_COLUMNS") == 0 ||
+                     strcasecmp(mode, "UPDATE_FLEXIBLE_COLUMNS") == 0;
         if (!o->partial && strcasecmp(mode, "UPSERT") != 0)
             return unsupported(r, "unique_key_update_mode", mode);
     }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/format/row_rules.h"
 #include "common/model/row_key.h"
 #include "common/model/type_convert.h"
 
@@ -22,14 +23,20 @@ enum drop {
     DROP_LENGTH,     /* too long, in strict mode or for a unique key */
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
     DROP_KEY_LENGTH, /* the key columns together are too long */
-    DROP_SEQUENCE,   /* an invalid sequence value; as NULL, it would lose to older rows */
-    DROP_NULL,       /* NULL in a NOT NULL column */
-    DROP_SIGN        /* a delete in a DUPLICATE table */
+    DROP_SEQUENCE, /* an invalid or rounded sequence value, which would change the order of rows */
+    DROP_OMITTED,  /* a condition would act on the default of a column that the row omits */
+    DROP_NULL,     /* NULL in a NOT NULL column */
+    DROP_SIGN      /* a delete in a DUPLICATE table */
 };
 
 static uint32_t all_fields(const struct row_mapping *mapping)
 {
     return mapping->field_count + mapping->path_count;
+}
+
+static struct vector *rules_of(const struct row_converter *c)
+{
+    return &c->columns[c->mapping->target_count];
 }
 
 /* Builds a one-row vector with the default of a column that has no field. */
@@ -64,7 +71,7 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
 
     *c = (struct row_converter){.mapping = mapping, .options = options, .tally = tally};
     vector_init(&c->sign, SIGN);
-    c->columns = calloc(mapping->target_count, sizeof *c->columns);
+    c->columns = calloc(mapping->target_count + 1, sizeof *c->columns);
     c->constants = calloc(mapping->target_count, sizeof *c->constants);
     if (c->columns == NULL || c->constants == NULL) {
         free(c->columns);
@@ -72,6 +79,7 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
         c->columns = c->constants = NULL; /* vectors are closed only if they were initialised */
         return TG_NOMEM;
     }
+    vector_init(rules_of(c), (struct column_type){.kind = TYPE_STRING});
     for (uint32_t i = 0; i < mapping->target_count; i++) {
         vector_init(&c->columns[i], mapping->targets[i].type);
         vector_init(&c->constants[i], mapping->targets[i].type);
@@ -97,6 +105,8 @@ void row_converter_close(struct row_converter *converter)
 
     if (c->mapping == NULL)
         return;
+    if (c->columns != NULL)
+        vector_close(rules_of(c));
     for (uint32_t i = 0; c->columns != NULL && i < c->mapping->target_count; i++) {
         vector_close(&c->columns[i]);
         vector_close(&c->constants[i]);
@@ -246,7 +256,7 @@ static int null_empty(struct row_converter *c, const struct field_rows *rows, ui
 /* Columns that decide which row is replaced or deleted tolerate no lossy conversion. */
 static bool is_exact(const struct row_target *target)
 {
-    return target->is_unique_key || target->is_sign;
+    return target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE;
 }
 
 static bool has_field(const struct row_converter *c, const struct field_rows *rows, int field)
@@ -315,10 +325,9 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     const struct vector *column = &c->columns[index];
     const bool strict = c->options->strict_mode;
     /* Only the key and the sequence value of a delete matter. */
-    const uint8_t *deletes =
-        c->mapping->unique && !is_exact(target) && target->rule != RULE_SEQUENCE
-            ? c->columns[c->mapping->target_count - 1].fixed
-            : NULL;
+    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
+                                 ? c->columns[c->mapping->target_count - 1].fixed
+                                 : NULL;
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {
@@ -331,9 +340,7 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
         else if (bad == CONVERT_BAD_VALUE && strict)
             reason = DROP_VALUE;
         else if (bad != 0 && is_exact(target))
-            reason = DROP_KEY;
-        else if (bad != 0 && target->rule == RULE_SEQUENCE)
-            reason = DROP_SEQUENCE;
+            reason = target->rule == RULE_SEQUENCE ? DROP_SEQUENCE : DROP_KEY;
         else if (!target->nullable && vector_is_null(column, r))
             reason = DROP_NULL;
         c->bad[r] = 0;
@@ -385,8 +392,9 @@ static int store_text(struct row_converter *c, const struct vector *text, uint32
 }
 
 /* As in Doris, strict mode accepts a computed NULL, whatever its cause. */
-static int compute_target(struct row_converter *c, uint32_t rows, uint32_t index)
+static int compute_target(struct row_converter *c, const struct field_rows *fields, uint32_t index)
 {
+    const uint32_t rows = fields->rows;
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *value = expr_eval(c->mapping->program, target->expr);
     const int refused =
@@ -397,6 +405,11 @@ static int compute_target(struct row_converter *c, uint32_t rows, uint32_t index
         return expr_program_error(c->mapping->program, NULL);
     int result = column->width > 0 ? vector_append_range(column, value, 0, rows)
                                    : store_text(c, value, index);
+    if (result >= 0 && target->is_optional) {
+        int omitted = row_rules_omit_computed(target, fields, &c->constants[index], column, c->bad,
+                                              rules_of(c));
+        result = omitted != 0 ? omitted : result;
+    }
     if (result < 0 || (result == 0 && !value->has_nulls))
         return result;
     for (uint32_t r = 0; r < rows; r++) {
@@ -421,7 +434,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
 
     vector_clear(column);
     if (target->expr != NULL)
-        return compute_target(c, rows->rows, index);
+        return compute_target(c, rows, index);
     if (!has_field(c, rows, target->field)) {
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
@@ -572,6 +585,32 @@ static int apply_where(struct row_converter *c, uint32_t rows)
     return any;
 }
 
+/* A condition sees the default of an omitted column, not the key's value, so it must not be what
+ * deletes or leaves out the row. Returns whether any rows were dropped. */
+static bool check_conditions(struct row_converter *c, uint32_t rows)
+{
+    const struct row_mapping *m = c->mapping;
+    const uint8_t *deletes = c->columns[m->target_count - 1].fixed;
+    bool any = false;
+
+    for (uint32_t i = 0; i < m->target_count; i++) {
+        for (uint32_t r = 0; m->targets[i].input != NULL && r < rows; r++) {
+            const bool unselected = c->dropped[r] == DROP_UNSELECTED;
+
+            if (!row_rules_omits(rules_of(c), r, &m->targets[i]) ||
+                !(unselected || (c->options->delete_when.root != NULL && deletes[r] != 0)))
+                continue;
+            if (unselected) {
+                c->unselected--;
+                c->dropped[r] = DROP_NONE;
+            }
+            drop(c, r, DROP_OMITTED, i);
+            any = true;
+        }
+    }
+    return any;
+}
+
 /* ---- error reporting ---- */
 
 static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
@@ -626,8 +665,13 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         break;
     case DROP_SEQUENCE:
         buf_printf(out,
-                   "column(%s) is the sequence column and cannot hold the value, src value is %.*s",
+                   "column(%s) is the sequence column and cannot hold the value exactly, src value "
+                   "is %.*s",
                    target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
+    case DROP_OMITTED:
+        buf_printf(out, "column(%s) is not in the row, and a condition cannot read stored values",
+                   target->name);
         break;
     case DROP_NULL:
         buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
@@ -714,6 +758,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
     if (rows->rows == 0)
         return 0;
     int err = reserve_rows(c, rows->rows);
+    if (err == 0 && c->mapping->by_row)
+        err = row_rules_fill(c->mapping, rows, rules_of(c));
     if (err == 0 && c->mapping->program != NULL)
         err = feed_program(c, rows);
     /* The delete sign is stored last but converted first: the checks of other columns need it. */
@@ -727,6 +773,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         err = apply_where(c, rows->rows);
         c->any_dropped |= err > 0;
     }
+    if (err >= 0 && c->mapping->by_row)
+        c->any_dropped |= check_conditions(c, rows->rows);
     if (err >= 0 && has_field(c, rows, c->mapping->sign_field)) {
         err = check_sign(c, rows);
         c->any_dropped |= err > 0;

@@ -12,7 +12,8 @@
 #include "common/format/row_mapping.h"
 #include "common/model/vector.h"
 
-/* Converted rows: stored columns in stored order. */
+/* Converted rows: stored columns in stored order. If the mapping is by_row, the rules of the rows
+ * (row_rules.h) are one further vector. */
 struct row_batch {
     struct vector *columns;
     uint32_t column_count;

@@ -29,18 +29,37 @@ bool row_exprs_is_constant(const struct load_names *columns, const char *name)
     return false;
 }
 
+/* The fields that an assignment reads, or NULL if no row can omit one. */
+static bool *reads_of(const struct scope *s, uint32_t assignment)
+{
+    const struct row_mapping *m = s->mapping;
+
+    return m->reads != NULL && assignment < s->options->columns.assignment_count
+               ? m->reads + (size_t)assignment * m->field_count
+               : NULL;
+}
+
+static struct expr *use_assignment(const struct scope *s, uint32_t assignment)
+{
+    bool *reads = reads_of(s, s->count);
+
+    for (uint32_t i = 0; reads != NULL && i < s->mapping->field_count; i++)
+        reads[i] |= reads_of(s, assignment)[i];
+    return s->values[assignment];
+}
+
 /* In `columns`, a name is the text of a field or an earlier assignment. As in Doris, an assignment
  * hides a field of the same name only if it is not to a column of the table. */
 static struct expr *resolve_field(void *ctx, const char *name)
 {
     struct scope *s = ctx;
-    struct expr *assigned = NULL;
+    uint32_t assigned = s->count;
 
     for (uint32_t i = 0; i < s->count; i++)
         if (strcasecmp(s->options->columns.assignments[i].name, name) == 0)
-            assigned = s->values[i];
-    if (assigned != NULL && schema_find(s->schema, name, strlen(name)) < 0)
-        return assigned;
+            assigned = i;
+    if (assigned < s->count && schema_find(s->schema, name, strlen(name)) < 0)
+        return use_assignment(s, assigned);
     for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->path_count; i++) {
         struct row_field *field = &s->mapping->fields[i];
         if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
@@ -48,9 +67,11 @@ static struct expr *resolve_field(void *ctx, const char *name)
         if (field->input == NULL)
             field->input =
                 expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING});
+        if (reads_of(s, s->count) != NULL && i < s->mapping->field_count)
+            reads_of(s, s->count)[i] = true;
         return field->input;
     }
-    return assigned;
+    return assigned < s->count ? use_assignment(s, assigned) : NULL;
 }
 
 /* Conditions see the typed columns first. */
@@ -94,13 +115,16 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
         if (target->field >= 0)
             m->fields[target->field].target = -1;
         target->field = -1;
+        target->reads = reads_of(s, s->count - 1);
         target->expr =
-            expr_assign(m->program, value, target->type, target->is_unique_key || target->is_sign);
+            expr_assign(m->program, value, target->type,
+                        target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE);
     }
     int sequence = schema_find_sequence(s->schema);
-    if (sequence >= 0 && sequence != index && strcasecmp(name, s->options->sequence_field) == 0)
-        m->targets[sequence].expr =
-            expr_assign(m->program, value, m->targets[sequence].type, false);
+    if (sequence >= 0 && sequence != index && strcasecmp(name, s->options->sequence_field) == 0) {
+        m->targets[sequence].expr = expr_assign(m->program, value, m->targets[sequence].type, true);
+        m->targets[sequence].reads = reads_of(s, s->count - 1);
+    }
     return expr_program_error(m->program, msg);
 }
 
@@ -158,7 +182,10 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
     struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
     mapping->program =
         expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
-    int err = scope.values != NULL && mapping->program != NULL
+    if (mapping->by_row)
+        mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
+    int err = scope.values != NULL && mapping->program != NULL &&
+                      (mapping->reads != NULL || !mapping->by_row)
                   ? bind_all(&scope, msg)
                   : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     free(scope.values);

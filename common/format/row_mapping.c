@@ -22,6 +22,7 @@ void row_mapping_close(struct row_mapping *mapping)
     expr_program_close(mapping->program);
     free(mapping->targets);
     free(mapping->fields);
+    free(mapping->reads);
     *mapping = (struct row_mapping){.sign_field = -1};
 }
 
@@ -150,9 +151,12 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
     const struct load_names *listed = &options->columns;
-    /* An Arrow stream names its columns, so it can bring the hidden sequence column. */
-    const bool with_hidden = options->format == LOAD_ARROW && options->sequence_field[0] == '\0' &&
-                             listed->assignment_count == 0;
+    /* An Arrow stream names its columns, so it can bring the hidden sequence column. The rows of a
+     * flexible partial update can also bring a delete sign. */
+    const bool is_flexible = mapping->by_row && options->jsonpaths.count == 0 &&
+                             listed->count == 0 && listed->assignment_count == 0;
+    const bool with_hidden = (options->format == LOAD_ARROW || is_flexible) &&
+                             options->sequence_field[0] == '\0' && listed->assignment_count == 0;
     uint32_t count = listed->count > 0 ? listed->count
                      : with_hidden     ? schema->column_count
                                        : schema_visible_count(schema);
@@ -183,7 +187,8 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
                        ANALYSIS
                        "columns: no name matches a column of the table (the first name is '%s')",
                        mapping->fields[0].name);
-    if (has_sign || !options->hidden_delete_sign)
+    if (has_sign ||
+        !(options->hidden_delete_sign || (is_flexible && options->delete_when.root == NULL)))
         return 0;
     mapping->sign_optional = listed->count > 0;
     /* Doris ignores a path beyond `columns`, so it may select any value; that must not delete. */
@@ -251,11 +256,10 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
                        "Only unique key merge on write support partial update; partial_columns "
                        "requires a table that was created with enable_unique_key_merge_on_write = "
                        "true, which is not the default");
-    if (options->partial && options->format != LOAD_CSV && options->columns.count == 0)
+    if (options->partial && options->format == LOAD_ARROW && options->columns.count == 0)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS
-                       "a partial update from %s must list its columns in the header 'columns'",
-                       options->format == LOAD_JSON ? "JSON" : "Arrow");
+                       "a partial update from Arrow must list its columns in the header 'columns'");
     for (uint32_t i = 0; i < schema->column_count; i++) {
         struct row_target *target = &mapping->targets[i];
 
@@ -263,6 +267,8 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
             target->rule = RULE_SUBTRACT;
             subtracts = true;
         }
+        target->is_optional =
+            mapping->by_row && row_target_is_loaded(target) && !target->is_unique_key;
         if (row_target_is_loaded(target))
             continue;
         if (options->partial && target->is_unique_key)
@@ -283,10 +289,20 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
+uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
+{
+    uint32_t bytes = 0;
+
+    for (uint32_t i = 0; mapping->by_row && i + 1 < mapping->target_count; i++)
+        if (mapping->targets[i].column_id >= bytes)
+            bytes = mapping->targets[i].column_id + 1;
+    return bytes;
+}
+
 uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,
                                 const struct load_options *options)
 {
-    size_t added = 1; /* to one row, at most */
+    size_t added = 1 + row_mapping_rule_bytes(mapping); /* to one row, at most */
 
     for (uint32_t i = 0; i < mapping->target_count; i++) {
         const struct row_target *target = &mapping->targets[i];
@@ -327,6 +343,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
     if ((options->delete_rows || options->delete_when.root != NULL) && !mapping->unique)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
+    mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
     uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) +
         options->path_columns.count + 1;

@@ -28,12 +28,14 @@ struct row_target {
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
     bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
+    bool is_optional;   /* a row may omit it, and its key then keeps the value */
     uint8_t rule;       /* enum column_rule, for this load */
     int field;          /* -1 if every row gets `absent` */
     /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
     struct expr *expr;  /* if set, it computes the column, and `field` is -1 */
     struct expr *input; /* set if a condition reads the converted column */
+    const bool *reads;  /* if the mapping is by_row: per field, whether `expr` reads it */
 };
 
 struct row_mapping {
@@ -49,6 +51,8 @@ struct row_mapping {
     /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
      * Connectors send that combination both with and without the field. */
     bool sign_optional;
+    bool by_row; /* a partial update from JSON, whose rows can omit fields; see row_rules.h */
+    bool *reads; /* the memory of row_target.reads */
     uint32_t long_key_count; /* the number of key columns if a key may be too long, otherwise 0 */
 };
 
@@ -62,6 +66,8 @@ static inline bool row_target_is_loaded(const struct row_target *target)
  * mapping. Fails as expr_program_error; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
+/* The size of the rules of one row; 0 unless the mapping is by_row. */
+uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping);
 /* The most rows that a batch should have. Defaults and the omitted fields of STRUCTs can make
  * converted rows far larger than their input. At least 1. */
 uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,

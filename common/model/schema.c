@@ -373,15 +373,20 @@ const char *column_rule_name(enum column_rule rule)
 
 uint32_t schema_stored_count(const struct schema *schema)
 {
-    return schema->column_count + (schema->key_model != KEY_DUPLICATE ? 1 : 0);
+    return schema->column_count + (schema->key_model != KEY_DUPLICATE ? 1 : 0) +
+           (schema->has_row_rules ? 1 : 0);
 }
 
 uint32_t schema_stored_id(const struct schema *schema, uint32_t index)
 {
+    if (index > schema->column_count)
+        return COLUMN_ID_RULES;
     return index < schema->column_count ? schema->columns[index].id : COLUMN_ID_DELETE_SIGN;
 }
 
 struct column_type schema_stored_type(const struct schema *schema, uint32_t index)
 {
+    if (index > schema->column_count)
+        return (struct column_type){.kind = TYPE_STRING};
     return index < schema->column_count ? schema->columns[index].type : DELETE_SIGN_TYPE;
 }

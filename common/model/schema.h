@@ -31,12 +31,13 @@ enum column_rule {
     RULE_KEEP,          /* omitted by a partial update; the value is the default for a new key */
     RULE_KEEP_SEQUENCE, /* the same, but also kept across deletes */
     RULE_KEEP_ADDED,    /* ends a rowset's rules: columns that were added later have RULE_KEEP */
+    RULE_BY_ROW,        /* each row has its own, in COLUMN_ID_RULES; since feature level 2 */
     RULE_END
 };
 
 /* Column ids of hidden columns, in rowsets of UNIQUE and AGGREGATE tables. */
 #define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
-#define COLUMN_ID_RULES       0xFFFFFF02u /* STRING, not in blocks: rowset_meta.rules */
+#define COLUMN_ID_RULES       0xFFFFFF02u /* STRING: rowset_meta.rules, unless the block has it */
 /* BIGINT columns of runs (docs/storage.md). READ_TABLET_CHANGES also returns the first. */
 #define COLUMN_ID_VERSION       0xFFFFFF03u /* the version that wrote the row */
 #define COLUMN_ID_ORDINAL       0xFFFFFF04u /* DUPLICATE: orders the rows of one version */
@@ -89,8 +90,9 @@ struct schema {
     uint32_t next_column_id;
     struct row_ttl ttl;
     bool merge_on_write;
-    bool has_sequence; /* so tombstones never expire */
-    bool keeps_added;  /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */
+    bool has_sequence;  /* so tombstones never expire */
+    bool keeps_added;   /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */
+    bool has_row_rules; /* likewise: its rowsets have COLUMN_ID_RULES */
 };
 
 void schema_init(struct schema *schema);
@@ -134,7 +136,8 @@ bool schema_has_rules(const struct schema *schema);
 const char *key_model_name(enum key_model model);
 const char *column_rule_name(enum column_rule rule);
 
-/* The columns of a rowset: the schema's in order, then the delete sign, except in DUPLICATE tables. */
+/* The columns of a rowset: the schema's in order, then the delete sign, except in DUPLICATE tables,
+ * then COLUMN_ID_RULES if has_row_rules. */
 uint32_t schema_stored_count(const struct schema *schema);
 uint32_t schema_stored_id(const struct schema *schema, uint32_t index);
 struct column_type schema_stored_type(const struct schema *schema, uint32_t index);

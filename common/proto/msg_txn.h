@@ -76,7 +76,8 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     F(BOOL, has_more_partitions) /* only those that are likely to be written are listed */ \
     /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */                        \
     F(ADDED(UINT(uint64_t)), auto_first)                                                   \
-    F(ADDED(UINT(uint64_t)), auto_end)
+    F(ADDED(UINT(uint64_t)), auto_end)                                                     \
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/format/decompressor.h"
+#include "common/format/row_rules.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 
@@ -183,11 +184,34 @@ static int route(struct load_run *run, const struct field_rows *rows, struct row
     return err;
 }
 
+/* Below feature level 2 a rowset has one set of rules, so an omitted field would erase a value. */
+static int check_complete(struct load_run *run, const struct row_batch *batch)
+{
+    const struct row_mapping *m = &run->mapping;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        const uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
+        const bool deletes = batch->columns[m->target_count - 1].fixed[row] != 0;
+
+        for (const struct row_target *t = m->targets; t < m->targets + m->target_count; t++)
+            if (row_rules_omits(&batch->columns[m->target_count], row, t) &&
+                (!deletes || t->rule == RULE_SEQUENCE))
+                return tg_fail(&run->msg, TG_UNSUPPORTED,
+                               "[ANALYSIS_ERROR]a row of the partial update omits column '%s', "
+                               "which needs feature level 2; upgrade all nodes, or give every row "
+                               "the same fields and list them in the header 'columns'",
+                               t->name);
+    }
+    return 0;
+}
+
 static int consume(void *ctx, const struct field_rows *rows, struct row_batch *batch)
 {
     struct load_run *run = ctx;
-    int err = route(run, rows, batch);
+    int err = run->mapping.by_row && run->plan.feature_level < 2 ? check_complete(run, batch) : 0;
 
+    if (err == 0)
+        err = route(run, rows, batch);
     if (err == 0 && rows->broken)
         return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
@@ -339,10 +363,15 @@ static int apply_rules(struct load_run *run)
     struct schema *schema = &run->plan.schema;
 
     for (uint32_t i = 0; i < schema->column_count; i++) {
-        if (schema->columns[i].rule != run->mapping.targets[i].rule &&
-            run->table_schema.column_count == 0 && schema_copy(schema, &run->table_schema) != 0)
+        const struct row_target *target = &run->mapping.targets[i];
+        const bool by_row = target->is_optional && run->plan.feature_level >= 2;
+        const uint8_t rule = by_row ? (uint8_t)RULE_BY_ROW : target->rule;
+
+        if (schema->columns[i].rule != rule && run->table_schema.column_count == 0 &&
+            schema_copy(schema, &run->table_schema) != 0)
             return TG_NOMEM;
-        schema->columns[i].rule = run->mapping.targets[i].rule;
+        schema->columns[i].rule = rule;
+        schema->has_row_rules |= by_row;
     }
     schema->keeps_added = run->options->partial || schema->key_model == KEY_AGGREGATE;
     return 0;

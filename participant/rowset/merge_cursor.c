@@ -503,9 +503,12 @@ static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg
 
     if (err != 0)
         return err;
+    struct slice rules = r->rules;
+    if (c->row_rules >= 0 && rules.len > 0)
+        rules = vector_bytes(&r->vectors[c->row_rules], r->row - r->filled_from);
     for (uint32_t i = 0; i < c->image.column_count; i++)
         c->loaded[i] = (struct loaded_value){
-            &r->vectors[i], run_cursor_at(r, i, r->row), rowset_rule(r->rules, c->columns[i].id),
+            &r->vectors[i], run_cursor_at(r, i, r->row), rowset_rule(rules, c->columns[i].id),
             r->retyped ? run_cursor_stored_type(r, i) : c->columns[i].type};
     int applied = apply_row(&c->image, c->loaded);
     if (applied > 0)

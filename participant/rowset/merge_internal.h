@@ -54,7 +54,8 @@ struct merge_cursor {
     uint32_t merged_count; /* later runs belong to options.previous_count */
 
     /* Only if some merged rowset has rules. */
-    struct row_image image; /* in all of `columns` */
+    struct row_image image; /* in all of `columns` but row_rules */
+    int row_rules;          /* index in `columns`; -1 unless a rowset has RULE_BY_ROW */
     version_t image_version;
     struct loaded_value *loaded;
     struct buf image_key, scratch;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens a merge cursor: chooses its columns, opens its runs and moves them to a position. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/codec/msgpack.h"
@@ -84,7 +85,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
 }
 
 /* Adds the columns that apply_row needs. No block is loaded yet. */
-static int plan_image(struct merge_cursor *c)
+static int plan_image(struct merge_cursor *c, bool has_row_rules)
 {
     const struct schema *schema = c->options.schema;
     int sequence = schema_find_sequence(schema);
@@ -103,6 +104,9 @@ static int plan_image(struct merge_cursor *c)
     c->image.column_count = c->plan.column_count;
     for (uint32_t i = 0; i < c->image.column_count; i++)
         vector_init(&c->image.values[i], c->columns[i].type);
+    c->row_rules = has_row_rules ? (int)add_column(c, COLUMN_ID_RULES,
+                                                   (struct column_type){.kind = TYPE_STRING})
+                                 : -1;
     return 0;
 }
 
@@ -172,7 +176,7 @@ static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg
 static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
 {
     uint32_t total;
-    bool has_rules = false;
+    bool has_rules = false, has_row_rules = false;
     int err = open_readers(c, &total, msg);
 
     if (err != 0)
@@ -193,12 +197,15 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
             begin = end;
         }
         has_rules = has_rules || meta->rules.len > 0;
+        has_row_rules =
+            has_row_rules ||
+            (meta->rules.len > 0 && memchr(meta->rules.data, RULE_BY_ROW, meta->rules.len) != NULL);
         if (i + c->options.previous_count < c->reader_count)
             c->merged_count = c->run_count;
     }
     has_rules = has_rules && !c->options.raw;
     c->newest_first = c->options.newest_wins && !has_rules;
-    return has_rules ? plan_image(c) : 0;
+    return has_rules ? plan_image(c, has_row_rules) : 0;
 }
 
 int merge_open_segment(struct merge_cursor *c, uint32_t block, struct tg_errmsg *msg)

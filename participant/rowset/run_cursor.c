@@ -291,7 +291,7 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     vector_clear(vector);
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
-    if (wanted->id == COLUMN_ID_RULES && run->rules.len > 0)
+    if (wanted->id == COLUMN_ID_RULES && column < 0 && run->rules.len > 0)
         return fill_constant(vector, &run->reader->meta->rules, rows.count);
     if (column < 0)
         return fill_constant(vector, wanted->initial, rows.count);

@@ -10,6 +10,7 @@ SIGN = "__DORIS_DELETE_SIGN__"
 SEQUENCE_COL = "function_column.sequence_col"
 MERGE_ON_WRITE = {"enable_unique_key_merge_on_write": "true"}
 PARTIAL = {"partial_columns": "true"}
+JSON = {"format": "json", "read_json_by_line": "true"}
 NEGATIVE = {"negative": "true"}
 
 
@@ -69,12 +70,11 @@ def test_updates_take_effect_in_commit_order(cluster):
     assert len(t.changes("2&where=b%3D1")) == 1
     assert t.changes("2&where=a%3D1") == []
     assert len(c.status("/api/d/t/_timeline?action=commit")["instants"]) == 3
-    as_json = {"format": "json", "unique_key_update_mode": "UPDATE_FIXED_COLUMNS"}
-    t.load("k,b", [['{"k":1,"a":0,"b":3}']], as_json)
+    fixed = {"format": "json", "unique_key_update_mode": "UPDATE_FIXED_COLUMNS"}
+    t.load("k,b", [['{"k":1,"a":0,"b":3}']], fixed)
     assert t.rows() == [(1, 2, 3)]
     t.load("k,x,a=x*2", [(1, 4)], PARTIAL)
     assert t.rows() == [(1, 8, 3)]
-    t.load("", [['{"k":1}']], as_json, fails="must list its columns")
     t.load("a", [(1,)], PARTIAL, fails="all key columns")
     t.load("k,a", [(1, 1)], {SEQUENCE_COL: "a"}, fails="no sequence column")
     t.load("k,a", [(1, 1)], NEGATIVE, fails="SUM column")
@@ -99,6 +99,64 @@ def test_updates_take_effect_in_commit_order(cluster):
     assert h.rows() == [(1, 7)]
     h.load("", [(1, 1)], fails="need to specify the sequence column")
     h.load("k", [(1,)], PARTIAL, fails="merge on write")
+
+
+def as_json(*rows):
+    return [[json.dumps(row, separators=(",", ":"))] for row in rows]
+
+
+def test_absent_fields_keep_their_values(cluster, tmp_path):
+    c = cluster(1, 1)
+    partial = PARTIAL | JSON
+    t = Table(c, "t", "a STRING, b STRING DEFAULT ''", "UNIQUE", MERGE_ON_WRITE)
+    t.load("", [(1, "a", "b"), (2, "a", "b")])
+    path = tmp_path / "rows.json"
+    path.write_text('{"k":1,"a":"x"}\n{"k":2,"b":"y"}\n')
+    flags = f"--url=http://{c.address()}", "--strict", "-H", "partial_columns:true"
+    tide.run("tidegate", "load", *flags, "d.t", path)
+    assert t.rows() == [(1, "x", "b"), (2, "a", "y")]
+    assert sorted(t.changes(1)) == [("update", ["a"], 2, None, "y"), ("update", ["b"], 1, "x", "")]
+    assert t.rows("_scan?where=a%3D'x'%20and%20b%3D'b'") == [(1, "x", "b")]
+    flexible = JSON | {"unique_key_update_mode": "UPDATE_FLEXIBLE_COLUMNS"}
+    t.load("", as_json({"k": 1, "a": None}, {"k": 2, SIGN: 1}, {"k": 3}), flexible)
+    assert t.rows() == [(1, None, "b"), (3, None, "")]
+
+    e = Table(c, "e", "a INT NOT NULL DEFAULT 7, b INT", "UNIQUE", MERGE_ON_WRITE)
+    for columns, headers, row, expected in [
+        ("k,b,x,y=x+1,a=if(y>0,1,0)", {}, {"b": 2}, (5, 2)),
+        ("k,x,y,a=x+y,b=coalesce(x,y)", {}, {"y": 2}, (5, 2)),
+        ("k,x,b=x+1", {}, {"x": None}, (5, None)),
+        ("k,a,b", {"jsonpaths": '["$.k","$.v.a","$.v.b"]'}, {"v": {"b": 2}}, (5, 2)),
+        ("k,a,b", {"where": "a > 0"}, {"b": 2}, (5, 2)),
+        ("k,a,b", {"where": "a = 5"}, {"b": 2}, None),
+        ("k,a,b", {"merge_type": "MERGE", "delete": "b is null"}, {"a": 2}, None),
+    ]:
+        e.load("", [(1, 5, 5)])
+        e.load(columns, as_json({"k": 1} | row), partial | headers, not expected and "filtered")
+        assert e.rows() == [(1, *(expected or (5, 5)))], columns
+
+
+def test_sequence_values_are_not_rounded(cluster):
+    c = cluster(1, 1)
+    times = "2024-01-01 00:00:00.400", "2024-01-01 00:00:00"
+    for number, (kind, (lossy, exact)) in enumerate(
+        [("DATETIME", times), ("DATE", ("2024-01-01 10:00:00", times[1])), ("INT", ("1.5", "1.0"))]
+    ):
+        t = Table(c, f"t{number}", f"s {kind}", "UNIQUE", {SEQUENCE_COL: "s"})
+        h = Table(c, f"h{number}", "a STRING", "UNIQUE", {"function_column.sequence_type": kind})
+        for table, columns, headers in [
+            (t, "k,s", {}),
+            (t, "k,s", {"strict_mode": "true"}),
+            (t, "k,s", {"merge_type": "DELETE"}),
+            (t, "k,x,s=x", {}),
+            (t, "k,x,s=" + ("x*1" if kind == "INT" else "cast(x as datetime(6))"), {}),
+            (h, "k,a", {SEQUENCE_COL: "a"}),
+            (h, "k,x,a=trim(x)", {SEQUENCE_COL: "a"}),
+        ]:
+            table.load(columns, [(1, lossy)], headers, fails="filtered")
+            table.load(columns, [(1, exact)], headers)
+        insert = f"INSERT INTO d.t{number} VALUES (1, '{lossy}')"
+        assert "exactly" in str(c.sql(insert, fails=True))
 
 
 def test_sum_overflow(cluster):
@@ -151,15 +209,17 @@ def load_updates(table, images, random):
     names = random.sample("abs", random.randint(1, 3))
     headers = PARTIAL if len(names) < 3 else sometimes_overwrite(images, random)
     defaults = {"a": None, "b": 7}
+    by_row = "overwrite" not in headers and random.random() < 0.5
     rows = []
     for _ in range(20):
+        given = [name for name in names if not by_row or random.random() < 0.6]
         k, deleted = random.randrange(12), int(random.random() < 0.3)
         old = images.get(k, {"s": 0, SIGN: 1})
-        row = {name: old["s"] + random.randint(-2, 3) for name in names} | {SIGN: deleted}
-        rows.append((k, *row.values()))
+        row = {name: old["s"] + random.randint(-2, 3) for name in given} | {SIGN: deleted}
+        rows += as_json({"k": k} | row) if by_row else [(k, *row.values())]
         if k not in images or row.get("s", old["s"]) >= old["s"]:
             images[k] = old | (defaults if old[SIGN] else {}) | row
-    table.load(",".join(["k", *names, SIGN]), rows, headers)
+    table.load(",".join(["k", *names, SIGN]), rows, PARTIAL | JSON if by_row else headers)
     return [(k, r["a"], r["b"], r["s"]) for k, r in sorted(images.items()) if not r[SIGN]]
 
 

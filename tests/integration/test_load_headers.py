@@ -116,7 +116,7 @@ REFUSED = CONDITIONS | {
     "temporary_partitions": "a",
     "sql": "SELECT 1",
     "hidden_columns": "__DORIS_SEQUENCE_COL__",
-    "unique_key_update_mode": "UPDATE_FLEXIBLE_COLUMNS",
+    "unique_key_update_mode": "UPDATE",
     "partial_update_new_key_behavior": "ERROR",
 }
 # Other headers, and one that does not count as absent if it is empty.

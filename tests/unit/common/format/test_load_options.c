@@ -171,7 +171,7 @@ static void test_error_messages(void **state)
         {"group_commit", "x", "group_commit can only be [async_mode, sync_mode, off_mode]"},
         {"where", "k >", "where: line 1, column 4: expected an expression"},
         {"partial_columns", "yes", "not supported"},
-        {"unique_key_update_mode", "UPDATE_FLEXIBLE_COLUMNS", "not supported"},
+        {"unique_key_update_mode", "UPDATE", "not supported"},
         {"partial_update_new_key_behavior", "ERROR", "not supported"},
         {"columns", "a, b = a +", "columns: b: line 1"},
         {"columns", "a,,b", "a name is expected"},
