@@ -142,7 +142,8 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
 static int open_api(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct api_options options = {
-        .login = {c->guard, c->options->trusted_proxies},
+        .login = {c->guard, c->options->trusted_proxies, c->options->allowed_hosts,
+                  c->options->host},
         .strict_expect = c->options->strict_expect,
         .call_timeout_ms = 10000,
         .txn_timeout_ms = 30000,

@@ -34,6 +34,7 @@ struct coordinator_options {
     char root_password_file[OPTION_PATH_BYTES];
     char cluster_secret_file[OPTION_PATH_BYTES];
     char trusted_proxies[OPTION_LIST_BYTES];
+    char allowed_hosts[OPTION_LIST_BYTES];
     bool allow_empty_password;
 
     struct tls_options tls;

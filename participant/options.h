@@ -40,6 +40,7 @@ struct participant_options {
     char root_password_file[OPTION_PATH_BYTES];
     char cluster_secret_file[OPTION_PATH_BYTES];
     char trusted_proxies[OPTION_LIST_BYTES];
+    char allowed_hosts[OPTION_LIST_BYTES];
     bool allow_empty_password;
     uint64_t heartbeat_ms;
 

@@ -718,8 +718,9 @@ int participant_run(const struct participant_options *options)
     p.options = options;
     p.pins = READ_PINS_INIT;
     err = loop_open(&p.loop, &msg); /* sets the allocator of OpenSSL, so before any use of it */
-    p.api.login = (struct http_login){guard_open(options->root_password, clock_system()),
-                                      options->trusted_proxies};
+    p.api.login =
+        (struct http_login){guard_open(options->root_password, clock_system()),
+                            options->trusted_proxies, options->allowed_hosts, options->host};
     if (err == 0)
         err = tls_open(p.loop, &options->tls, options->advertise_host, &p.tls, &msg);
     if (err == 0)

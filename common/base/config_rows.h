@@ -34,7 +34,9 @@
     FLAG(allow_empty_password, "false",                                                            \
          "Allow an empty root_password when host is not a loopback address.", NULL),               \
     TEXT(trusted_proxies, "", "Comma-separated IP addresses of proxies whose X-Forwarded-For "     \
-                              "names the client of a login.", NULL)
+                              "names the client of a login.", NULL),                               \
+    TEXT(allowed_hosts, "", "Comma-separated DNS names under which HTTP clients may log in "       \
+                            "without a password; * means any.", NULL)
 /* clang-format on */
 
 #endif

@@ -5,8 +5,11 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
+#include "common/base/address.h"
 #include "common/base/json.h"
+#include "common/http/http_relay.h"
 #include "common/login/throttle.h"
 #include "common/net/auth.h"
 #include "common/proto/msg_read.h"
@@ -69,6 +72,68 @@ static const char *client_address(const struct http_login *login,
     return valid ? last : request->peer;
 }
 
+/* ---- DNS rebinding ----
+ * A web page can point its own DNS name at this server, and its requests then count as same-origin.
+ * It knows no password and has no certificate for us, and it cannot hide its name in Host. */
+
+static bool has_header(const struct http_request *request, const char *const *names)
+{
+    while (*names != NULL && http_request_raw_header(request, *names) == NULL)
+        names++;
+    return *names != NULL;
+}
+
+static bool has_name(const char *list, const char *name)
+{
+    for (size_t len; list != NULL && *(list += strspn(list, SEPARATORS)) != '\0'; list += len) {
+        len = strcspn(list, SEPARATORS);
+        if ((len == 1 && *list == '*') ||
+            (len == strlen(name) && strncasecmp(list, name, len) == 0))
+            return true;
+    }
+    return false;
+}
+
+/* False for what nobody can register: IP addresses, single labels and reserved domains. */
+static bool is_public_name(const char *name)
+{
+    const char *dot = strrchr(name, '.');
+    struct in_addr address;
+
+    return name[0] != '[' && dot != NULL && inet_pton(AF_INET, name, &address) != 1 &&
+           !has_name("localhost, local, internal, test", dot + 1);
+}
+
+static int check_host(const struct http_login *login, const struct http_request *request,
+                      const char *user, struct tg_errmsg *msg)
+{
+    /* Browsers add Accept-Language to every request, and a page can only change its value. */
+    static const char *const from_browser[] = {"accept-language", "origin", "referer", NULL};
+    static const char *const from_proxy[] = {
+        "x-forwarded-for", "x-forwarded-host", "x-real-ip", "forwarded", "via", NULL};
+    const char *host = http_request_header(request, "host");
+    char name[HOST_BYTES];
+
+    if (host == NULL || request->secure)
+        return 0;
+    const size_t len = strcspn(host, ":");
+    snprintf(name, sizeof name, "%.*s", (int)len, host);
+    if (len < sizeof name && (!is_public_name(name) || has_name(login->host, name) ||
+                              has_name(login->allowed_hosts, name)))
+        return 0;
+    /* A coordinator has checked what it relays. A page cannot set Via. */
+    const char *via = http_request_header(request, "via");
+    if (via != NULL && strcmp(via, HTTP_RELAY_VIA) == 0)
+        return 0;
+    const bool is_local = login->host != NULL && host_is_loopback(login->host);
+    if (!has_header(request, from_browser) && (!is_local || has_header(request, from_proxy)))
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "Access denied; user '%.64s' has no password, and host name '%s' could belong "
+                   "to another web site; set a password, or add the name to allowed_hosts",
+                   user, name);
+}
+
 int http_login_check(const struct http_login *login, const struct http_request *request,
                      uint32_t need, struct http_params *params, struct tg_errmsg *msg)
 {
@@ -80,6 +145,8 @@ int http_login_check(const struct http_login *login, const struct http_request *
     if (err == 0)
         err = guard_login(login->guard, basic.user, basic.password, client_address(login, request),
                           msg);
+    if (err == 0 && basic.password[0] == '\0')
+        err = check_host(login, request, basic.user, msg);
     if (err != 0)
         return err;
     _Static_assert(sizeof params->user == NAME_BYTES, "the name of every user must fit");

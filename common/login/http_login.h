@@ -9,14 +9,16 @@
 /* Added to the need of a route whose {table} may have a suffix such as @version=5. */
 enum { VERSIONED = 1 << 29 };
 
-/* Both members are borrowed. */
+/* All members are borrowed. */
 struct http_login {
     struct guard *guard;
     const char *trusted_proxies; /* IP addresses, separated by commas; may be NULL */
+    const char *allowed_hosts;   /* DNS names or "*", separated by commas; may be NULL */
+    const char *host;            /* that the server listens on; may be NULL */
 };
 
-/* Checks the Basic credentials, and `need` on the {db} and {table} of the path. Sets params->user
- * unless need is NEED_NOTHING. Returns 0 or an error of guard.h. */
+/* Checks the Basic credentials, the Host header if the password is empty, and `need` on the {db} and
+ * {table} of the path. Sets params->user unless need is NEED_NOTHING. Returns 0 or an error of guard.h. */
 int http_login_check(const struct http_login *login, const struct http_request *request,
                      uint32_t need, struct http_params *params, struct tg_errmsg *msg);
 
