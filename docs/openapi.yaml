@@ -33,7 +33,7 @@ tags:
 
 paths:
   /api/{db}/{table}/_stream_load:
-    put:
+    put: &load
       operationId: load
       tags: [Loads]
       summary: Load rows in one transaction
@@ -75,6 +75,10 @@ paths:
         - name: compress_type
           in: header
           schema: {type: string, enum: [gz, bz2, zstd, lzop, lzo, lz4, deflate]}
+        - name: Content-Encoding
+          in: header
+          description: Applies unless there is a compress_type
+          schema: {type: string, enum: [gzip, deflate, zstd, lz4, bzip2, identity]}
         - name: columns
           in: header
           description: The input fields in order, and name=expression
@@ -155,6 +159,34 @@ paths:
             After `Expect: 100-continue`, a coordinator may name a participant to send to.
           headers: {Location: {schema: {type: string}}}
         default: {$ref: '#/components/responses/Error'}
+    post:
+      <<: *load
+      operationId: loadWithPost
+
+  /api/{db}/{table}/_load:
+    post:
+      <<: *load
+      operationId: loadWithStatus
+      summary: Load rows, with the outcome in the HTTP status
+      description: >-
+        Every header except Content-Encoding can also be sent as a URL parameter of the same name.
+        Unknown, repeated and conflicting parameters are errors. It never redirects.
+      responses:
+        '200':
+          description: The rows are stored, by this load or by an earlier one with its label
+          content: {application/json: {schema: {$ref: '#/components/schemas/LoadResult'}}}
+        4XX:
+          description: The request or its rows are wrong; do not repeat it, except after 429
+          content: &load_failure
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: '#/components/schemas/LoadResult'
+                  - $ref: '#/components/schemas/Error'
+            text/plain: {schema: {type: string}}
+        5XX:
+          description: Repeat the request, with the same label
+          content: *load_failure
 
   /api/{db}/_stream_load_2pc:
     put:
@@ -1791,8 +1823,8 @@ components:
         GroupCommit: {type: boolean}
         Status:
           type: string
-          enum: [Success, Publish Timeout, Label Already Exists, Fail]
-          description: Publish Timeout means committed, but not yet visible
+          enum: [Success, Publish Timeout, Label Already Exists, Fail, Unknown]
+          description: Publish Timeout means committed, but not yet visible. Only _load has Unknown.
         ExistingJobStatus: {type: string, description: FINISHED if the earlier load committed}
         Message: {type: string}
         NumberTotalRows: {type: integer, format: int64}

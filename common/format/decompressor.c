@@ -10,7 +10,7 @@
 #include "common/base/check.h"
 #include "common/format/lzop.h"
 
-enum { GZIP_WINDOW = 15 + 16, RAW_WINDOW = -15 };
+enum { GZIP_WINDOW = 15 + 16, ZLIB_WINDOW = 15, RAW_WINDOW = -15 };
 
 struct decompressor {
     struct load_source source;
@@ -243,8 +243,10 @@ int decompressor_open(enum load_compression kind, struct load_source *inner, uin
         .inner = inner,
         .output_max = output_max,
         .source = {.read = decompressor_read, .accept = decompressor_accept, .ctx = d}};
-    if (kind == LOAD_GZ || kind == LOAD_DEFLATE) {
-        d->z_open = inflateInit2(&d->z, kind == LOAD_GZ ? GZIP_WINDOW : RAW_WINDOW) == Z_OK;
+    if (kind == LOAD_GZ || kind == LOAD_DEFLATE || kind == LOAD_ZLIB) {
+        int window = kind == LOAD_GZ ? GZIP_WINDOW : kind == LOAD_ZLIB ? ZLIB_WINDOW : RAW_WINDOW;
+
+        d->z_open = inflateInit2(&d->z, window) == Z_OK;
         err = d->z_open ? 0 : TG_NOMEM;
     } else if (kind != LOAD_LZOP) {
         err = open_archive(d);

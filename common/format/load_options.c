@@ -175,6 +175,32 @@ static int read_format(const struct reader *r)
                             : "");
 }
 
+/* RFC 9110 section 8.4.1. Java clients often put their character set here by mistake. */
+static int read_content_encoding(const struct reader *r)
+{
+    static const struct {
+        const char *name;
+        enum load_compression compression;
+    } CODINGS[] = {{"gzip", LOAD_GZ},        {"x-gzip", LOAD_GZ},   {"deflate", LOAD_ZLIB},
+                   {"zstd", LOAD_ZSTD},      {"lz4", LOAD_LZ4},     {"bzip2", LOAD_BZ2},
+                   {"identity", LOAD_PLAIN}, {"utf-8", LOAD_PLAIN}, {"utf8", LOAD_PLAIN}};
+    const char *value = header(r, "content-encoding");
+
+    if (value == NULL)
+        return 0;
+    for (size_t i = 0; i < sizeof CODINGS / sizeof CODINGS[0]; i++) {
+        if (strcasecmp(CODINGS[i].name, value) == 0) {
+            r->options->compression = CODINGS[i].compression;
+            return 0;
+        }
+    }
+    return tg_fail(r->msg, TG_UNSUPPORTED,
+                   INVALID "Content-Encoding '%.64s' is not supported; use one of gzip, deflate, "
+                           "zstd, lz4 and bzip2, or send the body uncompressed",
+                   value);
+}
+
+/* Clients that send both compress_type and Content-Encoding describe one layer twice. */
 static int read_compression(const struct reader *r)
 {
     static const struct {
@@ -187,7 +213,7 @@ static int read_compression(const struct reader *r)
     const char *value = aliased_header(r, "compress_type");
 
     if (value == NULL)
-        return 0;
+        return read_content_encoding(r);
     for (size_t i = 0; i < sizeof KINDS / sizeof KINDS[0]; i++) {
         if (strcasecmp(KINDS[i].name, value) == 0) {
             r->options->compression = KINDS[i].compression;

@@ -24,7 +24,8 @@ enum load_compression {
     LOAD_BZ2 = 3,
     LOAD_LZ4 = 4, /* frames */
     LOAD_ZSTD = 5,
-    LOAD_LZOP = 6
+    LOAD_LZOP = 6,
+    LOAD_ZLIB = 7 /* what HTTP calls deflate */
 };
 
 enum {

@@ -99,6 +99,8 @@ static void fail(struct relay *relay, const char *reason)
     disconnect(relay);
     if (relay->streaming)
         http_exchange_stream_abort(relay->exchange);
+    else if (!repeatable && relay->options.interrupted != NULL)
+        relay->options.interrupted(relay->options.data, msg.text);
     else if (!repeatable)
         http_exchange_abort(relay->exchange);
     else if (++relay->server < relay->options.server_count)

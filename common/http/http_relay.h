@@ -23,6 +23,9 @@ struct http_relay_options {
     unsigned server_count; /* at least 1 */
     /* Called if none does, so the request has had no effect. It must respond. */
     void (*unavailable)(void *data, const char *reason);
+    /* Optional. Called if a server fails after it may have acted on the request, and before its
+     * response begins. It must respond. Without it, the client's connection is closed. */
+    void (*interrupted)(void *data, const char *reason);
     /* Asked every second while a server is silent. A timeout cannot replace this, because a live
      * server may rightly be silent for hours, and the kernel of a frozen one answers keepalives. */
     bool (*is_dead)(void *data, const char *server);

@@ -63,6 +63,12 @@ static void put_stream_load(void *ctx, struct http_exchange *exchange,
                             const struct http_params *params)
 {
     (void)params;
+    api_forward_stream_load(api_request_open(ctx, exchange));
+}
+
+static void post_load(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    (void)params;
     api_forward_load(api_request_open(ctx, exchange));
 }
 
@@ -302,7 +308,7 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
         tg_fail(&msg, err, "Need auth information.");
     if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))
         http_login_refuse(exchange, err, msg.text);
-    else if (strcmp(route->method, "PUT") == 0)
+    else if (route->handle == put_stream_load || route->handle == put_2pc)
         api_respond_load_error(api_request_open(api, exchange), msg.text);
     else
         api_respond_error(api_request_open(api, exchange), 401, msg.text);
@@ -329,6 +335,8 @@ static const struct http_route routes[] = {
     {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY,
      PRIV_SELECT | VERSIONED | DORIS},
+    {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
+    {"POST", "/api/{db}/{table}/_load", post_load, HTTP_ANY_BODY, PRIV_LOAD},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY, PRIV_ALTER},
     {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY, PRIV_ALTER},

@@ -26,18 +26,16 @@ static bool keeps_stream(const char *user_agent)
     return false;
 }
 
-static bool is_load(const struct http_request *http)
-{
-    return strcmp(http->method, "PUT") == 0;
-}
-
+/* Doris clients load with PUT. Those that use POST may not follow a redirect. */
 static bool needs_redirect(const struct http_request *http)
 {
     const char *user_agent = http_request_header(http, "user-agent");
 
     if (http->framing == HTTP_BODY_BOTH)
         return true;
-    if (!is_load(http) || http->on_plain_port) /* its clients cannot follow to an https URL */
+    if (strcmp(http->method, "PUT") != 0)
+        return false;
+    if (http->on_plain_port) /* its clients cannot follow to an https URL */
         return false;
     if (http->framing == HTTP_BODY_NONE) /* Doris's test client asks where to send its load */
         return true;
@@ -71,12 +69,21 @@ static void respond_unavailable(void *data, const char *reason)
     struct api_request *request = data;
     struct tg_errmsg msg;
 
-    if (is_load(http_exchange_request(request->exchange))) {
+    if (request->forward == FORWARD_STREAM_LOAD) {
         tg_fail(&msg, TG_UNREACHABLE, "No backend load available., policy: %s", reason);
         api_respond_load_error(request, msg.text);
     } else {
         api_respond_status(request, 503, reason);
     }
+}
+
+static void respond_unknown(void *data, const char *reason)
+{
+    struct tg_errmsg msg;
+
+    tg_fail(&msg, TG_UNKNOWN_OUTCOME,
+            "the load may have committed; repeat it with the same label (%.400s)", reason);
+    api_respond_failure(data, TG_UNKNOWN_OUTCOME, msg.text);
 }
 
 static bool is_dead(void *data, const char *server)
@@ -89,6 +96,7 @@ static bool is_dead(void *data, const char *server)
 static void relay(struct api_request *request, struct http_relay_options *options)
 {
     options->unavailable = respond_unavailable;
+    options->interrupted = request->forward == FORWARD_LOAD ? respond_unknown : NULL;
     options->is_dead = is_dead;
     options->closed = api_request_closed;
     options->data = request;
@@ -139,6 +147,19 @@ static void start(struct api_request *request)
 
 void api_forward_load(struct api_request *request)
 {
+    request->forward = FORWARD_LOAD;
+    /* An older participant would respond with 404, and the client would drop its rows. */
+    if (consensus_state(request->api->link->dispatch->consensus)->feature_level < 2)
+        api_respond_status(request, 503,
+                           "_load needs feature level 2; retry once all nodes are upgraded, or "
+                           "use _stream_load");
+    else
+        start(request);
+}
+
+void api_forward_stream_load(struct api_request *request)
+{
+    request->forward = FORWARD_STREAM_LOAD;
     if (request->api->options.strict_expect &&
         !http_exchange_request(request->exchange)->has_expect)
         api_respond_load_error(request, "There is no 100-continue header");

@@ -6,6 +6,7 @@
 
 #include "coordinator/api/api_request.h"
 
+void api_forward_stream_load(struct api_request *request);
 void api_forward_load(struct api_request *request);
 void api_forward_read(struct api_request *request);
 /* The ErrorURL of a relayed load. Public, because the file name cannot be guessed. */

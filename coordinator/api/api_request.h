@@ -41,6 +41,7 @@ struct api_request {
     size_t body_max;
     void (*body_done)(struct api_request *request);
     api_reply_handler *on_reply;
+    enum { FORWARD_READ, FORWARD_STREAM_LOAD, FORWARD_LOAD } forward;
     bool alive_only;              /* for /api/backends */
     struct msg_txn_2pc two_phase; /* for _stream_load_2pc */
 };

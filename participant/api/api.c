@@ -140,6 +140,13 @@ static void put_stream_load(void *ctx, struct http_exchange *exchange,
     api_load_stream_load(api->load, exchange, params);
 }
 
+static void post_load(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api *api = ctx;
+
+    api_load_load(api->load, exchange, params);
+}
+
 static void put_2pc(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api *api = ctx;
@@ -245,6 +252,8 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
 
 static const struct http_route routes[] = {
     {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD},
+    {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD},
+    {"POST", "/api/{db}/{table}/_load", post_load, HTTP_ANY_BODY, PRIV_LOAD},
     {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB},
     {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB},
     {"GET", "/api/_load_error_log", get_error_log, HTTP_ANY_BODY, NEED_NOTHING},

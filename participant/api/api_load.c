@@ -26,6 +26,7 @@
 
 enum {
     PREFETCH_BYTES_MAX = 256 * 1024,
+    OPTIONS_MAX = 128, /* names that load_options_parse asks for */
     TXN_2PC_TIMEOUT_MS = 30000,
     TXN_2PC_SLACK_MS = 3000 /* per attempt, on top of the wait for visibility */
 };
@@ -44,6 +45,14 @@ struct api_load {
 
 static int check_framing(const struct http_request *request, struct tg_errmsg *msg)
 {
+    const char *type = http_request_header(request, "content-type");
+
+    /* The boundaries and headers of a form would be loaded as rows. */
+    if (type != NULL && strcasestr(type, "boundary=") != NULL &&
+        strcmp(request->method, "POST") == 0)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       INVALID "a multipart body is not supported; send the file itself, as with "
+                               "curl --data-binary @FILE");
     if (request->framing == HTTP_BODY_NONE)
         return tg_fail(msg, TG_INVALID,
                        INVALID "content_length is empty and transfer-encoding!=chunked, please set "
@@ -87,19 +96,100 @@ static int check_url(const struct http_request *request, struct tg_errmsg *msg)
 }
 
 /* Misspellings and conflicting duplicates are errors only for headers that the load uses. */
+static int check_headers(const struct header_lookup *headers, struct tg_errmsg *msg)
+{
+    if (headers->misspelled != NULL)
+        return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
+                       headers->misspelled);
+    if (headers->contradicted != NULL)
+        return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
+                       headers->contradicted);
+    return 0;
+}
+
 static int read_options(const struct http_request *request, const char *default_label,
                         struct load_options *options, struct tg_errmsg *msg)
 {
     struct header_lookup headers = {.request = request};
     int err = load_options_parse(lookup, &headers, default_label, options, msg);
 
-    if (headers.misspelled != NULL)
-        return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
-                       headers.misspelled);
-    if (headers.contradicted == NULL)
-        return err != 0 ? err : check_url(request, msg);
-    return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
-                   headers.contradicted);
+    if (check_headers(&headers, msg) != 0)
+        return TG_INVALID;
+    return err != 0 ? err : check_url(request, msg);
+}
+
+/* For _load. The known parameters are those that load_options_parse asks for. */
+struct url_lookup {
+    struct header_lookup headers;
+    const char *names[OPTIONS_MAX];
+    const char *values[OPTIONS_MAX]; /* NULL if absent */
+    size_t count;
+    char text[HTTP_TARGET_BYTES_MAX]; /* holds the values */
+    size_t text_len;
+    int err;
+    struct tg_errmsg msg;
+};
+
+static const char *read_parameter(struct url_lookup *url, const char *name, const char *header)
+{
+    char *value = url->text + url->text_len, ignored[1];
+    const char *problem = NULL;
+    int err =
+        http_request_query(url->headers.request, name, 0, value, sizeof url->text - url->text_len);
+
+    if (err == TG_NOT_FOUND)
+        return NULL;
+    if (err != 0)
+        problem = "has an invalid percent escape";
+    else if (value[0] == '\0')
+        problem = "is empty; give it a value or omit it";
+    else if (http_request_query(url->headers.request, name, 1, ignored, 1) != TG_NOT_FOUND)
+        problem = "is given more than once";
+    else if (header != NULL && strcmp(header, value) != 0)
+        problem = "differs from the header of that name; send only one of them";
+    if (problem == NULL) {
+        url->text_len += strlen(value) + 1;
+        return value;
+    }
+    if (url->err == 0)
+        url->err = tg_fail(&url->msg, TG_INVALID, INVALID "parameter '%s' %s", name, problem);
+    return NULL;
+}
+
+static const char *lookup_with_url(void *ctx, const char *name)
+{
+    struct url_lookup *url = ctx;
+    const char *header = lookup(&url->headers, name);
+    size_t i = 0;
+
+    while (i < url->count && strcmp(url->names[i], name) != 0)
+        i++;
+    if (i == url->count) {
+        TG_CHECK(url->count < OPTIONS_MAX);
+        url->names[url->count++] = name;
+        url->values[i] = read_parameter(url, name, header);
+    }
+    return url->values[i] != NULL ? url->values[i] : header;
+}
+
+static int read_options_with_url(const struct http_request *request, const char *default_label,
+                                 struct load_options *options, struct tg_errmsg *msg)
+{
+    struct url_lookup url = {.headers.request = request};
+    char unknown[NAME_BYTES];
+    int err = load_options_parse(lookup_with_url, &url, default_label, options, msg);
+
+    if (check_headers(&url.headers, msg) != 0)
+        return TG_INVALID;
+    if (url.err != 0)
+        return tg_fail(msg, url.err, "%s", url.msg.text);
+    if (err == 0 &&
+        http_request_unknown_parameter(request, url.names, url.count, unknown, sizeof unknown) == 0)
+        return tg_fail(msg, TG_INVALID,
+                       INVALID "parameter '%s' is unknown, or repeats an option under another "
+                               "name; the parameters are the headers of _stream_load",
+                       unknown);
+    return err;
 }
 
 static bool header_equals(const struct http_request *request, const char *name, const char *value)
@@ -130,13 +220,14 @@ static void choose_base_url(const struct api_load *api, const struct http_reques
                  valid && api->address[0] == 0 ? host : api->address);
 }
 
-/* ---- _stream_load ---- */
+/* ---- _stream_load and _load ---- */
 
 /* Feeds a request body to a load. Lives until the load is done. */
 struct upload {
     struct loop *loop;
     struct http_exchange *exchange; /* NULL once closed */
     struct load *load;
+    bool is_plain;   /* it came through _load */
     bool receiving;  /* the exchange is delivering the body */
     bool needs_body; /* require_body is set, and nothing has arrived yet */
     struct body_queue queue;
@@ -266,7 +357,9 @@ static void respond_load(struct upload *upload, const struct load_result *result
     struct buf body = BUF_INIT;
 
     load_response_print(&upload->options, result, upload->base_url, &body);
-    http_exchange_respond(upload->exchange, 200, API_JSON, NULL, body.data, body.len);
+    http_exchange_respond(upload->exchange,
+                          upload->is_plain ? load_response_status(&upload->options, result) : 200,
+                          API_JSON, NULL, body.data, body.len);
     buf_close(&body);
 }
 
@@ -278,7 +371,7 @@ static void finish_upload(void *data, const struct load_result *result)
         http_exchange_on_close(upload->exchange, NULL, NULL);
         if (upload->receiving)
             http_exchange_drop_body(upload->exchange);
-        if (result->status == LOAD_UNKNOWN)
+        if (result->status == LOAD_UNKNOWN && !upload->is_plain)
             http_exchange_abort(upload->exchange);
         else
             respond_load(upload, result);
@@ -296,10 +389,11 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
     uuid_generate(api->options.random, label);
     choose_base_url(api, http, upload->base_url);
     /* Parse the options first because every response echoes some, but report their errors last. */
-    int options_err = read_options(http, label, &upload->options, msg);
+    int options_err = (upload->is_plain ? read_options_with_url
+                                        : read_options)(http, label, &upload->options, msg);
     int err = check_framing(http, msg);
-    if (err == 0)
-        err = options_err;
+    if (err == 0) /* waiting does not help against a limit on an option */
+        err = options_err == TG_LIMIT ? TG_INVALID : options_err;
     if (err == 0 && http->framing == HTTP_BODY_LENGTH) /* the load checks again as it reads */
         err = load_check_size(&api->context, &upload->options, http->content_length, msg);
     return err;
@@ -320,8 +414,8 @@ void api_load_deny(struct api_load *api, struct http_exchange *exchange, const c
     load_options_close(&upload.options);
 }
 
-void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
-                          const struct http_params *params)
+static void start_upload(struct api_load *api, struct http_exchange *exchange,
+                         const struct http_params *params, bool is_plain)
 {
     const struct http_request *http = http_exchange_request(exchange);
     bool has_length = http->framing == HTTP_BODY_LENGTH;
@@ -339,6 +433,7 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
 
     upload->loop = api->options.loop;
     upload->exchange = exchange;
+    upload->is_plain = is_plain;
     upload->needs_body =
         http_query_bool(&(struct http_query){.text = http->query}, "require_body", false);
     upload->source =
@@ -349,8 +444,9 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
     memcpy(upload->user, params->user, sizeof upload->user);
     memcpy(upload->db, params->value[0], sizeof upload->db);
     memcpy(upload->table, params->value[1], sizeof upload->table);
-    if (parse_upload(api, http, upload, &msg) != 0) {
-        struct load_result result = {.status = LOAD_FAIL};
+    int err = parse_upload(api, http, upload, &msg);
+    if (err != 0) {
+        struct load_result result = {.status = LOAD_FAIL, .err = err};
 
         memcpy(result.message, msg.text, sizeof result.message);
         load_history_add(&api->history, atomic_load(&api->options.identity->node),
@@ -365,6 +461,18 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
         upload->source.accept = post_accept;
     upload->load = load_start(&api->context, &request);
     http_exchange_on_close(exchange, on_upload_close, upload);
+}
+
+void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
+                          const struct http_params *params)
+{
+    start_upload(api, exchange, params, false);
+}
+
+void api_load_load(struct api_load *api, struct http_exchange *exchange,
+                   const struct http_params *params)
+{
+    start_upload(api, exchange, params, true);
 }
 
 /* ---- _stream_load_2pc: forwarded to the leader ---- */

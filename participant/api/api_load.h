@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* PUT _stream_load, PUT _stream_load_2pc and GET _load_error_log.
+/* The routes _stream_load, _load, _stream_load_2pc and _load_error_log.
  *
- * As in Doris, a load's status is in the JSON body of an HTTP 200 response. If the outcome is
- * unknown, the connection is closed without a response. */
+ * As in Doris, the status of a _stream_load is in the JSON body of an HTTP 200 response. If the
+ * outcome is unknown, the connection is closed without a response. _load sends the same body with
+ * the HTTP status of load_response_status(). */
 #ifndef TG_PARTICIPANT_API_API_LOAD_H
 #define TG_PARTICIPANT_API_API_LOAD_H
 
@@ -54,6 +55,8 @@ struct load_context *api_load_context(struct api_load *api);
 /* params: database, table. */
 void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
                           const struct http_params *params);
+void api_load_load(struct api_load *api, struct http_exchange *exchange,
+                   const struct http_params *params);
 /* params: database. */
 void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params);

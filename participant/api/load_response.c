@@ -19,7 +19,38 @@ static const char *status_text(enum load_status status)
     case LOAD_FAIL:
         return "Fail";
     case LOAD_UNKNOWN:
-        break;
+        return "Unknown";
+    }
+    TG_UNREACHABLE();
+}
+
+static int failure_status(const struct load_options *options, int err)
+{
+    const int status = tg_err_http_status(err);
+
+    /* Without a condition of its own, the load only met a concurrent change of its table. */
+    if (err == TG_CONFLICT && !commit_condition_is_set(&options->intent.condition))
+        return 503;
+    if (status != 200)
+        return status;
+    /* The table has 200 for the errors that Doris reports only in the body. */
+    if (err == TG_DATA_QUALITY)
+        return 422;
+    return options->join != 0 ? 409 : 503; /* a new attempt begins a new transaction, or cannot */
+}
+
+int load_response_status(const struct load_options *options, const struct load_result *result)
+{
+    switch (result->status) {
+    case LOAD_SUCCESS:
+    case LOAD_PUBLISH_TIMEOUT:
+        return 200;
+    case LOAD_LABEL_EXISTS:
+        return result->existing == TXN_COMMITTED || result->existing == TXN_VISIBLE ? 200 : 503;
+    case LOAD_FAIL:
+        return failure_status(options, result->err);
+    case LOAD_UNKNOWN:
+        return tg_err_http_status(TG_UNKNOWN_OUTCOME);
     }
     TG_UNREACHABLE();
 }

@@ -8,9 +8,11 @@
 
 enum { LOAD_BASE_URL_BYTES = ADDRESS_BYTES + 32 };
 
-/* Appends the response and a newline. ErrorURL starts with base_url. The status must not
- * be LOAD_UNKNOWN. */
+/* Appends the response and a newline. ErrorURL starts with base_url. */
 void load_response_print(const struct load_options *options, const struct load_result *result,
                          const char *base_url, struct buf *out);
+/* The HTTP status for _load: 200 if the rows are stored, 4xx if the same request would fail again,
+ * and 5xx if the client should repeat it. */
+int load_response_status(const struct load_options *options, const struct load_result *result);
 
 #endif

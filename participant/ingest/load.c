@@ -135,6 +135,7 @@ static int set_leader_error(struct load *load, int err, const char *text)
 {
     struct tg_errmsg *msg = &load->run.msg;
 
+    load->result.err = err;
     load->result.conflict = err == TG_CONFLICT;
     if (err == TG_DATA_QUALITY)
         load->result.input_err = err;
@@ -393,6 +394,8 @@ static void on_worker_done(struct loop_call *post)
         load->worker_err = load->request.attach(load->request.data, &load->result,
                                                 &load->run.report.batch, &load->run.msg);
     load->result.input_err = load->worker_err;
+    if (load->result.err == 0)
+        load->result.err = load->worker_err;
     if (load->worker_err != 0) {
         start_abort(load);
         return;
@@ -407,8 +410,9 @@ static void start_worker(struct load *load)
     load->post = (struct loop_call){.run = on_worker_done, .data = load};
     int err = thread_pool_submit(load->run.context->workers, &load->job);
     if (err != 0) {
-        tg_fail(&load->run.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
-                tg_strerror(err));
+        load->result.err =
+            tg_fail(&load->run.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
+                    tg_strerror(err));
         start_abort(load);
     }
 }
@@ -427,6 +431,10 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
         return;
     if (err != 0) {
         set_leader_error(load, err, reply->message);
+        /* The request was valid when it began. If something has changed since, such as a partition
+         * or a grant, only a new attempt can tell whether it still is. */
+        if (err != TG_CONFLICT && err != TG_DATA_QUALITY)
+            load->result.err = TG_TXN_ABORTED;
         start_abort(load);
     } else if (awaits_publish(load, txn.state) && publish_wait_ms > 0) {
         load->state_deadline_ms = now_ms(load) + time_left(load, publish_wait_ms);
@@ -434,9 +442,9 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     } else if (is_success(load, txn.state)) {
         succeed(load, txn.state);
     } else {
-        tg_fail(&load->run.msg, TG_TXN_STATE,
-                "[ANALYSIS_ERROR]" FROM_LEADER "transaction [%" PRIu64 "] is %s", load->result.txn,
-                txn_state_name(txn.state));
+        load->result.err = tg_fail(&load->run.msg, TG_TXN_ABORTED,
+                                   "[ANALYSIS_ERROR]" FROM_LEADER "transaction [%" PRIu64 "] is %s",
+                                   load->result.txn, txn_state_name(txn.state));
         start_abort(load);
     }
 }
@@ -594,7 +602,8 @@ struct load *load_start(struct load_context *context, const struct load_request 
     load->run.epoch = atomic_load(&context->identity->epoch);
     msg_txn_begin_reply_init(&load->run.plan);
     atomic_fetch_add(&context->active, 1);
-    if (admit(load) == 0) {
+    load->result.err = admit(load);
+    if (load->result.err == 0) {
         enter(load, BEGINNING);
     } else {
         load->post = (struct loop_call){.run = on_rejected, .data = load};

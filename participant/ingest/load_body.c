@@ -128,6 +128,8 @@ static int fill(struct load_run *run, struct load_source *source, uint8_t *at, s
         space -= n;
     }
     run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
+    if (err == TG_CORRUPT) /* the client's bytes, not a node's */
+        run->result->err = TG_INVALID;
     if (err != 0 || run->request->system)
         return err;
     return load_check_size(run->context, run->options,
@@ -178,7 +180,7 @@ static int route(struct load_run *run, const struct field_rows *rows, struct row
             tablet_router_add(&run->router, batch, run->partitioner.partitions, memory_share(run));
     if (err == TG_LIMIT && run->router.touched_count == LOAD_TABLETS_MAX)
         return tg_fail(
-            &run->msg, err,
+            &run->msg, TG_TOO_LARGE,
             "[INTERNAL_ERROR]the load writes more than %d tablets; split it by partition",
             LOAD_TABLETS_MAX);
     return err;

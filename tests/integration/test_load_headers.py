@@ -47,6 +47,9 @@ STORED = [
     ({"merge_type": "MERGE", "delete": "v = 'new'"}, ROW, None),
     ({"hidden_columns": "__DORIS_DELETE_SIGN__"}, ROW + b"\t1", None),
     ({"compress_type": "gz"}, gzip.compress(ROW), "new"),
+    ({"Content-Encoding": "gzip"}, gzip.compress(ROW), "new"),
+    ({"Content-Encoding": "deflate"}, zlib.compress(ROW), "new"),
+    ({"Content-Encoding": "gzip", "compress_type": "gz"}, gzip.compress(ROW), "new"),
     ({"trim_double_quotes": "true"}, b'1\t"new"', "new"),
     ({"enclose": "'", "escape": "!"}, b"1\t'a!'b'", "a'b"),
     ({"skip_lines": "1"}, b"title\n" + ROW, "new"),
@@ -70,7 +73,7 @@ TUNING = {
     "redirect-policy": "random-be",
     "fileName": "x.json",
     "Content-Type": "application/json",
-    "Content-Encoding": "gzip",
+    "Content-Encoding": "UTF-8",
 }
 # Headers, a field of the response, and part of its value.
 REPORTED = [
@@ -89,6 +92,7 @@ INVALID = [
     ("label", "a b", "Label format error"),
     *(("format", name, "unknown data format") for name in ("parquet", "orc", "hive_text")),
     *(("compress_type", name, "unknown data format") for name in ("lz4_block", "snappy_block")),
+    *(("Content-Encoding", name, "is not supported") for name in ("br", "gzip, gzip")),
     ("column_separator", "\\xzz", "Hex str format error"),
     ("line_delimiter", "\\x1", "Hex str length error"),
     ("columns", "k,v=(", "ANALYSIS_ERROR"),

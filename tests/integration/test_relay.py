@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Clients that know only a coordinator's address."""
 
+import gzip
 import http.client
 import os
 import select
@@ -13,6 +14,7 @@ import tide
 from tide import request, wait_until
 
 LOAD = "/api/d/t/_stream_load"
+PLAIN_LOAD = "/api/d/t/_load"
 EXPECT = {"Expect": "100-continue"}
 CHUNKED = {"Transfer-Encoding": "chunked"}
 MEGABYTE = (b"1\t" + b"x" * 1021 + b"\n") * 1024
@@ -31,9 +33,11 @@ def call(c, method, path, **kwargs):
         return session.request(method, f"http://{c.address()}{path}", auth=("root", ""), **kwargs)
 
 
-def begin_load(c, label):
+def begin_load(c, label, method="PUT", path=LOAD):
     sock = tide.connect(c.address())
-    sock.sendall(tide.request_header("PUT", LOAD, {"label": label, **CHUNKED}) + b"4\r\n1\ta\n\r\n")
+    sock.sendall(
+        tide.request_header(method, path, {"label": label, **CHUNKED}) + b"4\r\n1\ta\n\r\n"
+    )
     c.wait_load_state(label, "PREPARE")
     return sock
 
@@ -63,6 +67,56 @@ def test_requests_loads_and_reads(cluster):
         assert relayed.content == direct.body
         for name in "content-type", "x-tidegate-version", "x-tidegate-token":
             assert relayed.headers.get(name) == direct.headers.get(name)
+
+
+def test_plain_loads_report_their_outcome_in_the_status(cluster):
+    c = start(cluster)
+    row, packed = b"1\ta\n", {"Content-Encoding": "gzip"}
+
+    def post(query="", body=row, headers=None, path=PLAIN_LOAD, **kwargs):
+        return request(
+            c.address(), "POST", f"{path}?{query}", body, headers, follow=False, **kwargs
+        )
+
+    c.load_ok("t", row, {"label": "undecided", "two_phase_commit": "true"})
+    with begin_load(c, "running", "POST", PLAIN_LOAD) as running:
+        for status, text, *arguments in [
+            (200, "Success", "format=json&label=once", gzip.compress(b'{"k":2,"v":"b"}'), packed),
+            (200, "FINISHED", "label=once"),
+            (
+                200,
+                "Success",
+                "column_separator=%2C&label=same",
+                b"3,c",
+                {"label": "same", **EXPECT},
+            ),
+            (422, "filtered rows", "", b"bad row\n"),
+            (400, "decompression failed", "", gzip.compress(row)[:-9], packed),
+            (400, "Content-Encoding", "", row, {"Content-Encoding": "br"}),
+            (400, "multipart", "", row, {"Content-Type": "multipart/form-data; boundary=x"}),
+            (400, "'lable' is unknown", "lable=x"),
+            (400, "more than once", "label=a&label=b"),
+            (400, "differs from the header", "label=a", row, {"label": "b"}),
+            (400, "is empty", "strict_mode"),
+            (400, "percent escape", "where=k%"),
+            (400, "unknown data format", "format=xml"),
+            (400, "missing", "columns=k,v=missing"),
+            (409, "condition failed", "if_version=0"),
+            (404, "missing", "", row, {}, "/api/d/missing/_load"),
+            (503, "RUNNING", "label=running"),
+            (503, "PRECOMMITTED", "label=undecided"),
+            (504, "timed out", "timeout=1", row, {"Content-Length": "100"}),
+            (200, "Success", "", b"4\td\n", EXPECT, LOAD),
+            (200, "Fail", "", b"bad row\n", {}, LOAD),
+        ]:
+            response = post(*arguments)
+            assert response.status == status and text in response.text(), response.text()
+        assert post(auth=tide.basic_auth("root", "wrong")).status == 401
+        assert c.scan("t") == [["2", "b"], ["3", "c"], ["4", "d"]]
+        c.participants[0].kill()
+        response = tide.read_response(running)
+        assert response.status == 503 and "may have committed" in response.text()
+    assert post().status == 503
 
 
 def test_chunks_larger_than_the_relay_buffer(cluster):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Both servers explain a wrong HTTP method or an unexpected body."""
+"""Both servers explain a wrong HTTP method, an unexpected body or a foreign host name."""
 
-from tide import request
+from tide import basic_auth, request
 
 
 def test_wrong_method(cluster):
@@ -10,7 +10,8 @@ def test_wrong_method(cluster):
         (address, *case)
         for address in (c.address(), c.participants[0].http)
         for case in (
-            ("POST", "/api/d/t/_stream_load", "PUT"),
+            ("GET", "/api/d/t/_load", "POST"),
+            ("POST", "/api/d/_stream_load_2pc", "PUT"),
             ("GET", "/api/d/_stream_load_2pc", "PUT"),
             ("POST", "/api/d/t/_scan", "GET, HEAD"),
             ("DELETE", "/", "GET, HEAD"),
@@ -46,3 +47,26 @@ def test_parameters_in_the_body(cluster):
     assert request(c.address(), "POST", "/api/d/t/_savepoint?name=b", b"").status == 200
     for doris_path in "d/get_load_state?label=v1", "d/t/_schema", "backends":
         assert request(c.address(), "GET", f"/api/{doris_path}", b"{}").json()["code"] == 0
+
+
+def test_host_of_a_login_without_a_password(cluster):
+    c = cluster(1, 1, coordinator=["allowed_hosts=a.example, Console.example"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.sql("CREATE USER ann IDENTIFIED BY 'secret'")
+    c.sql("GRANT SELECT_PRIV ON d.t TO ann")
+    browser, proxy = {"Accept-Language": ""}, {"X-Forwarded-For": "10.0.0.7"}
+
+    def status(node, host, headers, **kwargs):
+        headers = {"Host": f"{host}:8030", **headers}
+        return request(node.http, "GET", "/api/d/t/_scan", None, headers, **kwargs).status
+
+    for node in c.nodes():
+        for host in "evil.example", "localhost.evil.example", "127.0.0.1.example", "evil.example.":
+            for headers in {}, browser, browser | proxy:
+                assert status(node, host, headers) == 403, (host, headers)
+        for host in "localhost", "db", "db.internal", "10.1.2.3", "[::ffff:127.0.0.1]":
+            assert status(node, host, browser) == 200, host
+        assert status(node, "db.example", proxy) == 200
+        assert status(node, "db.example", browser, auth=basic_auth("ann", "secret")) == 200
+    assert status(c.coordinators[0], "console.example", browser) == 200

@@ -92,7 +92,7 @@ ROUTES = {
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
     "SELECT *": "/api/{db}/_changes _backup GET:_labels",
-    "LOAD": "_stream_load _stream_load_2pc _cancel",
+    "LOAD": "_stream_load _load _stream_load_2pc _cancel",
     "ALTER": "_compact _clean _cluster _savepoint",
     "LOAD ALTER": "_restore",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
