@@ -96,7 +96,7 @@ paths:
           in: header
           description: Reports such values in the response
           schema: {type: boolean}
-        - {name: timezone, in: header, description: '+08:00 by default', schema: {type: string}}
+        - {name: timezone, in: header, description: The zone of the table or the cluster by default, schema: {type: string}}
         - name: overwrite
           in: header
           description: Replaces the table or the named partitions
@@ -1604,7 +1604,7 @@ components:
     timezone:
       name: timezone
       in: query
-      description: An offset or tz name; +08:00 by default
+      description: An offset or tz name; that of the table or the cluster by default
       schema: {type: string}
     limit:
       name: limit

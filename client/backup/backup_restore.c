@@ -14,6 +14,7 @@
 #include "common/base/checksum.h"
 #include "common/base/random.h"
 #include "common/model/ids.h"
+#include "common/model/time_zone.h"
 
 enum { LABELS_PER_REQUEST = 1000 };
 
@@ -138,7 +139,10 @@ static int resume_dynamic_partitions(struct restore *r, const struct json_value 
 
     if (properties[0] == '\0' || r->options->without_dynamic_partitions)
         return 0;
-    return on_table(r, "ALTER TABLE", table, " SET (%s)", properties);
+    /* Release 0.1 did not record its default zone. */
+    const bool has_zone = strstr(properties, "\"dynamic_partition.time_zone\" = ") != NULL;
+    return on_table(r, "ALTER TABLE", table, " SET (%s%s)", properties,
+                    has_zone ? "" : ", \"dynamic_partition.time_zone\" = \"" TIME_ZONE_LEGACY "\"");
 }
 
 /* ---- Rows ---- */

@@ -282,7 +282,7 @@ int cli_load(int argc, char **argv)
         {"quote", 0, CLI_ANY_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
         {"first-line", 0, CLI_TEXT, &f.first_line, 0, "KIND", "names, data or skip"},
         {"timezone", 0, CLI_TEXT, &o->zone, 0, "ZONE",
-         "for now() and times with an offset (default: the table's, or UTC)"},
+         "for now() and times with an offset (default: the table's or the cluster's)"},
         {"ignore-unknown", 0, CLI_BOOL, &o->survey.ignore_unknown, 0, NULL,
          "skip fields that the table lacks"},
         {"strict", 0, CLI_BOOL, &o->strict, 0, NULL, "fail if a value would be changed"},

@@ -126,7 +126,7 @@ static bool send_files(struct job *job)
     const struct load_files_options *options = job->options;
     const char *zone = options->zone != NULL        ? options->zone
                        : job->table_zone[0] != '\0' ? job->table_zone
-                                                    : "UTC";
+                                                    : NULL;
     struct buf target = BUF_INIT;
     struct progress_bar bar;
     uint64_t bytes = 0;

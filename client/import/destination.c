@@ -69,7 +69,7 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
                           ? strcasecmp(value, "false") != 0
                           : find_property(definition, "dynamic_partition.time_unit", value);
     if (is_dynamic && !find_property(definition, "dynamic_partition.time_zone", zone))
-        snprintf(zone, NAME_BYTES, TIME_ZONE_DEFAULT);
+        snprintf(zone, NAME_BYTES, TIME_ZONE_LEGACY);
 }
 
 int destination_time_zone(struct destination *d, char zone[NAME_BYTES])

@@ -5,11 +5,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+bool dml_context_default_zone(struct dml_context *ctx, const char *name)
+{
+    if (ctx->err == 0 && ctx->session->time_zone[0] == 0 &&
+        (ctx->env.zone == NULL || strcmp(name, ctx->zone.name) != 0)) {
+        dml_context_close(ctx);
+        ctx->err = time_zone_open_recorded(name, &ctx->zone, &ctx->msg);
+        ctx->env.zone = &ctx->zone;
+    }
+    return ctx->err == 0;
+}
+
 bool dml_context_open(struct dml_context *ctx)
 {
     const char *name = ctx->session->time_zone;
 
-    if (time_zone_open(name[0] != 0 ? name : TIME_ZONE_DEFAULT, &ctx->zone) != 0)
+    if (name[0] == 0)
+        return dml_context_default_zone(ctx, ctx->session->cluster_zone);
+    if (time_zone_open(name, &ctx->zone) != 0)
         return dml_fail(ctx, TG_INVALID,
                         "could not open time zone '%s'; use an offset such as +08:00 or a tz name",
                         name);

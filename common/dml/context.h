@@ -27,6 +27,8 @@ struct dml_context {
 
 /* Sets env.zone from the session, which may read a file. Close the context even on failure. */
 bool dml_context_open(struct dml_context *ctx);
+/* Changes env.zone to a recorded one, unless the session has chosen its own. No program may be open. */
+bool dml_context_default_zone(struct dml_context *ctx, const char *name);
 void dml_context_close(struct dml_context *ctx);
 
 bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)

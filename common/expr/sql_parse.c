@@ -3,6 +3,7 @@
 #include "common/expr/sql_parse.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -229,12 +230,18 @@ static struct sql_node *read_variable(struct sql_builder *b)
     sql_lexer_step(lexer);
     if (!sql_lexer_take(lexer, "@"))
         sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "user variables are not supported");
-    if (sql_lexer_take(lexer, "session") || sql_lexer_take(lexer, "global") ||
-        sql_lexer_take(lexer, "local"))
+    const bool is_global = sql_lexer_take(lexer, "global");
+    if (is_global || sql_lexer_take(lexer, "session") || sql_lexer_take(lexer, "local"))
         sql_lexer_expect(lexer, ".");
     if (lexer->token.kind != SQL_WORD && lexer->token.kind != SQL_QUOTED_NAME)
         sql_lexer_fail(lexer, "the name of a variable");
-    struct sql_node *value = lexer->err == 0 ? b->variable(b, lexer->token.text) : NULL;
+    if (lexer->err != 0)
+        return NULL;
+    char global[128];
+    snprintf(global, sizeof global, "global.%.100s", lexer->token.text);
+    struct sql_node *value = is_global ? b->variable(b, global) : NULL;
+    if (value == NULL)
+        value = b->variable(b, lexer->token.text);
     if (value == NULL)
         sql_lexer_fail_at(lexer, TG_INVALID, "unknown variable '%.64s'", lexer->token.text);
     return value;

@@ -265,7 +265,8 @@ static int read_time_zone(const struct reader *r)
     const char *name = aliased_header(r, "timezone");
 
     if (name == NULL)
-        name = TIME_ZONE_DEFAULT;
+        return 0;
+    r->options->has_zone = true;
     int err = time_zone_open(name, &r->options->zone);
     if (err == TG_NOT_FOUND || err == TG_CORRUPT)
         return tg_fail(r->msg, TG_INVALID,
@@ -560,6 +561,18 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
     return 0;
 }
 
+int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
+                           struct tg_errmsg *msg)
+{
+    time_zone_close(&options->stamp_zone);
+    int err = time_zone_open_recorded(table_zones_for_stamps(zones), &options->stamp_zone, msg);
+    if (err == 0 && !options->has_zone) {
+        time_zone_close(&options->zone);
+        err = time_zone_open_recorded(table_zones_for_requests(zones), &options->zone, msg);
+    }
+    return err;
+}
+
 bool load_options_is_document(const struct load_options *options)
 {
     return options->format == LOAD_JSON && !options->by_line && !options->framed &&
@@ -571,6 +584,7 @@ void load_options_close(struct load_options *options)
     free(options->partitions);
     options->partitions = NULL;
     time_zone_close(&options->zone);
+    time_zone_close(&options->stamp_zone);
     load_names_close(&options->columns);
     load_names_close(&options->path_columns);
     sql_tree_close(&options->where);

@@ -14,6 +14,7 @@
 #include "common/format/load_text.h"
 #include "common/model/ids.h"
 #include "common/model/load_intent.h"
+#include "common/model/table_zones.h"
 #include "common/model/time_zone.h"
 
 enum load_format { LOAD_CSV = 1, LOAD_JSON = 2, LOAD_ARROW = 3 };
@@ -51,8 +52,10 @@ struct load_options {
     double max_filter_ratio;
     bool strict_mode;
     bool report_conversions;
+    bool has_zone; /* from a header */
     struct time_zone zone;
-    bool delete_rows; /* merge_type DELETE: every row deletes its key */
+    struct time_zone stamp_zone; /* of DEFAULT CURRENT_TIMESTAMP */
+    bool delete_rows;            /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
     struct load_names path_columns;  /* not a header; only for a source with next_file */
     struct sql_tree where;           /* empty if absent */
@@ -90,6 +93,10 @@ typedef const char *load_header_lookup(void *ctx, const char *name);
  * The caller closes `options` in either case. */
 int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
                        struct load_options *options, struct tg_errmsg *msg);
+/* Sets stamp_zone and, unless a header gave it, the zone; both are UTC until then. Fails like
+ * time_zone_open_recorded(). */
+int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
+                           struct tg_errmsg *msg);
 /* Whether the body is one JSON document that cannot be parsed as a stream. */
 bool load_options_is_document(const struct load_options *options);
 void load_options_close(struct load_options *options);

@@ -67,7 +67,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             target->nullable = column->nullable || target->is_auto;
             target->is_unique_key = schema->key_model != KEY_DUPLICATE && i < schema->key_count;
             target->rule = column->rule;
-            absent = default_text(column, target->is_unique_key, now_us, &options->zone, now);
+            absent = default_text(column, target->is_unique_key, now_us, &options->stamp_zone, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;

@@ -82,6 +82,24 @@ int dynamic_properties_set(struct dynamic_properties *properties, const char *na
     return 0;
 }
 
+const char *dynamic_properties_zone(const struct dynamic_properties *properties)
+{
+    const uint32_t at = position_of(properties, ZONE);
+
+    if (at < properties->count)
+        return properties->list[at].value;
+    return properties->count > 0 ? TIME_ZONE_LEGACY : "";
+}
+
+_Static_assert((int)TIME_ZONE_RECORDED_BYTES <= (int)DYNAMIC_VALUE_BYTES, "any recorded zone fits");
+
+void dynamic_properties_record_zone(struct dynamic_properties *properties, const char *zone)
+{
+    if (properties->count > 0 && position_of(properties, ZONE) == properties->count)
+        dynamic_properties_set(properties, names[ZONE], zone[0] != '\0' ? zone : TIME_ZONE_LEGACY,
+                               NULL);
+}
+
 /* ---- The policy ---- */
 
 /* Keeps the first error. */
@@ -149,7 +167,7 @@ int dynamic_policy_parse(const struct dynamic_properties *properties,
 
     *policy = (struct dynamic_policy){.unit = period_unit_parse(read_text(&r, UNIT, "")),
                                       .prefix = read_text(&r, PREFIX, "p"),
-                                      .time_zone = read_text(&r, ZONE, TIME_ZONE_DEFAULT)};
+                                      .time_zone = dynamic_properties_zone(properties)};
     policy->enabled = properties->count > 0 && read_bool(&r, ENABLE, "true");
     policy->buckets = (uint32_t)read_int(&r, BUCKETS, 1, BUCKETS_MAX, 0);
     read_window(&r, policy);

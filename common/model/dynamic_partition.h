@@ -28,6 +28,11 @@ const char *dynamic_property_name(const struct dynamic_property *property);
 int dynamic_properties_set(struct dynamic_properties *properties, const char *name,
                            const char *value, struct tg_errmsg *msg);
 
+/* The zone of the partitions; "" if there are no properties. Borrowed. */
+const char *dynamic_properties_zone(const struct dynamic_properties *properties);
+/* Adds the zone, unless there are no properties or they have one. "" is TIME_ZONE_LEGACY. */
+void dynamic_properties_record_zone(struct dynamic_properties *properties, const char *zone);
+
 /* Offsets count periods from the current one. Strings are borrowed from the properties. */
 struct dynamic_policy {
     bool enabled; /* otherwise the rest is undefined */

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The time zone is a fixed offset, so that an update of the tz database changes no past read. */
+/* The properties of a row TTL, and the time before which rows have expired. */
 #include "common/model/row_ttl.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/calendar.h"
 #include "common/model/time_zone.h"
 
 RECORD_DEFINE(row_ttl_change, ROW_TTL_CHANGE_FIELDS, );
@@ -19,6 +21,27 @@ static bool parse_offset(const char *text, int32_t *offset)
         return false;
     *offset = zone.offset;
     time_zone_close(&zone);
+    return true;
+}
+
+static void print_offset(int32_t offset, char text[NAME_BYTES])
+{
+    const int minutes = offset / (offset < 0 ? -60 : 60);
+
+    snprintf(text, NAME_BYTES, "%c%02d:%02d", offset < 0 ? '-' : '+', minutes / 60, minutes % 60);
+}
+
+static bool parse_zone(const char *text, struct row_ttl_change *change)
+{
+    struct time_zone zone;
+
+    change->has_offset = parse_offset(text, &change->offset);
+    if (change->has_offset)
+        return true;
+    if (strlen(text) >= TIME_ZONE_RECORDED_BYTES || time_zone_open(text, &zone) != 0)
+        return false;
+    time_zone_close(&zone);
+    memcpy(change->zone, text, strlen(text) + 1);
     return true;
 }
 
@@ -40,9 +63,9 @@ int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *v
         change->has_seconds = true;
         change->seconds = (uint32_t)seconds;
     } else if (strcasecmp(key, "time_zone") == 0) {
-        if (!parse_offset(value, &change->offset))
-            return tg_fail(msg, TG_INVALID, "%s must be UTC or an offset such as +08:00", name);
-        change->has_offset = true;
+        if (!parse_zone(value, change))
+            return tg_fail(msg, TG_INVALID,
+                           "%s must be a zone such as UTC, +02:00 or Europe/Berlin", name);
     } else {
         return tg_fail(msg, TG_INVALID,
                        "unknown property '%s'; a row TTL has column, seconds and time_zone", name);
@@ -50,9 +73,14 @@ int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *v
     return 0;
 }
 
+bool row_ttl_gives_zone(const struct row_ttl_change *change)
+{
+    return change->has_offset || change->zone[0] != '\0';
+}
+
 bool row_ttl_is_given(const struct row_ttl_change *change)
 {
-    return change->column[0] != '\0' || change->has_seconds || change->has_offset;
+    return change->column[0] != '\0' || change->has_seconds || row_ttl_gives_zone(change);
 }
 
 int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema, struct tg_errmsg *msg)
@@ -64,13 +92,14 @@ int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema, st
         return tg_fail(msg, TG_INVALID, "unknown row_ttl.column '%s'", change->column);
     if (change->has_seconds ? change->seconds == 0
                             : ttl->seconds == 0 && !row_ttl_is_given(change)) {
-        *ttl = (struct row_ttl){0};
+        ttl->column = ttl->seconds = 0;
+        ttl->offset = 0;
         return 0;
     }
     if (change->has_offset)
         ttl->offset = change->offset;
     else if (ttl->seconds == 0)
-        parse_offset(TIME_ZONE_DEFAULT, &ttl->offset);
+        parse_offset(TIME_ZONE_LEGACY, &ttl->offset);
     if (change->has_seconds)
         ttl->seconds = change->seconds;
     if (at >= 0)
@@ -84,6 +113,30 @@ int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema, st
     return 0;
 }
 
+/* An offset has one spelling, so that a printed definition reads back as the same. */
+void row_ttl_record_zone(const struct row_ttl_change *change, const char *zone, struct row_ttl *ttl)
+{
+    int32_t offset = change->offset;
+
+    if (change->zone[0] != '\0')
+        zone = change->zone;
+    else if (zone[0] == '\0')
+        zone = TIME_ZONE_LEGACY;
+    if (change->has_offset || parse_offset(zone, &offset))
+        print_offset(offset, ttl->zone);
+    else
+        snprintf(ttl->zone, sizeof ttl->zone, "%s", zone);
+    ttl->offset = 0;
+}
+
+void row_ttl_zone(const struct row_ttl *ttl, char zone[NAME_BYTES])
+{
+    if (ttl->zone[0] == '\0' && ttl->seconds > 0)
+        print_offset(ttl->offset, zone);
+    else
+        memcpy(zone, ttl->zone, NAME_BYTES);
+}
+
 const struct schema_column *row_ttl_column(const struct schema *schema)
 {
     int at = schema->ttl.seconds > 0 ? schema_find_id(schema, schema->ttl.column) : -1;
@@ -94,15 +147,34 @@ const struct schema_column *row_ttl_column(const struct schema *schema)
     return column->type.kind == TYPE_DATE || column->type.kind == TYPE_DATETIME ? column : NULL;
 }
 
-bool row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX])
+/* Of a local time that occurs twice, the later instant counts, so that no row expires early. */
+static int local_cutoff(const struct row_ttl *ttl, uint64_t time_us, int64_t *local_us,
+                        struct tg_errmsg *msg)
+{
+    const int64_t us = (int64_t)(time_us - ttl->seconds * UINT64_C(1000000));
+    const int64_t second = calendar_floor_div(us, 1000000);
+    struct time_zone zone = {.offset = ttl->offset};
+    int err = ttl->zone[0] != '\0' ? time_zone_open_recorded(ttl->zone, &zone, msg) : 0;
+
+    if (err != 0)
+        return err;
+    const int64_t local = time_zone_earliest_local(&zone, second);
+    const bool stands_still = time_zone_earliest_local(&zone, second + 1) == local;
+    *local_us = local * 1000000 + (stands_still ? -1 : us - second * 1000000);
+    time_zone_close(&zone);
+    return 0;
+}
+
+int row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX],
+                  struct tg_errmsg *msg)
 {
     const struct schema_column *column = row_ttl_column(schema);
-    const struct time_zone zone = {.offset = schema->ttl.offset};
-    int64_t expired_us = (int64_t)(time_us - schema->ttl.seconds * UINT64_C(1000000));
     union type_value value;
+    int64_t expired_us = 0;
+    int err = local_cutoff(&schema->ttl, time_us, &expired_us, msg);
 
-    if (!type_from_instant(column->type, expired_us, &zone, &value))
-        return false;
-    type_print(column->type, &value, text);
-    return true;
+    text[0] = '\0';
+    if (err == 0 && type_from_instant(column->type, expired_us, NULL, &value))
+        type_print(column->type, &value, text);
+    return err;
 }

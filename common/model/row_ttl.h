@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Row TTL (docs/retention.md#row-ttl). It is part of the schema, so each version keeps its own. Pure. */
+/* Row TTL (docs/retention.md#row-ttl). It is part of the schema, so each version keeps its own. */
 #ifndef TG_COMMON_MODEL_ROW_TTL_H
 #define TG_COMMON_MODEL_ROW_TTL_H
 
@@ -14,22 +14,33 @@
     F(BOOL, has_seconds)                               \
     F(UINT(uint32_t), seconds) /* 0 removes the TTL */ \
     F(BOOL, has_offset)                                \
-    F(INT(int32_t), offset)
+    F(INT(int32_t), offset)                            \
+    F(SINCE(2, CHARS(NAME_BYTES)), zone) /* a tz name, instead of the offset */
 RECORD_DECLARE(row_ttl_change, ROW_TTL_CHANGE_FIELDS);
 
-/* `name` starts with ROW_TTL_PREFIX. Returns 0 or TG_INVALID. */
+/* `name` starts with ROW_TTL_PREFIX. May read a time zone. Returns 0 or TG_INVALID. */
 int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *value,
                   struct tg_errmsg *msg);
 bool row_ttl_is_given(const struct row_ttl_change *change);
+bool row_ttl_gives_zone(const struct row_ttl_change *change);
 /* Applies the change, which may be empty, and checks the TTL against the columns. Returns 0 or
- * TG_INVALID. */
+ * TG_INVALID. Pure. */
 int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema,
                   struct tg_errmsg *msg);
 
+/* Completes row_ttl_apply from feature level 2 on: records the zone that the change gives, or else
+ * `zone`, which is the table's before the change. Pure. */
+void row_ttl_record_zone(const struct row_ttl_change *change, const char *zone,
+                         struct row_ttl *ttl);
+/* The zone of the TTL, even of one that was removed; "" if there never was one. */
+void row_ttl_zone(const struct row_ttl *ttl, char zone[NAME_BYTES]);
+
 /* NULL if there is no TTL. */
 const struct schema_column *row_ttl_column(const struct schema *schema);
-/* Prints the latest value of the column that has expired at a Unix time; NULL never expires. Returns
- * false if that is outside the calendar, and nothing has expired. There must be a TTL. */
-bool row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX]);
+/* Prints the latest value of the column that has expired at a Unix time; NULL never expires. The text
+ * is empty if that is outside the calendar, and nothing has expired. There must be a TTL. Fails like
+ * time_zone_open_recorded(). */
+int row_ttl_bound(const struct schema *schema, uint64_t time_us, char text[TYPE_TEXT_MAX],
+                  struct tg_errmsg *msg);
 
 #endif

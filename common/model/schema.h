@@ -74,11 +74,12 @@ struct schema_column {
     struct buf initial; /* as in a vector of `type`; owned */
 };
 
-/* See row_ttl.h. All zero if rows do not expire. */
+/* See row_ttl.h. `seconds` is 0 if rows do not expire. */
 struct row_ttl {
     uint32_t column; /* id */
     uint32_t seconds;
-    int32_t offset; /* of the column's values, in seconds east of UTC */
+    int32_t offset;        /* of the column's values, in seconds east of UTC, if `zone` is "" */
+    char zone[NAME_BYTES]; /* of those values; it stays when the TTL is removed */
 };
 
 struct schema {

@@ -4,7 +4,6 @@
 
 #include <stdlib.h>
 
-#include "common/base/check.h"
 #include "common/model/time_zone.h"
 #include "common/model/type_widen.h"
 
@@ -55,20 +54,17 @@ static int place(struct schema *schema, uint32_t at, const struct column_change 
 
 /* ---- ADD ---- */
 
-static union type_value default_now(const struct schema_column *column, uint64_t now_us)
+static union type_value default_now(const struct schema_column *column, int64_t local_us)
 {
     struct column_type type = {.kind = column->type.kind, .scale = column->default_scale};
     union type_value value = {.i128 = 0};
-    struct time_zone zone;
 
-    TG_CHECK(time_zone_open(TIME_ZONE_DEFAULT, &zone) == 0); /* an offset, so no file is read */
-    type_from_instant(type, (int64_t)now_us, &zone, &value);
-    time_zone_close(&zone);
+    type_from_instant(type, local_us, NULL, &value);
     return value;
 }
 
 /* The default has been validated. */
-static int freeze_default(struct schema_column *column, uint64_t now_us, struct tg_errmsg *msg)
+static int freeze_default(struct schema_column *column, int64_t local_us, struct tg_errmsg *msg)
 {
     const struct type_rules rules = {.tree = column->tree};
     const char *text = column->default_text;
@@ -83,7 +79,7 @@ static int freeze_default(struct schema_column *column, uint64_t now_us, struct 
                                           "need one, or allow NULL",
                                           column->name);
     if (text == NULL)
-        value = default_now(column, now_us);
+        value = default_now(column, local_us);
     else if (type_is_nested(column->type))
         type_parse_nested(slice_str(text), &rules, &column->initial);
     else if (type_is_bytes(column->type))
@@ -98,7 +94,7 @@ static int freeze_default(struct schema_column *column, uint64_t now_us, struct 
     return column->initial.err;
 }
 
-static int add(struct schema *schema, const struct column_change *change, uint64_t now_us,
+static int add(struct schema *schema, const struct column_change *change, int64_t local_us,
                struct tg_errmsg *msg)
 {
     const struct schema_column *given = &change->column;
@@ -123,7 +119,7 @@ static int add(struct schema *schema, const struct column_change *change, uint64
         return err;
     schema_move_column(schema, schema->column_count - 1, at);
     schema->columns[at].typed_by = schema->id;
-    err = freeze_default(&schema->columns[at], now_us, msg);
+    err = freeze_default(&schema->columns[at], local_us, msg);
     return err != 0 ? err : place(schema, at, change, msg);
 }
 
@@ -207,12 +203,12 @@ static int rename_column(struct schema *schema, int at, const char name[NAME_BYT
 }
 
 static int apply_clause(struct schema *schema, int at, const struct column_change *change,
-                        uint64_t now_us, struct tg_errmsg *msg)
+                        int64_t local_us, struct tg_errmsg *msg)
 {
     const char *name = change->column.name;
 
     if (change->action == COLUMN_ADD)
-        return at < 0 ? add(schema, change, now_us, msg)
+        return at < 0 ? add(schema, change, local_us, msg)
                       : tg_fail(msg, TG_EXISTS,
                                 "Can not add column which already exists in base table: %s", name);
     if (at < 0)
@@ -233,6 +229,8 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
 int schema_change_apply(const struct schema_change *change, uint64_t now_us, struct schema *schema,
                         struct tg_errmsg *msg)
 {
+    const int64_t offset = change->has_utc_offset ? change->utc_offset : TIME_ZONE_LEGACY_OFFSET;
+    const int64_t local_us = (int64_t)now_us + offset * 1000000;
     int applied = 0, err = 0;
 
     for (uint32_t i = 0; i < change->count && err == 0; i++) {
@@ -241,7 +239,7 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 
         if (clause->if_exists && (at >= 0) == (clause->action == COLUMN_ADD))
             continue;
-        err = apply_clause(schema, at, clause, now_us, msg);
+        err = apply_clause(schema, at, clause, local_us, msg);
         applied++;
     }
     applied += row_ttl_is_given(&change->ttl);

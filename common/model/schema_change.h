@@ -20,9 +20,12 @@ enum column_action { COLUMN_ADD, COLUMN_DROP, COLUMN_RENAME, COLUMN_MODIFY, COLU
     F(CHARS(NAME_BYTES), new_name)
 RECORD_DECLARE(column_change, COLUMN_CHANGE_FIELDS);
 
-#define SCHEMA_CHANGE_FIELDS(F)                              \
-    F(LIST(RECORD(column_change), count, COLUMNS_MAX), list) \
-    F(ADDED(RECORD(row_ttl_change)), ttl)
+#define SCHEMA_CHANGE_FIELDS(F)                                                                   \
+    F(LIST(RECORD(column_change), count, COLUMNS_MAX), list)                                      \
+    F(ADDED(RECORD(row_ttl_change)), ttl)                                                         \
+    /* Of the table's zone, for DEFAULT CURRENT_TIMESTAMP; otherwise TIME_ZONE_LEGACY applies. */ \
+    F(SINCE(2, BOOL), has_utc_offset)                                                             \
+    F(SINCE(2, INT(int32_t)), utc_offset)
 RECORD_DECLARE(schema_change, SCHEMA_CHANGE_FIELDS);
 
 /* Applies the clauses in order to a copy of a schema that already has its new id. `now_us` is the Unix

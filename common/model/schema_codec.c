@@ -67,7 +67,8 @@ static bool validate_schema(void *record)
     F(ADDED(BOOL), merge_on_write)                                     \
     F(ADDED(UINT(uint32_t)), ttl.column)                               \
     F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
-    F(ADDED(INT(int32_t)), ttl.offset)
+    F(ADDED(INT(int32_t)), ttl.offset)                                 \
+    F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
 
 void schema_encode(const struct schema *schema, struct buf *out)

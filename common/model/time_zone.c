@@ -259,6 +259,18 @@ int time_zone_open(const char *name, struct time_zone *zone)
     return err;
 }
 
+int time_zone_open_recorded(const char *name, struct time_zone *zone, struct tg_errmsg *msg)
+{
+    int err = time_zone_open(name[0] != 0 ? name : TIME_ZONE_LEGACY, zone);
+
+    if (err == 0)
+        return 0;
+    return tg_fail(msg, err == TG_NOMEM ? err : TG_IO,
+                   "could not read time zone '%.64s' from " TIME_ZONE_DIR
+                   ": %s; install the same tzdata on all nodes",
+                   name, tg_strerror(err));
+}
+
 /* ---- lookup ---- */
 
 /* When a rule fires in a year, given the offset in effect until then. */
@@ -300,6 +312,22 @@ int32_t time_zone_offset(const struct time_zone *zone, int64_t instant)
     if (low < zone->period_count)
         return zone->periods[low].offset;
     return zone->has_dst && is_dst(zone, instant) ? zone->dst_offset : zone->offset;
+}
+
+int64_t time_zone_earliest_local(const struct time_zone *zone, int64_t instant)
+{
+    const int32_t now = time_zone_offset(zone, instant);
+    int64_t before = instant, after = instant + SECONDS_PER_DAY;
+    const int32_t later = time_zone_offset(zone, after);
+
+    if (later >= now)
+        return instant + now;
+    while (after - before > 1) {
+        const int64_t middle = before + (after - before) / 2;
+
+        *(time_zone_offset(zone, middle) == now ? &before : &after) = middle;
+    }
+    return instant + now < after + later ? instant + now : after + later;
 }
 
 bool time_zone_repeats(const struct time_zone *zone, int64_t instant)

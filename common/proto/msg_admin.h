@@ -60,7 +60,9 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
     F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
-#define MSG_BACKENDS_REPLY_FIELDS(F) F(ARRAY(RECORD(backend), count, NODES_MAX), list)
+#define MSG_BACKENDS_REPLY_FIELDS(F)                  \
+    F(ARRAY(RECORD(backend), count, NODES_MAX), list) \
+    F(ADDED(CHARS(NAME_BYTES)), time_zone) /* the cluster's */
 MESSAGE_DECLARE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
 
 #endif

@@ -9,6 +9,7 @@
 #include "common/model/partition.h"
 #include "common/model/row_key.h"
 #include "common/model/schema.h"
+#include "common/model/table_zones.h"
 #include "common/model/time_zone.h"
 #include "common/proto/message.h"
 
@@ -53,7 +54,8 @@ enum {
     F(LIST(BUF(READ_TEXT_BYTES), from_count, READ_KEYS_MAX), from) \
     F(LIST(BUF(READ_TEXT_BYTES), to_count, READ_KEYS_MAX), to)     \
     F(BOOL, is_get)              /* of `from` */                   \
-    F(INT(int32_t), zone_offset) /* seconds east of UTC */
+    F(INT(int32_t), zone_offset) /* seconds east of UTC */         \
+    F(ADDED(BOOL), any_zone) /* the sender does not know the offset; old leaders use zone_offset */
 RECORD_DECLARE(read_keys, READ_KEYS_FIELDS);
 
 #define MSG_READ_POINT_FIELDS(F)                                                            \
@@ -136,7 +138,8 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */       \
     F(ADDED(RECORD(read_lease)), lease)                                                           \
     /* With a lease: all times from time_us to this one resolve to the version. */                \
-    F(ADDED(UINT(uint64_t)), last_us)
+    F(ADDED(UINT(uint64_t)), last_us)                                                             \
+    F(ADDED(RECORD(table_zones)), zones) /* the current ones, whichever version is read */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -35,10 +35,11 @@ RECORD_DECLARE(sql_variable, SQL_VARIABLE_FIELDS);
 #define SQL_SESSION_FIELDS(F)                                                     \
     F(CHARS(NAME_BYTES), db) /* the default database and DATABASE(); may be "" */ \
     F(CHARS(NAME_BYTES), user)                                                    \
-    F(CHARS(NAME_BYTES), time_zone) /* "" for TIME_ZONE_DEFAULT */                \
+    F(CHARS(NAME_BYTES), time_zone) /* "" unless the client chose one */          \
     F(UINT(uint64_t), select_limit) /* of a SELECT without LIMIT; 0 for none */   \
     F(RANGE(enum sql_encoding, 0, SQL_ROWS_MYSQL), encoding)                      \
-    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)
+    F(LIST(RECORD(sql_variable), variable_count, SQL_VARIABLES_MAX), variables)   \
+    F(ADDED(CHARS(NAME_BYTES)), cluster_zone) /* as in struct table_zones */
 RECORD_DECLARE(sql_session, SQL_SESSION_FIELDS);
 
 #define MSG_SQL_OPEN_FIELDS(F)                                        \

@@ -10,6 +10,7 @@
 #include "common/model/load_job.h"
 #include "common/model/partition.h"
 #include "common/model/schema.h"
+#include "common/model/table_zones.h"
 #include "common/model/txn.h"
 #include "common/proto/message.h"
 
@@ -77,7 +78,8 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */                        \
     F(ADDED(UINT(uint64_t)), auto_first)                                                   \
     F(ADDED(UINT(uint64_t)), auto_end)                                                     \
-    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                           \
+    F(ADDED(RECORD(table_zones)), zones)
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -142,6 +142,7 @@ static void start(struct api_request *request, struct slice text)
     http_query_text(&request->query, "timezone", session.time_zone, sizeof session.time_zone);
     if (session.time_zone[0] == ' ')
         session.time_zone[0] = '+'; /* it was not escaped in the URL */
+    variables_set_cluster_zone(&session, sql_cluster_zone(request->api));
     if (api_request_check_params(request) &&
         api_request_copy_name(request, session.db, sizeof session.db, request->db)) {
         struct http_statement *s = tg_must_calloc(1, sizeof *s);

@@ -346,6 +346,11 @@ static void on_started(struct loop_call *step)
         backend_list_choose(&call->api->backends, &call->wait);
 }
 
+const char *sql_cluster_zone(const struct api *api)
+{
+    return consensus_state(api->link->dispatch->consensus)->time_zone;
+}
+
 struct sql_call *sql_call_start(struct api *api, const struct sql_session *session,
                                 struct slice text, const struct sql_receiver *receiver)
 {

@@ -36,6 +36,8 @@ struct sql_call;
  * selected ..."), TG_TOO_LARGE (memory), TG_LABEL_EXISTS and TG_UNKNOWN_OUTCOME. */
 struct sql_call *sql_call_start(struct api *api, const struct sql_session *session,
                                 struct slice text, const struct sql_receiver *receiver);
+/* The cluster's time zone, as this coordinator has applied it. Valid until the loop runs again. */
+const char *sql_cluster_zone(const struct api *api);
 /* Does nothing unless the call is paused. */
 void sql_call_resume(struct sql_call *call);
 /* Stops the statement; no callback follows. May be called from columns() and rows(). Every call must

@@ -74,6 +74,17 @@ static int check_draft(const struct state *state, const struct table *table,
     return err != 0 ? err : txn_check_unpublished(state, table, msg);
 }
 
+/* The values stay as they are when a TTL is removed, so its zone must stay too. */
+static void record_ttl_zone(const struct state *state, const struct table *table,
+                            const struct row_ttl_change *change, struct schema *draft)
+{
+    const struct table_zones zones = state_table_zones(state, table);
+
+    if (state->feature_level >= 2 && row_ttl_is_given(change) &&
+        (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change)))
+        row_ttl_record_zone(change, table_zones_for_stamps(&zones), &draft->ttl);
+}
+
 int apply_alter_columns(struct state *state, const struct command_alter_schema *command,
                         struct apply_result *result)
 {
@@ -88,6 +99,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     table_draft_schema(table, &table->schema, &draft);
     int applied = schema_change_apply(&command->change, state->timestamp_us, &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
+    record_ttl_zone(state, table, &command->change.ttl, &draft);
     result->repeated = applied == 0;
     err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
     if (err != 0 || applied == 0) {

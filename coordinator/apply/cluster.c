@@ -17,8 +17,19 @@ int apply_cluster_init(struct state *state, const struct command_cluster_init *c
         return 0;
     }
     memcpy(state->cluster_uuid, command->uuid, sizeof state->cluster_uuid);
+    if (command->feature_level >= 2)
+        strcpy(state->time_zone, TIME_ZONE_INITIAL);
     if (command->feature_level > state->feature_level)
         state->feature_level = command->feature_level;
+    return 0;
+}
+
+int apply_set_time_zone(struct state *state, const struct command_time_zone *command,
+                        struct apply_result *result)
+{
+    if (command->name[0] == '\0')
+        return tg_fail(&result->msg, TG_INVALID, "a time zone must have a name");
+    strcpy(state->time_zone, command->name);
     return 0;
 }
 

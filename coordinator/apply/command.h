@@ -53,6 +53,11 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(uint32_t), level)            \
     F(UINT(uint64_t), coordinator_changes) /* identifies the list that the leader checked */
 
+/* SET_TIME_ZONE changes the default zone of requests. The leader has checked the name. */
+#define COMMAND_TIME_ZONE_FIELDS(F) \
+    F(INLINE(request_key), key)     \
+    F(CHARS(TIME_ZONE_RECORDED_BYTES), name)
+
 /* RECOVER is written by --recover-alone: participants and clients may have seen entries that this log
  * lacks. It skips the ids that those can have used, and has every replica verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
@@ -392,6 +397,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(CLUSTER_INIT, 1, cluster_init, apply_cluster_init, 1)                                    \
     BODY(limits, COMMAND_LIMITS_FIELDS, )                                                          \
         X(SET_LIMITS, 70, limits, apply_set_limits, 1)                                             \
+    BODY(time_zone, COMMAND_TIME_ZONE_FIELDS, )                                                    \
+        X(SET_TIME_ZONE, 170, time_zone, apply_set_time_zone, 2, STATEMENT(time_zone))             \
     BODY(recover, COMMAND_RECOVER_FIELDS, )                                                        \
         X(RECOVER, 71, recover, apply_recover, 1)                                                  \
     BODY(feature_level, COMMAND_FEATURE_LEVEL_FIELDS, )                                            \

@@ -277,8 +277,8 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
     return 0;
 }
 
-static int change_dynamic(struct table *table, const struct dynamic_properties *change,
-                          struct tg_errmsg *msg)
+static int change_dynamic(const struct state *state, struct table *table,
+                          const struct dynamic_properties *change, struct tg_errmsg *msg)
 {
     struct dynamic_properties merged = table->dynamic;
     struct dynamic_policy policy;
@@ -286,6 +286,11 @@ static int change_dynamic(struct table *table, const struct dynamic_properties *
     for (uint32_t i = 0; i < change->count; i++)
         dynamic_properties_set(&merged, dynamic_property_name(&change->list[i]),
                                change->list[i].value, NULL);
+    if (state->feature_level >= 2 && table->dynamic.count == 0) {
+        const struct table_zones zones = state_table_zones(state, table);
+
+        dynamic_properties_record_zone(&merged, table_zones_for_stamps(&zones));
+    }
     int err = dynamic_policy_parse(&merged, &table->partitions, &table->schema, &policy, msg);
     if (err == 0) {
         table->dynamic = merged;
@@ -303,7 +308,7 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
     if (err == 0)
         err = catalog_find_table(database, command->table, &table, &result->msg);
     if (err == 0)
-        err = change_dynamic(table, &command->dynamic, &result->msg);
+        err = change_dynamic(state, table, &command->dynamic, &result->msg);
     if (err == 0)
         change_retention(table, &command->retention);
     return err;

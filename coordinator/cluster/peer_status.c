@@ -43,6 +43,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->wall_us = status->wall_us;
     peer->leader = status->leader;
     peer->applied_index = status->applied_index;
+    peer->applied_us = status->last_timestamp_us;
     peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
     peer->feature_level = status->feature_level;

@@ -32,6 +32,7 @@ struct peer_status {
     uint64_t wall_us; /* the peer's clock in that response */
     uint64_t leader;
     uint64_t applied_index;
+    uint64_t applied_us; /* the timestamp of its state */
     enum status_disk disk;
     uint64_t disk_free_bytes;
     uint16_t mysql_port;

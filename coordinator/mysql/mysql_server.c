@@ -192,6 +192,13 @@ static void on_done(void *data, const struct sql_outcome *outcome)
     advance(c);
 }
 
+static const char *cluster_zone(void *data)
+{
+    const struct connection *c = data;
+
+    return sql_cluster_zone(c->server->api);
+}
+
 static void start_statement(void *data, const struct sql_session *session, struct slice text)
 {
     struct connection *c = data;
@@ -269,6 +276,7 @@ static void on_connection(uv_stream_t *listener, int status)
     tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
     struct mysql_host host = {.start = start_statement,
                               .kill = kill_connection,
+                              .time_zone = cluster_zone,
                               .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
                               .allow_plain = server->options.allow_plain,
                               .data = c,

@@ -320,6 +320,8 @@ static void handle_query(struct mysql_session *s, struct slice text)
     struct tg_errmsg msg;
     int err = session_statement_parse(text, &s->statement, &msg);
 
+    if (s->host.time_zone != NULL)
+        variables_set_cluster_zone(&s->sql, s->host.time_zone(s->host.data));
     if (s->statement.kind != STATEMENT_SHOW_WARNINGS)
         buf_close(&s->warnings);
     if (err == 0)

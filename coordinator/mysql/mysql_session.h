@@ -26,6 +26,8 @@ struct mysql_host {
     bool (*kill)(void *data, uint64_t connection, bool query_only);
     /* Switches to TLS, of which `received` is the start. NULL if the server has no certificate. */
     void (*start_tls)(void *data, struct slice received);
+    /* Optional. The cluster's time zone, which is asked for before each statement. */
+    const char *(*time_zone)(void *data);
     bool allow_plain; /* accept a login without TLS although it is offered */
     void *data;
     struct guard *guard;

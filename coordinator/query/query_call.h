@@ -59,7 +59,7 @@ struct query_call {
     void *data;
     uint64_t started_ms;
     query_condition *is_pending; /* this and the following: while on the query_waits list */
-    uint64_t waits_for;          /* a transaction, a job or a version of the users */
+    uint64_t waits_for;          /* a transaction, job, timestamp or version of the users */
     uint64_t until_ms;
     struct query_call *prev, *next;
 };
@@ -96,6 +96,10 @@ void query_wait(struct query_call *call, query_condition *is_pending, uint64_t t
 
 /* The completion of a proposal. If that committed a version, calls query_finish once it is visible. */
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
+
+void query_set_time_zone(struct query_call *call);
+/* Adds to call->ddl the zones that the statement leaves to the cluster or to the table. */
+int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg);
 
 /* Proposes the command on behalf of the call's user. call->request.done gets the result. */
 void query_propose(struct query_call *call, struct command *command);

@@ -17,6 +17,20 @@ static int fail_unknown(const struct ddl *ddl, struct tg_errmsg *msg)
         ddl->job.name);
 }
 
+/* A job keeps its zone, so that an instant always becomes the same key. */
+static int record_zone(const struct query_call *call, const struct table *table,
+                       struct properties *headers, struct tg_errmsg *msg)
+{
+    const struct table_zones zones = state_table_zones(query_state(call), table);
+    const char *zone = table_zones_for_requests(&zones);
+
+    if (zone[0] == '\0' || properties_get(headers, "timezone") != NULL ||
+        properties_get(&call->ddl.job_properties, "timezone") != NULL ||
+        properties_set(headers, "timezone", zone))
+        return 0;
+    return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);
+}
+
 static int build_create(const struct query_call *call, const struct database *db,
                         struct load_job *job, struct tg_errmsg *msg)
 {
@@ -32,6 +46,8 @@ static int build_create(const struct query_call *call, const struct database *db
         if (table == NULL)
             return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", target->name);
         target->table = table->id;
+        if ((err = record_zone(call, table, &target->headers, msg)) != 0)
+            return err;
     }
     return 0;
 }

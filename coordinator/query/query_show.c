@@ -119,6 +119,7 @@ int query_print_variables(const struct query_call *call, struct json_writer *out
 
     (void)msg;
     variables_init(&session, 0);
+    variables_set_cluster_zone(&session, query_state(call)->time_zone);
     query_result_begin(out, QUERY_COLUMNS(columns));
     for (uint32_t i = 0; i < session.variable_count; i++) {
         const char *value = variables_show(&session, i, pattern);

@@ -203,6 +203,7 @@ static const struct statement_handler {
     [DDL_SHOW_COLUMNS] = {NEED_ANY, .print = query_print_columns},
     [DDL_SHOW_BACKENDS] = {NEED_LOGIN, .print = query_print_backends},
     [DDL_SHOW_FRONTENDS] = {NEED_LOGIN, .print = query_print_frontends},
+    [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
     [DDL_SHOW_VARIABLES] = {NEED_LOGIN, .print = query_print_variables},
     [DDL_SHOW_WARNINGS] = {NEED_LOGIN, .print = query_print_warnings},
     [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
@@ -259,6 +260,8 @@ void query_statement(struct query_call *call)
     if (call->ddl.user.name[0] == '\0')
         memcpy(call->ddl.user.name, call->user, sizeof call->user);
     err = authorize(call, handler->need, &msg);
+    if (err == 0)
+        err = query_record_time_zone(call, &msg);
     if (err != 0) {
         query_fail(call, err, msg.text);
     } else if (handler->run != NULL) {

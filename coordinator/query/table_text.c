@@ -163,22 +163,28 @@ static void print_key_properties(const struct schema *schema, struct buf *out)
 static void print_ttl(const struct schema *schema, struct buf *out)
 {
     const struct schema_column *column = row_ttl_column(schema);
-    int minutes = schema->ttl.offset / (schema->ttl.offset < 0 ? -60 : 60);
+    char zone[NAME_BYTES];
 
-    if (column == NULL)
+    row_ttl_zone(&schema->ttl, zone);
+    if (zone[0] == '\0')
         return;
-    buf_append_str(out, ",\n\"row_ttl.column\" = ");
-    print_string(out, column->name);
-    buf_printf(out, ",\n\"row_ttl.seconds\" = \"%u\",\n\"row_ttl.time_zone\" = \"%c%02d:%02d\"",
-               schema->ttl.seconds, schema->ttl.offset < 0 ? '-' : '+', minutes / 60, minutes % 60);
+    if (column != NULL) {
+        buf_append_str(out, ",\n\"row_ttl.column\" = ");
+        print_string(out, column->name);
+    }
+    buf_printf(out, ",\n\"row_ttl.seconds\" = \"%u\",\n\"row_ttl.time_zone\" = \"%s\"",
+               schema->ttl.seconds, zone);
 }
 
 void table_text_print_dynamic(const struct table *table, struct buf *out)
 {
-    for (uint32_t i = 0; i < table->dynamic.count; i++) {
+    struct dynamic_properties dynamic = table->dynamic;
+
+    dynamic_properties_record_zone(&dynamic, TIME_ZONE_LEGACY);
+    for (uint32_t i = 0; i < dynamic.count; i++) {
         buf_printf(out, "%s\"" DYNAMIC_PREFIX "%s\" = ", i > 0 ? ",\n" : "",
-                   dynamic_property_name(&table->dynamic.list[i]));
-        print_string(out, table->dynamic.list[i].value);
+                   dynamic_property_name(&dynamic.list[i]));
+        print_string(out, dynamic.list[i].value);
     }
 }
 

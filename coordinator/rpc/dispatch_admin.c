@@ -204,6 +204,7 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
     uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
 
     backends->count = 0;
+    memcpy(backends->time_zone, consensus_state(dispatch->consensus)->time_zone, NAME_BYTES);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member *member = &members->list[i];
 

@@ -328,6 +328,42 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
     return parse_show_catalog(lexer, ddl);
 }
 
+/* {GLOBAL | @@GLOBAL.} time_zone [:]= {'name' | word | DEFAULT} */
+static int parse_set_global(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    const bool is_variable = sql_lexer_take(lexer, "@") && sql_lexer_expect(lexer, "@") == 0;
+    struct time_zone zone;
+
+    if (!sql_lexer_take(lexer, "GLOBAL"))
+        return sql_lexer_fail(lexer, "GLOBAL or PASSWORD");
+    if (is_variable)
+        sql_lexer_expect(lexer, ".");
+    if (!sql_lexer_take(lexer, "time_zone"))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                                 "SET GLOBAL is not supported, except for time_zone");
+    sql_lexer_take(lexer, ":");
+    sql_lexer_expect(lexer, "=");
+    ddl->kind = DDL_SET_TIME_ZONE;
+    const struct sql_token value = lexer->token;
+    if (sql_lexer_take(lexer, "DEFAULT"))
+        strcpy(ddl->time_zone, TIME_ZONE_INITIAL);
+    else if (value.kind == SQL_WORD)
+        sql_lexer_name(lexer, "a time zone", ddl->time_zone, sizeof ddl->time_zone);
+    else
+        ddl_parse_string(lexer, ddl->time_zone, sizeof ddl->time_zone);
+    if (lexer->err != 0)
+        return lexer->err;
+    if (time_zone_open(ddl->time_zone, &zone) != 0) {
+        lexer->token = value;
+        return sql_lexer_fail_at(
+            lexer, TG_INVALID,
+            "unknown time zone '%s'; use a zone such as 'UTC', '+02:00' or 'Europe/Berlin'",
+            ddl->time_zone);
+    }
+    time_zone_close(&zone);
+    return 0;
+}
+
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
 {
     static const char *const controls[] = {[LOAD_JOB_RUNNING] = "RESUME",
@@ -367,8 +403,9 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_user_parse(lexer, USER_GRANT, ddl);
     if (sql_lexer_take(lexer, "REVOKE"))
         return ddl_user_parse(lexer, USER_REVOKE, ddl);
-    if (sql_lexer_take(lexer, "SET") && sql_lexer_expect(lexer, "PASSWORD") == 0)
-        return ddl_user_parse_set_password(lexer, ddl);
+    if (sql_lexer_take(lexer, "SET"))
+        return sql_lexer_take(lexer, "PASSWORD") ? ddl_user_parse_set_password(lexer, ddl)
+                                                 : parse_set_global(lexer, ddl);
     if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
     if (sql_lexer_take(lexer, "DESCRIBE") || sql_lexer_take(lexer, "DESC")) {

@@ -44,6 +44,7 @@ enum ddl_kind {
     DDL_SHOW_COLUMNS,
     DDL_SHOW_BACKENDS,
     DDL_SHOW_FRONTENDS,
+    DDL_SET_TIME_ZONE,
     DDL_SHOW_VARIABLES,
     DDL_SHOW_WARNINGS,
     DDL_SHOW_TRANSACTION,
@@ -98,6 +99,8 @@ struct ddl {
     /* CREATE TABLE and statements on indexes */
     char index[NAME_BYTES];
     struct index_list indexes; /* to add; owned; see ddl_index_resolve */
+
+    char time_zone[TIME_ZONE_RECORDED_BYTES]; /* SET GLOBAL */
 
     /* Statements on users. An empty name is the current user. */
     struct user_change user;

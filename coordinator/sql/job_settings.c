@@ -107,6 +107,8 @@ static int set_property(const struct ddl *ddl, const struct named_text *property
                                 numbers[i].value, msg);
     if (strcmp(name, "max_filter_ratio") == 0)
         return set_ratio(ddl, property->value, &job->limits, msg);
+    if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "'timezone' cannot be empty; name a zone such as 'UTC'");
     if (!job_property_is_header(job->kind, name))
         return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/jobs.md", name);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
@@ -120,7 +122,7 @@ static int open_zone(const struct properties *headers, struct time_zone *zone,
 {
     const char *name = properties_get(headers, "timezone");
 
-    name = name != NULL ? name : TIME_ZONE_DEFAULT;
+    name = name != NULL ? name : TIME_ZONE_LEGACY;
     return time_zone_open(name, zone) == 0
                ? 0
                : tg_fail(msg, TG_INVALID, "Unknown or incorrect time zone: '%.64s'", name);

@@ -112,7 +112,14 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
 
     if (sql_lexer_take(lexer, "@") && !sql_lexer_take(lexer, "@"))
         sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "user variables are not supported");
-    sql_lexer_reject(lexer, "SET", (const char *const[]){"GLOBAL", "PERSIST", NULL});
+    if (sql_lexer_is(lexer, "GLOBAL")) {
+        if (out->name_count > 0)
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "SET GLOBAL must be a statement of its own");
+        else
+            out->kind = STATEMENT_OTHER; /* for the leader */
+        return;
+    }
+    sql_lexer_reject(lexer, "SET", (const char *const[]){"PERSIST", NULL});
     if (take_session(lexer))
         sql_lexer_expect(lexer, ".");
     if (sql_lexer_name(lexer, "a variable", name, sizeof name) != 0)

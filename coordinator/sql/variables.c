@@ -64,8 +64,8 @@ static const struct variable {
     {"sql_mode", "ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES", ANY_OF, SQL_MODES},
     {"sql_safe_updates", "0", FIXED, NULL},
     {"sql_select_limit", "18446744073709551615", POSITIVE, NULL},
-    {"system_time_zone", TIME_ZONE_DEFAULT, FIXED, NULL},
-    {"time_zone", TIME_ZONE_DEFAULT, ZONE, NULL},
+    {"system_time_zone", TIME_ZONE_INITIAL, FIXED, NULL},
+    {"time_zone", "SYSTEM", ZONE, NULL}, /* shown as the cluster's zone */
     {"transaction_isolation", "READ-COMMITTED", ONE_OF, ISOLATIONS},
     {"transaction_read_only", "0", SWITCH, NULL},
     {"tx_isolation", "READ-COMMITTED", ONE_OF, ISOLATIONS},
@@ -74,7 +74,7 @@ static const struct variable {
     {"version_comment", "Tidegate " TIDEGATE_VERSION, FIXED, NULL},
     {"wait_timeout", "28800", POSITIVE, NULL},
 };
-enum { VARIABLE_COUNT = sizeof variables / sizeof variables[0], FUNCTION_COUNT = 4 };
+enum { VARIABLE_COUNT = sizeof variables / sizeof variables[0], FUNCTION_COUNT = 5 };
 
 static const char *const synonyms[][2] = {{"transaction_isolation", "tx_isolation"},
                                           {"transaction_read_only", "tx_read_only"}};
@@ -133,12 +133,25 @@ void variables_init(struct sql_session *session, uint32_t connection_id)
     allocate(session);
     for (size_t i = 0; i < VARIABLE_COUNT; i++)
         append(session, variables[i].name, variables[i].initial);
+    append(session, "global.time_zone", NULL);
     append(session, "version()", VARIABLES_MYSQL_VERSION);
     snprintf(text, sizeof text, "%s@%%", session->user);
     append(session, "user()", text);
     append(session, "current_user()", text);
     snprintf(text, sizeof text, "%u", connection_id);
     append(session, "connection_id()", text);
+    variables_set_cluster_zone(session, TIME_ZONE_INITIAL);
+}
+
+void variables_set_cluster_zone(struct sql_session *session, const char *zone)
+{
+    const char *shown = zone[0] != '\0' ? zone : TIME_ZONE_LEGACY;
+
+    snprintf(session->cluster_zone, sizeof session->cluster_zone, "%s", zone);
+    store(&session->variables[VARIABLE_COUNT], shown); /* global.time_zone */
+    store(&session->variables[index_of("system_time_zone")], shown);
+    store(&session->variables[index_of("time_zone")],
+          session->time_zone[0] != '\0' ? session->time_zone : shown);
 }
 
 void variables_copy(const struct sql_session *from, struct sql_session *to)
@@ -238,7 +251,7 @@ static const char *normalize(const struct variable *variable, const char *value)
         return is_subset(value, variable->choices) ? value : NULL;
     case ZONE:
         if (strcasecmp(value, "SYSTEM") == 0)
-            return TIME_ZONE_DEFAULT;
+            return variable->initial;
         return is_zone(value) ? value : NULL;
     default:
         return list_contains(variable->choices, value, len) ? value : NULL;
@@ -272,7 +285,8 @@ int variables_set(struct sql_session *session, const char *name, const char *val
 
     uint64_t limit = variables_number(session, "sql_select_limit");
     session->select_limit = limit == UINT64_MAX ? 0 : limit;
-    snprintf(session->time_zone, sizeof session->time_zone, "%s",
-             session->variables[index_of("time_zone")].value);
+    if (variable->kind == ZONE)
+        snprintf(session->time_zone, sizeof session->time_zone, "%s",
+                 text != NULL && text != variable->initial ? text : "");
     return 0;
 }

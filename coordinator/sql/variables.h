@@ -12,6 +12,8 @@
 /* Gives a session without variables the defaults, and the values of user() and similar functions.
  * session->user must be set. */
 void variables_init(struct sql_session *session, uint32_t connection_id);
+/* Updates the variables that show the cluster's zone, which is as in struct table_zones. */
+void variables_set_cluster_zone(struct sql_session *session, const char *zone);
 void variables_copy(const struct sql_session *from, struct sql_session *to);
 /* Frees the variables and keeps the rest. */
 void variables_close(struct sql_session *session);

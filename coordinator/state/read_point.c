@@ -276,11 +276,11 @@ bool read_point_is_pruned(const struct table *table, const struct msg_read_point
 }
 
 /* Invalid keys select all partitions. The participant parses them again, and reports the error. */
-static void find_partition_range(const struct read_keys *keys,
-                                 const struct msg_read_point_reply *reply, struct buf *low,
-                                 struct buf *high)
+static void find_range_at(int32_t offset, const struct read_keys *keys,
+                          const struct msg_read_point_reply *reply, struct buf *low,
+                          struct buf *high)
 {
-    const struct time_zone zone = {.offset = keys->zone_offset};
+    const struct time_zone zone = {.offset = offset};
     struct key_prefix from, to = {0};
 
     if (key_prefix_parse(&reply->schema, &zone, keys->from, keys->from_count, &from, NULL) == 0 &&
@@ -289,6 +289,26 @@ static void find_partition_range(const struct read_keys *keys,
                                    high);
     key_prefix_close(&from);
     key_prefix_close(&to);
+}
+
+/* The leader reads no time zone files. If zones more than a day apart give the same range, the keys
+ * that matter have no UTC offset. Otherwise all partitions are selected. */
+static void find_partition_range(const struct read_keys *keys,
+                                 const struct msg_read_point_reply *reply, struct buf *low,
+                                 struct buf *high)
+{
+    enum { FAR = 13 * 3600 };
+    struct buf other_low = BUF_INIT, other_high = BUF_INIT;
+
+    find_range_at(keys->any_zone ? -FAR : keys->zone_offset, keys, reply, low, high);
+    if (!keys->any_zone)
+        return;
+    find_range_at(FAR, keys, reply, &other_low, &other_high);
+    if (!slice_equal(buf_slice(low), buf_slice(&other_low)) ||
+        !slice_equal(buf_slice(high), buf_slice(&other_high)))
+        buf_clear(high);
+    buf_close(&other_low);
+    buf_close(&other_high);
 }
 
 static int fill_partitions(const struct table *table, const struct msg_read_point *message,
@@ -372,6 +392,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
         reply->after = MIN(table->retention.horizon, reply->version);
     }
     reply->read_epoch = state->read_epoch;
+    reply->zones = state_table_zones(state, table);
     if (err == 0)
         err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
                                    reply->version, &reply->schema, msg);

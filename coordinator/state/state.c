@@ -2,6 +2,8 @@
 /* Initialization, timestamps and the transaction low-water mark. */
 #include "coordinator/state/state.h"
 
+#include "common/model/row_ttl.h"
+
 #include <string.h>
 
 #include "common/base/log.h"
@@ -117,4 +119,15 @@ int state_check_node_level(const struct state *state, uint32_t level, struct tg_
         msg, TG_REFUSED,
         "the cluster is at feature level %u, but the node supports at most %u; upgrade it",
         state->feature_level, level);
+}
+
+struct table_zones state_table_zones(const struct state *state, const struct table *table)
+{
+    struct table_zones zones;
+
+    memcpy(zones.cluster, state->time_zone, sizeof zones.cluster);
+    row_ttl_zone(&table->schema.ttl, zones.table);
+    if (zones.table[0] == '\0')
+        strcpy(zones.table, dynamic_properties_zone(&table->dynamic));
+    return zones;
 }

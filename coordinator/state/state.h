@@ -13,6 +13,7 @@
 #include "common/access/users.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/model/table_zones.h"
 #include "coordinator/state/age_map.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"
@@ -54,6 +55,7 @@ struct state {
     struct timeline timeline;
     struct users users;
     struct load_jobs load_jobs;
+    char time_zone[NAME_BYTES];   /* "" in an upgraded cluster, until it is set */
     char acting_user[NAME_BYTES]; /* of the command being applied; not in snapshots */
 };
 
@@ -62,6 +64,7 @@ void state_close(struct state *state);
 
 /* Estimated memory of the state. Visits every tablet, and may differ between coordinators. */
 uint64_t state_bytes(const struct state *state);
+struct table_zones state_table_zones(const struct state *state, const struct table *table);
 /* True if the transaction has finished and is no longer in memory. */
 bool state_txn_is_evicted(const struct state *state, txn_id txn);
 

@@ -98,6 +98,7 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     reply->timeout_ms = txn->timeout_ms;
     reply->write_all = table->write_all;
     reply->feature_level = state->feature_level;
+    reply->zones = state_table_zones(state, table);
     snprintf(reply->label, sizeof reply->label, "%s", txn->label != NULL ? txn->label : "");
     const struct auto_range *range = auto_increment_find(table, rowset);
     if (range != NULL) {

@@ -47,7 +47,7 @@ static void run(struct sql_cursor *cursor)
 
     find_sql(buf_slice(&r->body), &sql);
     if (dml_check(ctx, r->body.err) && dml_check(ctx, sql.err) && sql.len > 0)
-        query_plan_create(&cursor->job, r->node->plan_ttl_s, r->table, &sql, &r->data);
+        query_plan_create(&cursor->job, &r->session, r->node->plan_ttl_s, r->table, &sql, &r->data);
     else
         dml_fail(ctx, TG_INVALID, "invalid body; expected {\"sql\": \"SELECT ...\"}");
     buf_close(&sql);

@@ -84,7 +84,8 @@ bool planned_query_open(struct sql_job *job, uint64_t plan_ttl_s, const struct q
     struct msg_read_point_reply *point = &query->table.snapshot.point;
 
     job->ctx.env.now_us = plan->now_us;
-    if (!parse(job, buf_slice(&plan->sql), &query->statement))
+    if (!dml_context_default_zone(&job->ctx, plan->time_zone) ||
+        !parse(job, buf_slice(&plan->sql), &query->statement))
         return false;
     name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
     if (!sql_table_open(job, name, &query->table, &query->description))
@@ -113,11 +114,11 @@ struct planner {
     struct json_writer out;
 };
 
-static bool list_backends(struct planner *p)
+/* The response also has the cluster's zone, which parsing needs for FOR TIME AS OF. */
+static bool list_backends(struct planner *p, struct sql_session *session)
 {
     struct buf header = BUF_INIT;
     struct tg_errmsg msg = {{0}};
-    uint32_t usable = 0;
 
     p->backends = dml_calloc(&p->job->ctx, 1, sizeof *p->backends);
     if (p->backends == NULL)
@@ -126,6 +127,14 @@ static bool list_backends(struct planner *p)
                                  p->backends, &msg);
     if (err != 0)
         return dml_fail(&p->job->ctx, err, "could not list the participants: %s", msg.text);
+    memcpy(session->cluster_zone, p->backends->time_zone, sizeof session->cluster_zone);
+    return dml_context_default_zone(&p->job->ctx, session->cluster_zone);
+}
+
+static bool keep_usable_backends(struct planner *p)
+{
+    uint32_t usable = 0;
+
     for (uint32_t i = 0; i < p->backends->count; i++)
         if (p->backends->list[i].alive && p->backends->list[i].thrift[0] != 0)
             p->backends->list[usable++] = p->backends->list[i];
@@ -201,6 +210,7 @@ static void print_plan(struct planner *p, const struct buf *sql)
     struct buf bytes = BUF_INIT, text = BUF_INIT;
 
     memcpy(plan.db, ctx->session->db, sizeof plan.db);
+    strcpy(plan.time_zone, table_zones_for_requests(&point->zones));
     record_encode(query_plan_record, &plan, &bytes);
     base64_encode(buf_slice(&bytes), &text);
     dml_check(ctx, bytes.err != 0 ? bytes.err : text.err);
@@ -243,14 +253,15 @@ static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
     return true;
 }
 
-void query_plan_create(struct sql_job *job, uint64_t plan_ttl_s, const char *table,
-                       const struct buf *sql, struct buf *json)
+void query_plan_create(struct sql_job *job, struct sql_session *session, uint64_t plan_ttl_s,
+                       const char *table, const struct buf *sql, struct buf *json)
 {
     struct planner p = {.job = job};
 
     json_writer_init(&p.out, json, 0);
-    if (parse(job, buf_slice(sql), &p.query.statement) && list_backends(&p) &&
-        open_table(&p, plan_ttl_s, table))
+    if (list_backends(&p, session) && parse(job, buf_slice(sql), &p.query.statement) &&
+        keep_usable_backends(&p) && open_table(&p, plan_ttl_s, table) &&
+        sql_job_choose_zone(job, &p.query.table, 1))
         print_plan(&p, sql);
     dml_check(&job->ctx, json->err);
     planned_query_close(&p.query);

@@ -16,14 +16,15 @@ struct connector_resources {
     uint64_t plan_ttl_s;
 };
 
-#define QUERY_PLAN_FIELDS(F)                                                     \
-    F(CHARS(NAME_BYTES), db) /* the default database */                          \
-    F(BUF(QUERY_TEXT_MAX), sql)                                                  \
-    F(UINT(table_id), table)                                                     \
-    F(UINT(version_t), version)                                                  \
-    F(UINT(uint64_t), version_us) /* tells apart tables of different clusters */ \
-    F(UINT(uint64_t), now_us)     /* for now() */                                \
-    F(UINT(uint64_t), ttl_us)     /* for a row TTL */
+#define QUERY_PLAN_FIELDS(F)                                                              \
+    F(CHARS(NAME_BYTES), db) /* the default database */                                   \
+    F(BUF(QUERY_TEXT_MAX), sql)                                                           \
+    F(UINT(table_id), table)                                                              \
+    F(UINT(version_t), version)                                                           \
+    F(UINT(uint64_t), version_us)          /* tells apart tables of different clusters */ \
+    F(UINT(uint64_t), now_us)              /* for now() */                                \
+    F(UINT(uint64_t), ttl_us)              /* for a row TTL */                            \
+    F(ADDED(CHARS(NAME_BYTES)), time_zone) /* "" is TIME_ZONE_LEGACY */
 RECORD_DECLARE(query_plan, QUERY_PLAN_FIELDS);
 
 /* Pure. The plan must be zeroed, and closed with record_close() after success. */
@@ -31,9 +32,10 @@ int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errm
 
 /* The following block, and report errors in job->ctx. */
 
-/* Plans a SELECT of `table`, in the session's database, and appends the data of the response. */
-void query_plan_create(struct sql_job *job, uint64_t plan_ttl_s, const char *table,
-                       const struct buf *sql, struct buf *json);
+/* Plans a SELECT of `table`, in the session's database, and appends the data of the response.
+ * `session` is the job's; its cluster_zone is set here. */
+void query_plan_create(struct sql_job *job, struct sql_session *session, uint64_t plan_ttl_s,
+                       const char *table, const struct buf *sql, struct buf *json);
 
 /* It starts zeroed and must not move. */
 struct planned_query {

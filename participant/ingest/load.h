@@ -102,10 +102,10 @@ struct load_request {
     const char *db;
     const char *table;
     const char *user;
-    const struct load_options *options;
-    struct load_source *source; /* read by the worker */
-    uint64_t size_hint;         /* input bytes, or 0 if unknown */
-    bool system;                /* an archive load: exempt from loads_max and body_bytes_max */
+    struct load_options *options; /* the load sets their time zones */
+    struct load_source *source;   /* read by the worker */
+    uint64_t size_hint;           /* input bytes, or 0 if unknown */
+    bool system;                  /* an archive load: exempt from loads_max and body_bytes_max */
     /* If not 0, the input was made for this table and schema, and any other is a conflict. */
     table_id expected_table;
     uint32_t expected_schema;

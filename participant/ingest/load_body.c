@@ -379,12 +379,25 @@ static int apply_rules(struct load_run *run)
     return 0;
 }
 
+static int set_zones(struct load_run *run)
+{
+    const struct load_request *request = run->request;
+    struct tg_errmsg reason;
+
+    if (request->system || request->copy != NULL) /* they convert no times */
+        return 0;
+    int err = load_options_set_zones(request->options, &run->plan.zones, &reason);
+    return err != 0 ? tg_fail(&run->msg, err, "[INTERNAL_ERROR]%.400s", reason.text) : 0;
+}
+
 static int prepare(struct load_run *run)
 {
     run->now_us = clock_wall_us(run->context->clock);
-    int err =
-        row_mapping_build(&run->plan.schema, run->options, run->now_us, &run->mapping, &run->msg);
+    int err = set_zones(run);
 
+    if (err == 0)
+        err = row_mapping_build(&run->plan.schema, run->options, run->now_us, &run->mapping,
+                                &run->msg);
     if (err != 0)
         return err;
     err = apply_rules(run);

@@ -120,7 +120,10 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
 
 static const char *header(void *headers, const char *name)
 {
-    return properties_get(headers, name);
+    const char *value = properties_get(headers, name);
+
+    /* A job that has recorded no zone must not follow the cluster's. */
+    return value == NULL && strcmp(name, "timezone") == 0 ? TIME_ZONE_LEGACY : value;
 }
 
 static int prepare(struct task *task, struct tg_errmsg *msg)

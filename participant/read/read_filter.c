@@ -57,7 +57,7 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     f->schema = schema;
     f->terms = terms;
     f->msg = msg;
-    f->program = expr_program_open(&(struct expr_env){&request->zone, request->now_us, NULL});
+    f->program = expr_program_open(&(struct expr_env){&terms->zone, request->now_us, NULL});
     if (f->program == NULL)
         return TG_NOMEM;
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);

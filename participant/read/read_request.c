@@ -286,7 +286,7 @@ static int get_time_zone(struct parser *p, struct time_zone *zone)
     int err = get(p, "timezone");
 
     if (err != 0)
-        return err == TG_NOT_FOUND ? time_zone_open(TIME_ZONE_DEFAULT, zone) : err;
+        return err == TG_NOT_FOUND ? 0 : err;
     char *space = strchr(p->text, ' ');
     if (space != NULL)
         *space = '+'; /* it was not escaped in the URL */
@@ -473,6 +473,9 @@ void read_request_close(struct read_request *request)
 
 void read_request_point(const struct read_request *request, struct msg_read_point *message)
 {
+    const bool is_named = request->zone.name[0] != '\0';
+    const bool is_fixed = request->zone.period_count == 0 && !request->zone.has_dst;
+
     memset(message, 0, sizeof *message);
     memcpy(message->db, request->db, sizeof message->db);
     memcpy(message->table, request->table, sizeof message->table);
@@ -486,12 +489,13 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
         message->listing = READ_LIST_RETAINED;
     /* Naming and counting partitions need them all, and the leader reads no time zone files. */
     if (request->kind != READ_CHANGES && request->partitions == NULL && !request->explain &&
-        request->zone.period_count == 0 && !request->zone.has_dst &&
-        request->from_count + request->to_count > 0)
+        (!is_named || is_fixed) && request->from_count + request->to_count > 0)
         message->keys = (struct read_keys){.from = (struct buf *)request->from,
                                            .from_count = request->from_count,
                                            .to = (struct buf *)request->to,
                                            .to_count = request->to_count,
                                            .is_get = request->kind == READ_GET,
-                                           .zone_offset = request->zone.offset};
+                                           .zone_offset = is_named ? request->zone.offset
+                                                                   : TIME_ZONE_LEGACY_OFFSET,
+                                           .any_zone = !is_named};
 }

@@ -59,7 +59,7 @@ struct read_request {
     uint32_t to_count;
     struct buf from[READ_KEYS_MAX]; /* unparsed values; owned */
     struct buf to[READ_KEYS_MAX];
-    struct time_zone zone; /* keys with an offset are converted to it; owned */
+    struct time_zone zone; /* for keys and `where`; without a name, the table's; owned */
 };
 
 /* Fetches the nth value of a query parameter: 0, TG_NOT_FOUND, TG_INVALID, TG_TOO_LARGE. */
@@ -86,8 +86,10 @@ struct read_terms {
     struct buf from, to;             /* encoded keys: owned */
     struct read_condition condition; /* not for changes; owns only `where` */
     uint32_t tablet_count;
-    uint32_t *tablets; /* indexes of the point's tablets that can hold matching rows; owned */
-    bool *named;       /* per partition of the point; owned; NULL = all */
+    uint32_t *tablets;     /* indexes of the point's tablets that can hold matching rows; owned */
+    struct time_zone zone; /* the request's, or else the table's if the read needs one */
+    bool owns_zone;
+    bool *named; /* per partition of the point; owned; NULL = all */
 };
 /* Fails with TG_INVALID (unknown column or partition, invalid or too many key values) or TG_NOMEM. Close terms
  * even on failure. */

@@ -151,13 +151,13 @@ static int select_keys(const struct read_request *request, const struct msg_read
 {
     struct key_prefix from;
     struct key_prefix to = {0};
-    int err = key_prefix_parse(&point->schema, &request->zone, request->from, request->from_count,
+    int err = key_prefix_parse(&point->schema, &terms->zone, request->from, request->from_count,
                                &from, msg);
     const struct key_prefix *end =
         request->kind == READ_GET || request->mode == FEED_HISTORY ? &from : &to;
 
     if (err == 0)
-        err = key_prefix_parse(&point->schema, &request->zone, request->to, request->to_count, &to,
+        err = key_prefix_parse(&point->schema, &terms->zone, request->to, request->to_count, &to,
                                msg);
     if (err == 0) {
         row_key_encode(from.columns, from.count, 0, &terms->from);
@@ -191,6 +191,22 @@ static bool is_metadata_field(const struct read_request *request, const struct r
     return terms->delete_sign >= 0 && !request->for_backup && strcasecmp(name, "_deleted") == 0;
 }
 
+/* Opening a zone can cost a file read, which most gets do without. */
+static int select_zone(const struct read_request *request, const struct msg_read_point_reply *point,
+                       struct read_terms *terms, struct tg_errmsg *msg)
+{
+    bool is_needed = request->where.root != NULL;
+
+    for (uint32_t i = 0; i < point->schema.key_count; i++)
+        is_needed |= point->schema.columns[i].type.kind == TYPE_DATE ||
+                     point->schema.columns[i].type.kind == TYPE_DATETIME;
+    terms->zone = request->zone;
+    terms->owns_zone = is_needed && request->zone.name[0] == '\0';
+    return terms->owns_zone
+               ? time_zone_open_recorded(table_zones_for_requests(&point->zones), &terms->zone, msg)
+               : 0;
+}
+
 int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg)
 {
@@ -199,7 +215,9 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
 
     memset(terms, 0, sizeof *terms);
     terms->delete_sign = terms->rules = -1;
-    err = select_columns(request, schema, terms, msg);
+    err = select_zone(request, point, terms, msg);
+    if (err == 0)
+        err = select_columns(request, schema, terms, msg);
     if (err != 0)
         return err;
     terms->column_count = terms->output_count;
@@ -233,6 +251,8 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
 
 void read_terms_close(struct read_terms *terms)
 {
+    if (terms->owns_zone)
+        time_zone_close(&terms->zone);
     free(terms->tablets);
     free(terms->named);
     free(terms->condition.where);

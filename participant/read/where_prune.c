@@ -117,7 +117,6 @@ static int print_condition(const struct sql_node *where, const struct read_reque
     buf_append_u8(&text, 0);
     condition->where = (char *)text.data;
     condition->now_us = request->now_us;
-    memcpy(condition->time_zone, request->zone.name, sizeof condition->time_zone);
     if (text.len > READ_CONDITION_BYTES_MAX)
         return tg_fail(msg, TG_INVALID, "the condition is longer than %d bytes",
                        READ_CONDITION_BYTES_MAX);
@@ -134,8 +133,9 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
         terms->condition.indexes = point->indexes;
     if (where == NULL)
         return 0;
+    memcpy(terms->condition.time_zone, terms->zone.name, sizeof terms->condition.time_zone);
     int err = schema_program_open(&program, &point->schema,
-                                  &(struct expr_env){&request->zone, request->now_us, NULL});
+                                  &(struct expr_env){&terms->zone, request->now_us, NULL});
     if (err == 0 && (err = prune(&program, where, request, point, terms)) != 0 &&
         expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
@@ -152,8 +152,9 @@ static int add_ttl(const struct read_request *request, const struct msg_read_poi
     char bound[TYPE_TEXT_MAX];
 
     tree->root = where;
-    if (!row_ttl_bound(&point->schema, point->ttl_us, bound))
-        return 0;
+    int err = row_ttl_bound(&point->schema, point->ttl_us, bound, msg);
+    if (err != 0 || bound[0] == '\0')
+        return err;
     struct sql_node *column =
         sql_node_new(&b, SQL_NODE_COLUMN, row_ttl_column(&point->schema)->name);
     struct sql_node *live = sql_node_call(

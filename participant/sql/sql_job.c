@@ -135,12 +135,17 @@ bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, stru
 {
     struct pin pin = {table, {.kind = READ_SCAN, .bound = name->bound}, COMPLETION_INIT};
     const struct schema *schema = &table->snapshot.point.schema;
+    const struct sql_session *session = job->ctx.session;
 
     *table = (struct sql_table){.job = job};
     memcpy(pin.request.db, name->db, sizeof pin.request.db);
     memcpy(pin.request.table, name->table, sizeof pin.request.table);
     if (dml_check(&job->ctx, 0))
         run_on_loop(job, start_pin, &pin, &pin.done);
+    /* The time was converted before the table was known, in the zone that the coordinator had. */
+    if (job->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
+        strcmp(session->cluster_zone, table->snapshot.point.zones.cluster) != 0)
+        dml_fail(&job->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
     table->columns = dml_calloc(&job->ctx, schema->column_count, sizeof *table->columns);
     if (table->columns == NULL)
         return false;
@@ -153,6 +158,20 @@ bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, stru
                            .scan = scan_table,
                            .data = table};
     return true;
+}
+
+bool sql_job_choose_zone(struct sql_job *job, const struct sql_table *tables, uint32_t count)
+{
+    if (count == 0)
+        return job->ctx.err == 0;
+    const struct table_zones *first = &tables[0].snapshot.point.zones;
+    const char *zone = table_zones_for_requests(first);
+
+    for (uint32_t i = 1; i < count; i++)
+        if (strcmp(table_zones_for_requests(&tables[i].snapshot.point.zones),
+                   table_zones_for_requests(first)) != 0)
+            zone = first->cluster;
+    return dml_context_default_zone(&job->ctx, zone);
 }
 
 void sql_table_close(struct sql_table *table)

@@ -45,6 +45,8 @@ struct sql_table {
 /* Pins the version and describes it to the executor. Close the table even on failure. */
 bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
                     struct dml_table *description);
+/* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
+bool sql_job_choose_zone(struct sql_job *job, const struct sql_table *tables, uint32_t count);
 void sql_table_close(struct sql_table *table);
 
 /* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.

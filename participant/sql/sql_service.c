@@ -126,7 +126,7 @@ static void run_query(struct rpc_cursor *c, const struct dml_statement *statemen
 
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_open(&c->base.job, &statement->tables[i], &tables[i], &descriptions[i]);
-    if (c->base.job.ctx.err == 0)
+    if (sql_job_choose_zone(&c->base.job, tables, statement->table_count))
         dml_run_query(&c->base.job.ctx, statement, descriptions, &output);
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);

@@ -22,6 +22,7 @@ struct write {
     const char *label;
     struct sql_table table;
     const struct schema *schema;
+    struct time_zone stamp_zone; /* of DEFAULT CURRENT_TIMESTAMP */
     uint32_t count;
     uint32_t indexes[COLUMNS_MAX]; /* of the columns that are loaded */
     struct buf names;              /* the same, as the header `columns` */
@@ -66,7 +67,7 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t rows)
 }
 
 /* The load gives a NULL in an AUTO_INCREMENT column its value. */
-static int append_default(const struct expr_env *env, const struct schema_column *column,
+static int append_default(const struct write *w, const struct schema_column *column,
                           struct vector *out)
 {
     const struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
@@ -76,7 +77,7 @@ static int append_default(const struct expr_env *env, const struct schema_column
     if (column->default_kind == DEFAULT_TEXT)
         return vector_append_bytes(out, column->default_text, strlen(column->default_text));
     if (column->default_kind == DEFAULT_NOW &&
-        type_from_instant(now_type, (int64_t)env->now_us, env->zone, &now))
+        type_from_instant(now_type, (int64_t)w->ctx->env.now_us, &w->stamp_zone, &now))
         return vector_append_bytes(out, text, type_print(column->type, &now, text));
     return vector_append_null(out);
 }
@@ -105,6 +106,8 @@ static void format_values(struct write *w)
     const struct dml_terms *values = &w->statement->values;
     struct row_buffer row = {0};
 
+    w->ctx->err = time_zone_open_recorded(table_zones_for_stamps(&w->table.snapshot.point.zones),
+                                          &w->stamp_zone, &w->ctx->msg);
     choose_insert_columns(w);
     for (uint32_t i = 0; i < w->count; i++)
         row_buffer_add_column(w->ctx, &row, (struct column_type){.kind = TYPE_STRING});
@@ -116,7 +119,7 @@ static void format_values(struct write *w)
 
         vector_clear(cell);
         if (values->list[at].node == NULL)
-            dml_check(w->ctx, append_default(&w->ctx->env, column, cell));
+            dml_check(w->ctx, append_default(w, column, cell));
         else if (!dml_constant(w->ctx, values->list[at].node, cell))
             tg_wrap(&w->ctx->msg, w->ctx->err, "row %u, column '%s'", at / w->count + 1,
                     column->name);
@@ -124,6 +127,7 @@ static void format_values(struct write *w)
             add_rows(w, row.columns, 1);
     }
     row_buffer_close(w->ctx, &row);
+    time_zone_close(&w->stamp_zone);
 }
 
 /* A delete takes effect only with at least the row's sequence value. */
@@ -159,7 +163,6 @@ static void format_keys(struct write *w, const struct dml_table *table)
 static const char *header(void *data, const char *name)
 {
     const struct write *w = data;
-    const char *zone = w->ctx->session->time_zone;
     const bool deletes = w->statement->kind == DML_DELETE;
     const char *const headers[][2] = {{"label", w->label},
                                       {"columns", (const char *)w->names.data},
@@ -168,7 +171,7 @@ static const char *header(void *data, const char *name)
                                       {"trim_double_quotes", "true"},
                                       {"strict_mode", "true"},
                                       {"timeout", "3600"},
-                                      {"timezone", zone[0] != 0 ? zone : NULL},
+                                      {"timezone", w->ctx->zone.name},
                                       {"partitions", w->statement->selects[0].partitions},
                                       {"merge_type", deletes ? "DELETE" : NULL},
                                       {"if_version", deletes ? w->version : NULL}};
@@ -255,7 +258,8 @@ static void attempt(struct sql_job *job, const struct dml_statement *statement, 
                       .schema = &w.table.snapshot.point.schema};
     struct dml_table table;
 
-    if (sql_table_open(job, &statement->tables[0], &w.table, &table)) {
+    if (sql_table_open(job, &statement->tables[0], &w.table, &table) &&
+        sql_job_choose_zone(job, &w.table, 1)) {
         if (statement->kind == DML_INSERT)
             format_values(&w);
         else

@@ -49,7 +49,7 @@ def test_documents(c):
     c.commit(c.load_ok("t", body.encode(), {"two_phase_commit": "true"})["TxnId"])
     c.load_ok("t", b'{"k":3,"m":"{1:null}","v":true}', JSON)
     c.load_ok("t", b"4\n", {"columns": "k"})
-    struct = {"x`y": "2024-01-01 08:00:00", "i": "1.2.3.4"}
+    struct = {"x`y": "2024-01-01 00:00:00", "i": "1.2.3.4"}
     expected = [
         {"k": 1, "a": ones, "m": {"7": struct}, "v": "text"},
         {"k": 2, "a": [1, None], "m": None, "v": [1]},

@@ -103,7 +103,7 @@ def test_same_results(cluster, mariadb):
     ]
     values = ",".join(str(tuple(row)).replace("None", "NULL") for row in rows)
     reference = mariadb(f"""
-        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+08:00';
+        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+00:00';
         CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
         CREATE TABLE d.r (k INT, {",".join(map(" ".join, COLUMNS.items()))});
         INSERT INTO d.r VALUES {values};
@@ -193,7 +193,7 @@ def test_same_select_results(cluster, mariadb):
     columns = "k INT," + ",".join(map(" ".join, COLUMNS.items()))
     insert = "INSERT INTO d.r VALUES " + ",".join(map(str, rows)).replace("None", "NULL")
     reference = mariadb(f"""
-        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+08:00';
+        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+00:00';
         CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
         CREATE TABLE d.r ({columns}); {insert};
         {"".join(f"SELECT '--next--'; {text};" for _, text in cases)}""")

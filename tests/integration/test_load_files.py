@@ -175,10 +175,10 @@ def test_times_are_in_the_zone_that_expires_them(tool):
     for i, (properties, flags, hours) in enumerate(
         [
             ("'retention_versions'='2'", [], 0),
-            (ttl, [], 8),
+            (ttl, [], 0),
             (ttl + ", 'row_ttl.time_zone'='-03:30'", [], -3.5),
             (ttl, ["--timezone", "+09:00"], 9),
-            (dynamic, [], 8),
+            (dynamic, [], 0),
             (dynamic + ", 'dynamic_partition.time_zone'='+02:00'", [], 2),
         ]
     ):

@@ -406,10 +406,10 @@ def test_load(c, table, headers, body, expected):
 
 
 @pytest.mark.parametrize("zone", ["Europe/Berlin", "Australia/Sydney"])
-def test_current_timestamp_uses_time_zone(c, zone):
-    name = create(c, value("DATETIME DEFAULT CURRENT_TIMESTAMP"))
+def test_now_uses_time_zone(c, zone):
+    name = create(c, value("DATETIME"))
     start = int(datetime.datetime.now().timestamp())
-    c.load_ok(name, "1", {"columns": "k", "timezone": zone})
+    c.load_ok(name, "1", {"columns": "k,v=now()", "timezone": zone})
     seconds = range(start, int(datetime.datetime.now().timestamp()) + 1)
     local = [datetime.datetime.fromtimestamp(s, zoneinfo.ZoneInfo(zone)) for s in seconds]
     assert rows(c, name)[0][1] in [f"{time:%F %T}" for time in local]

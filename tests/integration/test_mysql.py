@@ -150,7 +150,7 @@ def test_types_and_catalog(c, db):
         "SHOW FULL COLUMNS FROM d.t LIKE 'v'": [
             ("v", "text", "utf8mb4_bin", "YES", "NO", "x", "", "", "note")
         ],
-        "SHOW VARIABLES LIKE 'TIME_ZONE'": [("time_zone", "+08:00")],
+        "SHOW VARIABLES LIKE 'TIME_ZONE'": [("time_zone", "UTC")],
         "SHOW WARNINGS": [],
         "SELECT version(), @@max_allowed_packet": [("5.7.99", 1 << 20)],
     }

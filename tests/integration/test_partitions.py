@@ -139,7 +139,7 @@ def test_pruning_by_where_keeps_the_result(cluster):
     for column, scheme, values, others in [
         ("INT", "LIST(k)", [-1, 0, 1, 2], ["-1", "1", "1.5", "1e0", "3000000000"]),
         ("VARCHAR(2)", "LIST(k)", ["1", "01", "a", "ab", "A"], ["1", "'abc'", "''"]),
-        ("DATETIME", "RANGE(date_trunc(k, 'day'))", times, ["'2024-01-01 16:00:00Z'"]),
+        ("DATETIME", "RANGE(date_trunc(k, 'day'))", times, ["'2024-01-01 16:00:00-08:00'"]),
     ]:
         c.sql(f"CREATE TABLE d.t (k {column}) AUTO PARTITION BY {scheme} ()")
         c.load_ok("t", lines(values))
@@ -202,7 +202,14 @@ def test_more_tablets_than_a_plan_or_a_merge_holds(cluster):
 def test_pruning_by_the_leader_keeps_the_result(cluster):
     c = start(cluster)
     days = [f"2024-01-0{day} {time}" for day in (1, 2, 3) for time in ("00:00:00", "23:59:59")]
-    probes = [*days, "2024-01-01 16:00:00Z", "2024-01-01 23:59:59-05:00", "2025-01-01", r"\N", "x"]
+    probes = [
+        *days,
+        "2024-01-01 16:00:00-08:00",
+        "2024-01-01 23:59:59-05:00",
+        "2025-01-01",
+        r"\N",
+        "x",
+    ]
     probes = [urllib.parse.quote(probe) for probe in probes]
     reads = [f"_get?key={k}{rest}" for k in probes for rest in ("", "&key=1")]
     reads += [f"_range?{end}={k}" for k in probes for end in ("from", "to")]

@@ -74,6 +74,7 @@ def test_earlier_versions(cluster):
     utc = datetime(1970, 1, 1) + timedelta(microseconds=int(time_us))
     assert tide.request(c.address(), "POST", "/api/d/t/_savepoint?name=s").json()["code"] == 0
     c.sql("DELETE FROM t WHERE k > 2", "d")
+    c.sql("SET GLOBAL time_zone = '+08:00'")
     local = utc + timedelta(hours=8)
     for at in (
         "VERSION AS OF 1",

@@ -289,7 +289,8 @@ static char *make_condition(const struct tablet_read *part, const struct schema 
         const char *name = row_ttl_column(schema)->name;
         char bound[TYPE_TEXT_MAX];
 
-        if (row_ttl_bound(schema, part->read->point.ttl_us, bound))
+        TG_CHECK(row_ttl_bound(schema, part->read->point.ttl_us, bound, NULL) == 0);
+        if (bound[0] != '\0')
             buf_printf(&text, "%s(`%s` > '%s' OR `%s` IS NULL)", text.len > 0 ? " AND " : "", name,
                        bound, name);
         part->readers->net->result->ttl_reads++;

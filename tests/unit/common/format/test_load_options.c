@@ -46,7 +46,7 @@ static void test_defaults(void **state)
     assert_true(o.strip_cr);
     assert_int_equal(o.enclose, -1);
     assert_int_equal(o.timeout_ms, 259200000);
-    assert_true(o.zone.offset == 8 * 3600);
+    assert_false(o.has_zone);
     assert_true(o.max_filter_ratio == 0);
     assert_false(o.two_phase_commit);
     assert_true(o.by_line);

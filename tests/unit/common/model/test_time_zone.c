@@ -118,12 +118,27 @@ static void test_corrupt_files_are_safe(void **state)
     }
 }
 
+static void test_earliest_local_time_never_goes_back(void **state)
+{
+    const int64_t set_back = calendar_days(2024, 10, 27) * SECONDS_PER_DAY + 3600;
+    const int64_t cases[][2] = {{-3601, 3599}, {-3600, 3600}, {-1, 3600}, {0, 3600}, {1, 3601}};
+    struct time_zone zone;
+
+    (void)state;
+    assert_int_equal(time_zone_open("Europe/Berlin", &zone), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        assert_int_equal(time_zone_earliest_local(&zone, set_back + cases[i][0]),
+                         set_back + cases[i][1]);
+    time_zone_close(&zone);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_all_zones_match_libc),
         cmocka_unit_test(test_invalid_names_fail),
         cmocka_unit_test(test_corrupt_files_are_safe),
+        cmocka_unit_test(test_earliest_local_time_never_goes_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

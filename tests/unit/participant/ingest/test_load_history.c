@@ -10,9 +10,9 @@
 #include "participant/ingest/load.h"
 #include "participant/ingest/load_history.h"
 
-static const struct load_options OPTIONS = {.label = "label"};
+static struct load_options options = {.label = "label"};
 static const struct load_request REQUEST = {
-    .db = "d", .table = "t", .user = "u", .options = &OPTIONS};
+    .db = "d", .table = "t", .user = "u", .options = &options};
 
 static void test_percentiles_are_close(void **state)
 {
