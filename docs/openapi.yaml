@@ -94,7 +94,7 @@ paths:
           schema: {type: boolean}
         - name: report_conversions
           in: header
-          description: Reports such values in the response
+          description: Lists the changed values by column in the response
           schema: {type: boolean}
         - {name: timezone, in: header, description: The zone of the table or the cluster by default, schema: {type: string}}
         - name: overwrite
@@ -1867,6 +1867,7 @@ components:
         data: {type: array, items: {type: array, items: {}}}
         status: {type: object}
         affected_rows: {type: integer, format: int64}
+        changed_values: {type: integer, format: int64}
         txn_id: {type: integer, format: int64}
         state: {$ref: '#/components/schemas/TransactionState'}
         label: {type: string}

@@ -79,8 +79,11 @@ static int run_statement(struct shell *shell)
         buf_close(&text);
     } else if (json_value_get(data, "affected_rows") != NULL) {
         unsigned long long rows = client_json_uint(data, "affected_rows");
+        unsigned long long changed = client_json_uint(data, "changed_values");
 
         printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
+        if (changed > 0)
+            fprintf(stderr, "warning: rounded %llu value%s\n", changed, changed == 1 ? "" : "s");
     } else if (!(shell->script.vertical ? table_print_vertical : table_print)(data, stdout)) {
         puts("ok");
         print_no_effect(json_value_get(data, "no_effect"));

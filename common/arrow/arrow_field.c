@@ -2,9 +2,7 @@
 /* Offsets and indexes are checked as they are used. Buffers may have any alignment. */
 #include "common/arrow/arrow_field.h"
 
-#include <inttypes.h>
 #include <math.h>
-#include <stdio.h>
 
 #include "common/base/calendar.h"
 #include "common/base/endian.h"
@@ -91,6 +89,7 @@ static size_t print_float(const struct arrow_type *type, const uint8_t *from, ch
                       to);
 }
 
+/* Returns 0 outside the years 0 to 9999, or outside a day. */
 static size_t print_time(const struct arrow_type *type, int64_t value, char *to)
 {
     static const int64_t PER_SECOND[] = {1, 1000, 1000000, 1000000000};
@@ -106,7 +105,7 @@ static size_t print_time(const struct arrow_type *type, int64_t value, char *to)
         (type->kind == ARROW_TIME && (seconds < 0 || seconds >= SECONDS_PER_DAY)) ||
         !type_from_instant((struct column_type){.kind = TYPE_DATETIME}, seconds * 1000000, NULL,
                            &time))
-        return (size_t)snprintf(to, SCALAR_BYTES, "out of range (%" PRId64 ")", value);
+        return 0;
     size_t len = type_print((struct column_type){.kind = TYPE_DATETIME}, &time, to);
     if (type->kind == ARROW_DATE)
         return time_at - 1;
@@ -220,6 +219,8 @@ static int put_scalar(const struct arrow_field *f, uint64_t row, enum style styl
 
     if (result != 0)
         return result;
+    if (text.len == 0 && (kind == ARROW_DATE || kind == ARROW_TIME || kind == ARROW_TIMESTAMP))
+        return TG_LIMIT;
     if (out->len + text.len > ARROW_TEXT_BYTES_MAX)
         return TG_TOO_LARGE;
     if (style == STYLE_JSON && kind == ARROW_BOOL)

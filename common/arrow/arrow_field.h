@@ -59,7 +59,8 @@ struct arrow_field {
 enum { ARROW_IS_NULL = 1 };
 
 /* Appends a value's text. Nested values are JSON; with as_json, so are all others except strings.
- * Returns 0, ARROW_IS_NULL (nothing is appended), TG_INVALID (not UTF-8), TG_CORRUPT (an offset or
+ * Returns 0, ARROW_IS_NULL (nothing is appended), TG_INVALID (not UTF-8), TG_LIMIT (a date or time
+ * is out of range), TG_CORRUPT (an offset or
  * index is out of range), TG_TOO_LARGE (`out` would exceed ARROW_TEXT_BYTES_MAX) or TG_NOMEM. */
 int arrow_field_print(const struct arrow_field *field, uint64_t row, bool as_json, struct buf *out);
 

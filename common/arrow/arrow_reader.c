@@ -308,7 +308,8 @@ static int fill_dictionary(struct arrow_reader *r, const struct arrow_field *val
         err = arrow_field_print(values, row, false, &text);
         if (err == ARROW_IS_NULL)
             err = vector_append_null(dictionary);
-        else if (err == 0 || err == TG_INVALID) /* which only the rows that use it are */
+        else if (err == 0 || err == TG_INVALID ||
+                 err == TG_LIMIT) /* fails only the rows that use it */
             err = vector_append_bytes(dictionary, text.data, text.len);
         if (others + vector_memory(dictionary) > ARROW_DICTIONARY_BYTES_MAX)
             err = TG_TOO_LARGE;

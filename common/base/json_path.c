@@ -137,10 +137,12 @@ static int fill_paths(const struct json_value *root, struct json_paths *paths,
     const struct json_value *element;
     size_t count = json_value_count(root);
 
-    if (json_value_kind(root) != JSON_ARRAY || count == 0)
+    if (json_value_kind(root) != JSON_ARRAY)
         return tg_fail(msg, TG_INVALID,
                        "[INVALID_ARGUMENT]Invalid json path: jsonpaths must be an array of strings "
                        "such as [\"$.k1\", \"$.k2\"]");
+    if (count == 0)
+        return 0;
     if (count > JSON_PATHS_MAX)
         return tg_fail(msg, TG_LIMIT, "[INVALID_ARGUMENT]more than %d jsonpaths", JSON_PATHS_MAX);
     paths->paths = calloc(count, sizeof *paths->paths);

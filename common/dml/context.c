@@ -107,15 +107,24 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
         return dml_check(ctx, vector_append_bytes(text, node->text, len));
     struct expr_program *p = expr_program_open(&ctx->env);
     const struct vector *value = NULL;
+    struct expr *e = NULL;
 
     if (p != NULL) {
         expr_begin(p, 1);
-        value =
-            expr_eval(p, expr_assign(p, expr_bind(p, node, no_column, NULL), text->type, false));
+        e = expr_assign(p, expr_bind(p, node, no_column, NULL), text->type, false);
+        value = expr_eval(p, e);
     }
     if (dml_check_program(ctx, p) && value != NULL) {
-        if (expr_state_at(value, 0) > EXPR_NULL)
-            dml_fail(ctx, TG_INVALID, "%s", expr_fault_text(expr_state_at(value, 0)));
+        const struct expr_loss loss = expr_find_loss(e, 0);
+        struct buf reason = BUF_INIT;
+
+        if (expr_state_at(value, 0) & EXPR_FAULTS)
+            buf_append_str(&reason, expr_fault_text(expr_state_at(value, 0)));
+        else if (loss.kind == EXPR_LOSS_VALUE)
+            expr_loss_print(loss, &reason);
+        if (dml_check(ctx, reason.err) && reason.len > 0)
+            dml_fail(ctx, TG_INVALID, "%.*s", (int)reason.len, (const char *)reason.data);
+        buf_close(&reason);
         dml_check(ctx, vector_append_row(text, value, 0));
     }
     expr_program_close(p);

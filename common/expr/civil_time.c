@@ -174,7 +174,7 @@ void civil_print(int64_t time, struct slice format, struct buf *out)
 struct scanner {
     const uint8_t *at, *end;
     uint32_t year, month, day, hour, minute, second, us, half, weekday;
-    bool has_year, twelve_hours;
+    bool has_year, twelve_hours, inexact;
 };
 
 /* Returns the number of digits read. */
@@ -249,7 +249,7 @@ static bool scan_field(struct scanner *s, uint8_t letter)
         for (int i = digits; i < 6; i++)
             s->us *= 10;
         while (s->at < s->end && isdigit(*s->at))
-            s->at++;
+            s->inexact |= *s->at++ != '0';
         return digits > 0;
     case 'T':
     case 'r':
@@ -276,7 +276,7 @@ static bool scan(struct scanner *s, struct slice format)
     return true;
 }
 
-bool civil_parse(struct slice text, struct slice format, int64_t *time)
+bool civil_parse(struct slice text, struct slice format, int64_t *time, bool *inexact)
 {
     struct scanner s = {.at = text.data, .end = text.data + text.len};
 
@@ -291,5 +291,8 @@ bool civil_parse(struct slice text, struct slice format, int64_t *time)
         return false;
     int64_t us = s.hour * US_PER_HOUR + s.minute * US_PER_MINUTE + s.second * US_PER_SECOND + s.us;
     *time = type_pack_datetime(type_pack_date(s.year, s.month, s.day), (uint64_t)us);
+    while (s.at < s.end && isspace(*s.at))
+        s.at++;
+    *inexact = s.inexact || s.at < s.end;
     return true;
 }

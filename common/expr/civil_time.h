@@ -24,7 +24,8 @@ struct slice civil_format(struct slice format);
 /* The first specifier of the format that is one of `letters`, or 0. */
 int civil_format_find(struct slice format, const char *letters);
 void civil_print(int64_t time, struct slice format, struct buf *out);
-/* As in MySQL, the text may end before the time fields and may continue after the format. */
-bool civil_parse(struct slice text, struct slice format, int64_t *time);
+/* As in MySQL, the text may end before the time fields and may continue after the format.
+ * *inexact tells whether the result ignores such text, or digits beyond microseconds. */
+bool civil_parse(struct slice text, struct slice format, int64_t *time, bool *inexact);
 
 #endif

@@ -14,13 +14,17 @@
 
 enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one batch */ };
 
+/* Raise it with any change to the result or type of a cast or function. Stored index summaries of
+ * expressions are then ignored and built again. */
+enum { EXPR_RESULTS_VERSION = 2 };
+
 /* In inputs and results, a row's byte in vector.nulls says why it has no value. A fault is an error
  * in one row. It propagates like NULL, but only a branch that is not taken can discard it. The
  * consumer of a result must check for faults. */
 enum expr_state {
     EXPR_VALUE = 0,
     EXPR_NULL = 1,
-    EXPR_MALFORMED = 2, /* NULL because text could not be converted */
+    EXPR_MALFORMED = 2, /* NULL because a cast or function could not read its input */
     EXPR_OVERFLOW = 4,
     EXPR_TOO_LONG = 8,
     EXPR_TOO_SLOW = 16,
@@ -82,5 +86,35 @@ void expr_begin(struct expr_program *p, uint32_t rows);
 void expr_feed(struct expr *input, const struct vector *column);
 /* The result is valid for this batch; a constant one, until the next call of expr_eval. */
 const struct vector *expr_eval(struct expr_program *p, struct expr *e);
+
+/* ---- Losses ----
+ *
+ * A load must know when a result is not what its input said. A NULL input, a NULL that a function is
+ * defined to return, as for a missing JSON path, and a branch that is not taken lose nothing. */
+
+enum expr_loss_kind {
+    EXPR_LOSS_NONE,
+    EXPR_LOSS_DIGITS, /* a conversion rounded or truncated a value */
+    EXPR_LOSS_VALUE   /* a value became EXPR_MALFORMED, even if coalesce then replaced it */
+};
+
+/* Valid for one batch. */
+struct expr_loss {
+    enum expr_loss_kind kind;
+    uint32_t row;
+    const struct expr *origin; /* the cast or call */
+};
+
+/* Call it before binding; otherwise only EXPR_LOSS_VALUE is found. With `strict`, text from the inputs
+ * is read as with type_rules.strict. */
+void expr_program_track_losses(struct expr_program *p, bool strict);
+/* These two need an expr_eval of `e` for this batch. If the first is false, no row has a loss. */
+bool expr_has_losses(const struct expr *e);
+/* The worst loss among the values that the row's result depends on. */
+struct expr_loss expr_find_loss(struct expr *e, uint32_t row);
+/* The text of the value that was lost or rounded. It may be in `scratch`. */
+struct slice expr_loss_input(struct expr_loss loss, char scratch[TYPE_TEXT_MAX]);
+/* Describes an EXPR_LOSS_VALUE, such as "'x' is not a valid INT". */
+void expr_loss_print(struct expr_loss loss, struct buf *out);
 
 #endif

@@ -82,6 +82,18 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
     return expr_cast(p, e, type);
 }
 
+static struct expr *as_seconds(struct expr_program *p, struct expr *e)
+{
+    struct expr *number =
+        is_constant_text(e) ? number_literal(p, vector_bytes(e->column, 0)) : NULL;
+
+    if (number != NULL)
+        e = number;
+    if (e->family == CLASS_EXACT && e->type.scale <= DATETIME_SCALE_MAX)
+        return e;
+    return expr_cast(p, e, decimal_type(DECIMAL_PRECISION_MAX, DATETIME_SCALE_MAX));
+}
+
 struct column_type expr_common_type(struct column_type a, struct column_type b)
 {
     const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
@@ -269,8 +281,15 @@ static struct column_type letter_type(int letter, struct column_type common)
 static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
                             struct column_type common, bool real)
 {
-    if (letter == 't')
+    if (letter == 'h' && e->family == CLASS_TEXT)
+        return expr_cast_clock(p, e);
+    if (letter == 't' || letter == 'h')
         return as_time(p, e);
+    if (letter == 'e')
+        return as_seconds(p, e);
+    /* Unlike CAST, mixing a document with other text leaves it as it is. */
+    if ((letter == 'c' || letter == 'o') && type_is_bytes(e->type) && type_is_bytes(common))
+        return e;
     if (letter == 'n' && (real || e->family == CLASS_TIME))
         return expr_cast(p, e, real ? EXPR_TYPE(DOUBLE) : EXPR_TYPE(BIGINT));
     if (strchr("na=", letter) != NULL || (letter == 's' && type_is_bytes(e->type)) ||

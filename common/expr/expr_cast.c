@@ -3,6 +3,9 @@
 #include <math.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 #include "common/model/type_convert.h"
@@ -13,12 +16,16 @@
 static void print_batch(struct expr *e, uint32_t rows)
 {
     const struct vector *from = e->args[0]->column;
+    const size_t scale = e->args[0]->trims_fraction ? from->type.scale : 0;
     char text[TYPE_TEXT_MAX];
 
+    TG_CHECK(scale <= DATETIME_SCALE_MAX);
     for (uint32_t row = 0; row < rows; row++) {
         uint8_t state = expr_state_at(from, row);
         size_t len =
             state == EXPR_VALUE ? type_print(from->type, vector_fixed(from, row), text) : 0;
+        if (scale > 0 && len > scale && memcmp(text + len - scale - 1, ".000000", scale + 1) == 0)
+            len -= scale + 1;
         expr_store(e, row, state, &(struct expr_value){.s = slice_of(text, len)});
     }
 }
@@ -26,21 +33,27 @@ static void print_batch(struct expr *e, uint32_t rows)
 static void parse_batch(struct expr *e, uint32_t rows)
 {
     const struct vector *from = e->args[0]->column;
-    const struct type_rules rules = {.zone = e->program->env.zone,
-                                     .exact = e->function->variant == EXPR_INEXACT};
+    static const struct time_zone UTC = {0};
+    const struct expr_program *p = e->program;
+    uint8_t *marks = expr_marks(e);
+    const struct type_rules rules = {.zone = p->env.zone != NULL ? p->env.zone : &UTC,
+                                     .strict = p->is_strict && !e->is_constant,
+                                     .exact = e->function->variant == EXPR_INEXACT,
+                                     .notes_rounding = marks != NULL};
     const char *text = (const char *)from->bytes;
     const uint32_t zero = 0;
     struct vector *to = &e->result;
 
     /* A row begins where the previous one ends. */
-    uint64_t flags = type_convert_column(e->type, text, &zero, from->ends, 1, 1, &rules, to, NULL);
+    uint64_t flags = type_convert_column(e->type, text, &zero, from->ends, 1, 1, &rules, to, marks);
     if (rows > 1)
         flags |= type_convert_column(e->type, text, from->ends, from->ends + 1, 1, rows - 1, &rules,
-                                     to, NULL);
+                                     to, marks != NULL ? marks + 1 : NULL);
     if (flags & (CONVERT_NOMEM | CONVERT_LIMIT)) {
         expr_no_memory(e->program);
         return;
     }
+    e->has_losses |= (flags & CONVERT_ROUNDED) != 0;
     for (uint32_t row = 0; (to->has_nulls || from->has_nulls) && row < rows; row++) {
         uint8_t state = expr_state_at(from, row);
         if (state == EXPR_VALUE && vector_is_null(to, row))
@@ -48,6 +61,56 @@ static void parse_batch(struct expr *e, uint32_t rows)
         if (state != EXPR_VALUE)
             expr_store(e, row, state, &(struct expr_value){.i = 0});
     }
+}
+
+/* Also accepts a time of day without an offset, which it puts on an arbitrary date. */
+static void clock_batch(struct expr *e, uint32_t rows)
+{
+    parse_batch(e, rows);
+    for (uint32_t row = 0; e->has_losses && e->program->err == 0 && row < rows; row++) {
+        const struct slice clock = vector_bytes(e->args[0]->column, row);
+        char text[TYPE_TEXT_MAX] = "2000-01-01 ";
+        const size_t at = strlen(text);
+        union type_value value;
+
+        if (expr_state_at(&e->result, row) != EXPR_MALFORMED || clock.len == 0 ||
+            at + clock.len >= sizeof text)
+            continue;
+        memcpy(text + at, clock.data, clock.len);
+        if (strchr(text, ':') != NULL && strspn(text + at, "0123456789:., AaPpMm") == clock.len &&
+            type_parse(e->type, text, at + clock.len, NULL, &value) == TYPE_PARSED) {
+            e->result.nulls[row] = EXPR_VALUE;
+            if (e->has_marks)
+                e->marks.fixed[row] = 0;
+            expr_store(e, row, EXPR_VALUE, &(struct expr_value){.i = value.i64});
+        }
+    }
+}
+
+/* The text of the value that a document stands for: a string has no quotes, and null is NULL. With a
+ * `variant`, true and false are 1 and 0. */
+static uint8_t unwrap(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct json_doc *doc;
+    uint8_t state = EXPR_VALUE;
+
+    out->s = v[0].s;
+    if (out->s.len == 0 || strchr("\"tfn \t\r\n", out->s.data[0]) == NULL)
+        return EXPR_VALUE;
+    int err = json_doc_parse(out->s.data, out->s.len, NULL, &doc, NULL);
+    if (err != 0)
+        return err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
+    const struct json_value *root = json_doc_root(doc);
+    if (json_value_kind(root) == JSON_NULL) {
+        state = EXPR_NULL;
+    } else if (json_value_kind(root) == JSON_BOOL && e->function->variant != 0) {
+        out->s = slice_str(json_value_bool(root) ? "1" : "0");
+    } else if (json_value_kind(root) == JSON_STRING) {
+        buf_append(&e->program->text, json_value_text(root).data, json_value_text(root).len);
+        state = expr_return_text(e, out);
+    }
+    json_doc_close(doc);
+    return state;
 }
 
 /* CAST to CHAR(n) or VARCHAR(n) keeps n characters. */
@@ -61,7 +124,7 @@ static uint8_t text_to_text(struct expr *e, const struct expr_value *v, struct e
     out->s.len = 0;
     for (uint32_t i = 0; i < e->type.length && out->s.len < v[0].s.len; i++)
         out->s.len = expr_next_char(v[0].s, out->s.len);
-    return EXPR_VALUE;
+    return out->s.len < v[0].s.len ? EXPR_ROUNDED : EXPR_VALUE;
 }
 
 static uint8_t to_boolean(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -75,10 +138,13 @@ static inline uint8_t exact_to_exact(struct expr *e, const struct expr_value *v,
 {
     const int scale = e->args[0]->type.scale;
 
-    if (e->type.kind == TYPE_DECIMAL)
-        return decimal_shift(v[0].i, e->type.scale - scale, &out->i) ? EXPR_VALUE : EXPR_OVERFLOW;
-    out->i = scale == 0 ? v[0].i : v[0].i / decimal_power(scale);
-    return EXPR_VALUE;
+    if (e->type.kind != TYPE_DECIMAL)
+        out->i = scale == 0 ? v[0].i : v[0].i / decimal_power(scale);
+    else if (!decimal_shift(v[0].i, e->type.scale - scale, &out->i))
+        return EXPR_OVERFLOW;
+    return scale > e->type.scale && decimal_compare(out->i, e->type.scale, v[0].i, scale) != 0
+               ? EXPR_ROUNDED
+               : EXPR_VALUE;
 }
 EXPR_BATCH(exact_to_exact, 1)
 
@@ -107,12 +173,13 @@ static uint8_t round_printed(double value, int scale, __int128 *out)
     char text[TYPE_TEXT_MAX];
     size_t len = type_print(EXPR_TYPE(DOUBLE), &value, text);
     union type_value parsed;
+    enum type_parse_result result = type_parse(decimal_type(DECIMAL_PRECISION_MAX, scale), text,
+                                               len, &(struct type_rules){.exact = true}, &parsed);
 
-    if (type_parse(decimal_type(DECIMAL_PRECISION_MAX, scale), text, len, NULL, &parsed) !=
-        TYPE_PARSED)
+    if (result == TYPE_BAD)
         return EXPR_OVERFLOW;
     *out = parsed.i128;
-    return EXPR_VALUE;
+    return result == TYPE_PARSED ? EXPR_VALUE : EXPR_ROUNDED;
 }
 
 static inline uint8_t real_to_exact(struct expr *e, const struct expr_value *v,
@@ -125,15 +192,16 @@ static inline uint8_t real_to_exact(struct expr *e, const struct expr_value *v,
     if (e->function->variant == EXPR_INEXACT && fabs(value) >= DOUBLE_EXACT_MAX)
         return EXPR_INEXACT;
     if (e->type.kind != TYPE_DECIMAL) {
-        out->i = fabs(value) < DOUBLE_EXACT_MAX ? (int64_t)value : (__int128)value;
-        return EXPR_VALUE;
+        const bool is_small = fabs(value) < DOUBLE_EXACT_MAX;
+        out->i = is_small ? (int64_t)value : (__int128)value;
+        return is_small && (double)(int64_t)value != value ? EXPR_ROUNDED : EXPR_VALUE;
     }
     if (e->type.scale <= DECIMAL_PRECISION_64_MAX) { /* fast path: small, and not near a tie */
-        double scaled = value * (double)(int64_t)decimal_power(e->type.scale);
+        const double unit = (double)(int64_t)decimal_power(e->type.scale), scaled = value * unit;
         int64_t nearest = fabs(scaled) < 1e12 ? (int64_t)(scaled + copysign(0.5, scaled)) : 0;
         out->i = nearest;
         if (fabs(scaled - (double)nearest) < 0.499)
-            return EXPR_VALUE;
+            return (double)nearest / unit == value ? EXPR_VALUE : EXPR_ROUNDED;
     }
     return round_printed(value, e->type.scale, &out->i);
 }
@@ -148,14 +216,40 @@ static uint8_t time_to_number(struct expr *e, const struct expr_value *v, struct
     out->i = (date >> 9) * 10000 + (date >> 5 & 15) * 100 + (date & 31);
     if (e->args[0]->type.kind == TYPE_DATETIME)
         out->i = out->i * 1000000 + seconds / 3600 * 10000 + seconds / 60 % 60 * 100 + seconds % 60;
-    return EXPR_VALUE;
+    return type_datetime_us((int64_t)v[0].i) % US_PER_SECOND != 0 ? EXPR_ROUNDED : EXPR_VALUE;
 }
 
-static uint8_t copy(struct expr *e, const struct expr_value *v, struct expr_value *out)
+/* As when text is parsed, a DATE drops the time of day and a fraction is rounded half up. */
+static inline uint8_t time_to_time(struct expr *e, const struct expr_value *v,
+                                   struct expr_value *out)
 {
-    (void)e;
-    *out = v[0];
-    return EXPR_VALUE;
+    const int64_t unit = e->type.kind == TYPE_DATE
+                             ? US_PER_DAY
+                             : (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale);
+    int64_t time = (int64_t)v[0].i;
+    const int64_t rest = (int64_t)type_datetime_us(time) % unit;
+
+    if (e->type.kind == TYPE_DATE || 2 * rest < unit)
+        time -= rest;
+    else if (!civil_from_us(civil_to_us(time) - rest + unit, &time))
+        return EXPR_MALFORMED;
+    out->i = time;
+    return rest != 0 ? EXPR_ROUNDED : EXPR_VALUE;
+}
+EXPR_BATCH(time_to_time, 1)
+
+/* An IPv4 address is ::ffff:a.b.c.d in IPv6 (RFC 4291, 2.5.5.2). Both have their top bit flipped. */
+static uint8_t map_address(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const unsigned __int128 prefix = (unsigned __int128)1 << 127 | UINT64_C(0xFFFF) << 32;
+    const uint32_t low = (uint32_t)v[0].i ^ UINT32_C(1) << 31;
+
+    if (e->type.kind == TYPE_IPV6) {
+        out->i = (__int128)(prefix | low);
+        return EXPR_VALUE;
+    }
+    out->i = (int32_t)low;
+    return (unsigned __int128)v[0].i >> 32 == prefix >> 32 ? EXPR_VALUE : EXPR_MALFORMED;
 }
 
 /* `variant` is the state of a value that cannot be converted. */
@@ -170,11 +264,38 @@ static const struct expr_function REAL_TO_EXACT = {.batch = real_to_exact_batch}
 static const struct expr_function REAL_TO_COLUMN = {.batch = real_to_exact_batch,
                                                     .variant = EXPR_INEXACT};
 static const struct expr_function TIME_TO_NUMBER = {.row = time_to_number};
-static const struct expr_function COPY = {.row = copy};
+static const struct expr_function TIME_TO_TIME = {.batch = time_to_time_batch};
+static const struct expr_function TIME_TO_KEY = {.batch = time_to_time_batch, .is_exact = true};
+static const struct expr_function EXACT_TO_KEY = {.batch = exact_to_exact_batch, .is_exact = true};
+static const struct expr_function PARSE_CLOCK = {.batch = clock_batch, .variant = EXPR_MALFORMED};
+static const struct expr_function MAP_ADDRESS = {.row = map_address};
+static const struct expr_function UNWRAP = {.row = unwrap, .null_is_result = true};
+static const struct expr_function UNWRAP_NUMBER = {
+    .row = unwrap, .variant = true, .null_is_result = true};
 
 static struct expr *as_text(struct expr_program *p, struct expr *value)
 {
     return type_is_bytes(value->type) ? value : expr_call(p, &PRINT, EXPR_TYPE(STRING), &value, 1);
+}
+
+/* The text from which a value of `type` is parsed. */
+static struct expr *as_text_for(struct expr_program *p, struct expr *value, struct column_type type)
+{
+    if (value == NULL)
+        return NULL;
+    if ((value->type.kind != TYPE_JSON && value->type.kind != TYPE_VARIANT) ||
+        type_is_document(type))
+        return as_text(p, value);
+    return expr_call(p, expr_class_of(type) <= CLASS_REAL ? &UNWRAP_NUMBER : &UNWRAP,
+                     EXPR_TYPE(STRING), &value, 1);
+}
+
+struct expr *expr_cast_clock(struct expr_program *p, struct expr *text)
+{
+    const struct column_type type = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+
+    text = as_text_for(p, text, type);
+    return expr_call(p, &PARSE_CLOCK, type, &text, 1);
 }
 
 struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type)
@@ -188,11 +309,12 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
 
     if (type.kind == TYPE_STRING && !type_is_bytes(value->type))
         return as_text(p, value);
-    if (from == CLASS_TIME && to == CLASS_TIME &&
-        (type.kind == TYPE_DATE || type.scale >= value->type.scale)) {
-        function = &COPY;
+    if (from == CLASS_TIME && to == CLASS_TIME) {
+        function = &TIME_TO_TIME;
+    } else if (from == CLASS_ADDRESS && to == CLASS_ADDRESS) {
+        function = &MAP_ADDRESS;
     } else if (from > CLASS_TIME || to >= CLASS_TIME) {
-        value = as_text(p, value);
+        value = as_text_for(p, value, type);
         function = type_is_bytes(type) ? &TEXT_TO_TEXT : &PARSE;
     } else if (from == CLASS_TIME) {
         return expr_cast(p, expr_call(p, &TIME_TO_NUMBER, EXPR_TYPE(BIGINT), &value, 1), type);
@@ -219,10 +341,12 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
             return expr_call(p, &REAL_TO_COLUMN, type, &value, 1);
         /* 16 whole digits hold every accepted double; the fraction is checked below. */
         value = expr_call(p, &REAL_TO_COLUMN, decimal_type(16, 22), &value, 1);
-    } else if (!exact || type_equal(value->type, type) ||
+    } else if (!exact || type_equal(value->type, type) || value->family == CLASS_ADDRESS ||
                (to_exact && value->family != CLASS_TEXT && value->type.scale <= type.scale)) {
         return expr_cast(p, value, type);
+    } else if (value->family == expr_class_of(type) && (to_exact || value->family == CLASS_TIME)) {
+        return expr_call(p, to_exact ? &EXACT_TO_KEY : &TIME_TO_KEY, type, &value, 1);
     }
-    value = value != NULL ? as_text(p, value) : NULL;
+    value = as_text_for(p, value, type);
     return expr_call(p, &PARSE_EXACT, type, &value, 1);
 }

@@ -33,6 +33,7 @@ void expr_program_close(struct expr_program *p)
         if (e->data != NULL && e->function->release != NULL)
             e->function->release(e->data);
         vector_close(&e->result);
+        vector_close(&e->marks);
         free(e->values);
         free(e);
     }
@@ -121,6 +122,17 @@ bool expr_reserve_text(struct expr *e, size_t bytes)
     return reserve(e->program, &e->result, 0, bytes);
 }
 
+uint8_t *expr_marks(struct expr *e)
+{
+    const uint32_t rows = e->is_constant ? 1 : e->program->rows;
+
+    if (!e->has_marks && e->program->tracks_losses && reserve(e->program, &e->marks, rows, 0)) {
+        memset(e->marks.fixed, 0, rows);
+        e->has_marks = true;
+    }
+    return e->has_marks ? e->marks.fixed : NULL;
+}
+
 /* Empties the result and prepares it for expr_store. */
 static bool reset(struct expr *e, uint32_t rows)
 {
@@ -128,7 +140,9 @@ static bool reset(struct expr *e, uint32_t rows)
     if (!reserve(e->program, &e->result, rows, 0))
         return false;
     memset(e->result.nulls, 0, rows);
-    e->result.has_nulls = false;
+    e->result.has_nulls = e->has_marks = e->has_losses = false;
+    for (uint32_t i = 0; i < e->count; i++)
+        e->has_losses |= e->args[i]->has_losses;
     return true;
 }
 
@@ -239,6 +253,7 @@ static struct expr *new_node(struct expr_program *p, struct column_type type, ui
     e->count = count;
     e->column = &e->result;
     e->older = p->newest;
+    vector_init(&e->marks, EXPR_TYPE(BOOLEAN));
     set_type(e, type);
     p->nodes++;
     return p->newest = e;
@@ -309,6 +324,9 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
         function->prepare(e);
         set_type(e, e->type);
     }
+    for (uint32_t i = 0; i < count; i++)
+        e->trims_fraction |= args[i]->trims_fraction && args[i]->family == e->family &&
+                             args[i]->type.scale == e->type.scale;
     if (e->is_constant)
         fold(e);
     return p->err == 0 ? e : NULL;

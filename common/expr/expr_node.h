@@ -38,8 +38,20 @@ struct expr_value {
     uint8_t state; /* enum expr_state */
 };
 
+/* Not a state: a row function returns it for a value that lacks some of the digits of its input. */
+enum { EXPR_ROUNDED = 128 };
+
+/* The arguments on which the result for a row depends. */
+enum expr_use {
+    USE_ALL,
+    USE_BRANCH,      /* the conditions up to the first that is true, and its result */
+    USE_FIRST_VALUE, /* those up to the first that has a value */
+    USE_DECISIVE     /* one that equals `variant`, if there is one */
+};
+
 /* Computes one row and returns its state. *out starts as zero, and the caller checks that it fits
- * the result type. */
+ * the result type. EXPR_NULL counts as EXPR_MALFORMED, unless the function has `sees_nulls` or
+ * `null_is_result`. */
 typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr_value *out);
 
 /* A signature is "arguments:result", one letter each. Arguments are converted to:
@@ -47,7 +59,8 @@ typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr
  *   s text        i an integer within BIGINT   f DOUBLE   b BOOLEAN   a (any type)
  *   n a number    t DATE or DATETIME           = a type comparable to the other '='
  *   c the common type of all 'c'               o first as '=', then as 'c'
- *   w CASE's alternating 'b' and 'c'
+ *   w CASE's alternating 'b' and 'c'                e exact seconds, with at most 6 fractional digits
+ *   h as 't', or text with only a time of day
  *
  * A capital requires a constant. Arguments after '|' are optional, and '*' repeats the last. The
  * result is s, i, f, b or c as above, d DATE, t DATETIME, j JSON, or 1 as the first argument. */
@@ -57,7 +70,10 @@ struct expr_function {
     expr_row *row;
     int64_t variant; /* distinguishes functions that share `row` */
     double (*math)(double);
-    bool sees_nulls; /* otherwise an argument without a value decides the row */
+    bool sees_nulls;     /* otherwise an argument without a value decides the row */
+    bool null_is_result; /* its EXPR_NULL is an answer, and not a failure to read the arguments */
+    bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
+    enum expr_use use;
     bool is_random;
     bool uses_time;                  /* the clock, the program's zone or the tz database */
     void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
@@ -74,13 +90,19 @@ struct expr {
     struct column_type type;
     enum expr_class family;
     enum expr_layout layout;
-    __int128 min, max; /* of expr_value.i */
-    bool is_constant;  /* `column` has one row, which stands for all */
-    bool is_untyped;   /* the literal NULL */
+    __int128 min, max;   /* of expr_value.i */
+    bool is_constant;    /* `column` has one row, which stands for all */
+    bool is_untyped;     /* the literal NULL */
+    bool trims_fraction; /* as text, it has no fraction of only zeros */
     uint32_t depth;
     uint64_t batch;              /* for which `column` is valid */
     const struct vector *column; /* `result`, or an input */
     struct vector result;
+    bool has_losses; /* in this batch, here or in an argument */
+    bool has_marks;
+    struct vector marks;   /* if has_marks, a byte per row that is not 0 if it was rounded here */
+    uint64_t search;       /* for which `loss` is valid */
+    struct expr_loss loss; /* see expr_loss.c */
     void *data;
     struct expr *older;
     struct expr_value *values; /* the arguments of the current row */
@@ -93,6 +115,8 @@ struct expr_program {
     expr_substitute *substitute;
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
+    bool tracks_losses, is_strict;
+    uint64_t searches;
     uint32_t nodes;
     uint64_t batch;
     uint32_t rows;
@@ -120,6 +144,11 @@ struct expr *expr_call(struct expr_program *p, const struct expr_function *funct
                        struct column_type type, struct expr *const *args, uint32_t count);
 /* Makes space in e->result for `bytes` more. False after an error. */
 bool expr_reserve_text(struct expr *e, size_t bytes);
+
+/* The marks of this batch, which start as zero. NULL unless losses are tracked, and after an error. */
+uint8_t *expr_marks(struct expr *e);
+/* Casts text for the signature letter 'h'. */
+struct expr *expr_cast_clock(struct expr_program *p, struct expr *text);
 
 /* Ends a row function whose result is in program->text. */
 static inline uint8_t expr_return_text(struct expr *e, struct expr_value *out)
@@ -198,6 +227,7 @@ static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
     if (state != EXPR_VALUE) {
         result->has_nulls = true;
         result->nulls[row] = state;
+        e->has_losses |= (state & EXPR_MALFORMED) != 0;
         v->i = 0; /* also 0.0 and the empty slice */
     }
     switch (e->layout) {
@@ -237,6 +267,22 @@ static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
     }
 }
 
+/* Turns what a row function returned into a state. */
+static EXPR_INLINE uint8_t expr_state_of_call(struct expr *e, uint32_t row, uint8_t returned)
+{
+    if (returned == EXPR_NULL && !e->function->sees_nulls && !e->function->null_is_result)
+        return EXPR_MALFORMED;
+    if (returned != EXPR_ROUNDED)
+        return returned;
+    if (e->function->is_exact)
+        return EXPR_INEXACT;
+    if (e->program->tracks_losses && expr_marks(e) != NULL) {
+        e->marks.fixed[row] = 1;
+        e->has_losses = true;
+    }
+    return EXPR_VALUE;
+}
+
 static EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *function,
                                  struct expr_value *values, uint32_t count)
 {
@@ -254,7 +300,7 @@ static EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *functi
             state |= values[i].state;
         }
         if (state == EXPR_VALUE || sees_nulls)
-            state = function(e, values, &out);
+            state = expr_state_of_call(e, row, function(e, values, &out));
         expr_store(e, row, state, &out);
     }
 }

@@ -52,14 +52,15 @@ static uint8_t convert(struct expr *e, const struct json_value *value, struct ex
             json_value_print(value, &e->program->text);
         return expr_return_text(e, out);
     }
-    if (text.len == 0 ||
-        type_parse(type, (const char *)text.data, text.len, NULL, &parsed) != TYPE_PARSED)
+    const enum type_parse_result result = type_parse(type, (const char *)text.data, text.len,
+                                                     &(struct type_rules){.exact = true}, &parsed);
+    if (result == TYPE_BAD)
         return EXPR_MALFORMED;
     if (type.kind == TYPE_DOUBLE)
         out->f = parsed.f64;
     else
         out->i = type.kind == TYPE_BOOLEAN ? parsed.i8 : parsed.i128;
-    return EXPR_VALUE;
+    return result == TYPE_PARSED ? EXPR_VALUE : EXPR_ROUNDED;
 }
 
 static uint8_t extract(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -110,7 +111,8 @@ static uint8_t unquote(struct expr *e, const struct expr_value *v, struct expr_v
                : EXPR_VALUE;
 }
 
-#define PATH .prepare = open_path, .release = close_path
+/* A path that is missing, or whose value is null, gives NULL. */
+#define PATH .prepare = open_path, .release = close_path, .null_is_result = true
 
 const struct expr_function EXPR_JSON[] = {
     {"json_extract jsonb_extract", "sS:j", .row = extract, PATH},

@@ -39,10 +39,19 @@ static void arithmetic_type(struct expr *e)
     }
 }
 
-static EXPR_INLINE uint8_t real_result(double value, struct expr_value *out)
+/* Infinity and NaN in the arguments give the result of IEEE 754. From finite ones they are errors. */
+static EXPR_INLINE uint8_t real_result(const struct expr *e, const struct expr_value *v,
+                                       double value, struct expr_value *out)
 {
     out->f = value;
-    return isfinite(value) ? EXPR_VALUE : isnan(value) ? EXPR_NULL : EXPR_OVERFLOW;
+    if (isfinite(value))
+        return EXPR_VALUE;
+    if (isnan(value))
+        out->f = (double)NAN; /* without a sign */
+    if (e->args[0]->family == CLASS_REAL &&
+        (!isfinite(v[0].f) || (e->count > 1 && !isfinite(v[1].f))))
+        return EXPR_VALUE;
+    return isnan(value) ? EXPR_NULL : EXPR_OVERFLOW;
 }
 
 /* Brings both operands to the larger scale. */
@@ -62,7 +71,7 @@ static inline uint8_t add(struct expr *e, const struct expr_value *v, struct exp
     __int128 a, b;
 
     if (e->family == CLASS_REAL)
-        return real_result(minus ? v[0].f - v[1].f : v[0].f + v[1].f, out);
+        return real_result(e, v, minus ? v[0].f - v[1].f : v[0].f + v[1].f, out);
     if (!align(e, v, &a, &b) ||
         (minus ? __builtin_sub_overflow(a, b, &out->i) : __builtin_add_overflow(a, b, &out->i)))
         return EXPR_OVERFLOW;
@@ -73,7 +82,7 @@ EXPR_BATCH(add, 2)
 static inline uint8_t multiply(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (e->family == CLASS_REAL)
-        return real_result(v[0].f * v[1].f, out);
+        return real_result(e, v, v[0].f * v[1].f, out);
     int excess = e->args[0]->type.scale + e->args[1]->type.scale - e->type.scale;
     bool fits = excess == 0
                     ? decimal_multiply(v[0].i, v[1].i, &out->i)
@@ -112,11 +121,11 @@ static void arithmetic_batch(struct expr *e, uint32_t rows)
 static inline uint8_t divide(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (e->args[0]->family == CLASS_REAL)
-        return v[1].f == 0 ? EXPR_NULL : real_result(v[0].f / v[1].f, out);
+        return v[1].f == 0 ? EXPR_NULL : real_result(e, v, v[0].f / v[1].f, out);
     if (v[1].i == 0)
         return EXPR_NULL;
     if (e->family == CLASS_REAL)
-        return real_result((double)v[0].i / (double)v[1].i, out);
+        return real_result(e, v, (double)v[0].i / (double)v[1].i, out);
     int shift = e->type.scale - e->args[0]->type.scale + e->args[1]->type.scale;
     return decimal_multiply_divide(v[0].i, decimal_power(shift), v[1].i, &out->i) ? EXPR_VALUE
                                                                                   : EXPR_OVERFLOW;
@@ -129,7 +138,9 @@ static uint8_t modulo(struct expr *e, const struct expr_value *v, struct expr_va
 
     /* The last digits of a larger double are already lost, and they decide the remainder. */
     if (e->family == CLASS_REAL)
-        return fabs(v[0].f) >= 0x1p53 ? EXPR_INEXACT : real_result(fmod(v[0].f, v[1].f), out);
+        return fabs(v[0].f) >= 0x1p53 && isfinite(v[0].f)
+                   ? EXPR_INEXACT
+                   : real_result(e, v, fmod(v[0].f, v[1].f), out);
     if (!align(e, v, &a, &b))
         return EXPR_OVERFLOW;
     if (b == 0)
@@ -164,14 +175,14 @@ static uint8_t integer_operator(struct expr *e, const struct expr_value *v, stru
 static uint8_t negative(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (e->family == CLASS_REAL)
-        return real_result(0 - v[0].f, out);
+        return real_result(e, v, 0 - v[0].f, out);
     return decimal_multiply(v[0].i, -1, &out->i) ? EXPR_VALUE : EXPR_OVERFLOW;
 }
 
 static uint8_t absolute(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (e->family == CLASS_REAL)
-        return real_result(fabs(v[0].f), out);
+        return real_result(e, v, fabs(v[0].f), out);
     *out = v[0];
     return v[0].i < 0 ? negative(e, v, out) : EXPR_VALUE;
 }
@@ -180,7 +191,7 @@ static uint8_t sign(struct expr *e, const struct expr_value *v, struct expr_valu
 {
     (void)e;
     out->i = (v[0].f > 0) - (v[0].f < 0);
-    return EXPR_VALUE;
+    return isnan(v[0].f) ? EXPR_MALFORMED : EXPR_VALUE;
 }
 
 static void rounded_type(struct expr *e)
@@ -224,20 +235,21 @@ static uint8_t rounded(struct expr *e, const struct expr_value *v, struct expr_v
 
 static uint8_t real_function(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    return real_result(e->function->math(v[0].f), out);
+    return real_result(e, v, e->function->math(v[0].f), out);
 }
 
 static uint8_t logarithm(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     if (v[0].f <= 0 || (e->count > 1 && (v[0].f == 1 || v[1].f <= 0)))
         return EXPR_NULL;
-    return e->count > 1 ? real_result(log(v[1].f) / log(v[0].f), out) : real_function(e, v, out);
+    return e->count > 1 ? real_result(e, v, log(v[1].f) / log(v[0].f), out)
+                        : real_function(e, v, out);
 }
 
 static uint8_t power(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     (void)e;
-    return real_result(pow(v[0].f, v[1].f), out);
+    return real_result(e, v, pow(v[0].f, v[1].f), out);
 }
 
 const struct expr_function EXPR_NUMERIC[] = {

@@ -257,9 +257,10 @@ static uint8_t split_part(struct expr *e, const struct expr_value *v, struct exp
     (void)e;
     if (v[1].s.len == 0)
         return EXPR_VALUE;
-    /* As in Doris, text without the separator has no parts. */
-    return find_part(v[0].s, v[1].s, v[2].i, &out->s) && out->s.len < v[0].s.len ? EXPR_VALUE
-                                                                                 : EXPR_NULL;
+    if (!find_part(v[0].s, v[1].s, v[2].i, &out->s))
+        return EXPR_NULL;
+    /* As in Doris, text without the separator has no parts. Asking for its only one loses it. */
+    return out->s.len < v[0].s.len ? EXPR_VALUE : v[0].s.len > 0 ? EXPR_MALFORMED : EXPR_NULL;
 }
 
 static uint8_t substring_index(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -374,7 +375,7 @@ const struct expr_function EXPR_STRING[] = {
     {"reverse", "s:s", .row = reverse},
     {"instr", "ss:i", .row = locate, .variant = 0},
     {"locate", "ss|i:i", .row = locate, .variant = 1},
-    {"split_part", "ssi:s", .row = split_part},
+    {"split_part", "ssi:s", .row = split_part, .null_is_result = true},
     {"substring_index", "ssi:s", .row = substring_index},
     {"to_base64", "s:s", .row = to_base64},
     {"from_base64", "s:s", .row = from_base64},

@@ -10,6 +10,8 @@
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
 
+enum { UNIX_SECONDS_DIGITS = 12 /* up to the year 9999 */ };
+
 static int64_t us_of(const struct expr_value *time)
 {
     return civil_to_us((int64_t)time->i);
@@ -194,20 +196,34 @@ static uint8_t str_to_date(struct expr *e, const struct expr_value *v, struct ex
 {
     (void)e;
     int64_t time;
+    bool inexact;
 
-    if (!civil_parse(v[0].s, civil_format(v[1].s), &time))
+    if (!civil_parse(v[0].s, civil_format(v[1].s), &time, &inexact))
         return EXPR_MALFORMED;
     out->i = time;
-    return EXPR_VALUE;
+    return inexact ? EXPR_ROUNDED : EXPR_VALUE;
 }
 
-/* As in Doris, times before 1970 give 0. */
+/* The result has the fractional digits of the argument or of the format. */
+static void timestamp_type(struct expr *e)
+{
+    int scale = e->count > 0 ? e->args[0]->type.scale : 0;
+
+    if (e->count > 1) {
+        check_format(e);
+        scale = civil_format_find(expr_constant(e->args[1]).s, "f") != 0 ? DATETIME_SCALE_MAX : 0;
+    }
+    if (scale > 0)
+        e->type = decimal_type(UNIX_SECONDS_DIGITS, scale);
+    e->trims_fraction = true;
+}
+
 static uint8_t unix_timestamp(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     const struct expr_env *env = &e->program->env;
     int64_t us = e->count == 0 ? (int64_t)env->now_us : to_unix_us(env->zone, us_of(&v[0]));
 
-    out->i = MAX(us, 0) / US_PER_SECOND;
+    out->i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
     return EXPR_VALUE;
 }
 
@@ -216,21 +232,30 @@ static uint8_t parse_timestamp(struct expr *e, const struct expr_value *v, struc
     struct expr_value time = {.i = 0};
     uint8_t state = str_to_date(e, v, &time);
 
-    return state != EXPR_VALUE ? state : unix_timestamp(e, &time, out);
+    if (state != EXPR_MALFORMED)
+        unix_timestamp(e, &time, out);
+    return state;
 }
 
-/* `variant` is the number of fractional digits in the argument. */
+/* The unit of the argument is 10^-variant seconds. */
+static int epoch_scale(const struct expr *e)
+{
+    return (int)e->function->variant + e->args[0]->type.scale;
+}
+
 static void epoch_type(struct expr *e)
 {
-    e->type.scale = (uint8_t)e->function->variant;
+    e->type.scale = (uint8_t)epoch_scale(e);
+    e->trims_fraction = e->function->variant == 0;
 }
 
 static uint8_t from_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    if (v[0].i < 0)
-        return EXPR_MALFORMED;
-    return return_local(e->program->env.zone,
-                        v[0].i * decimal_power(DATETIME_SCALE_MAX - e->type.scale), out);
+    __int128 us;
+
+    if (!decimal_shift(v[0].i, DATETIME_SCALE_MAX - epoch_scale(e), &us))
+        return EXPR_OVERFLOW;
+    return return_local(e->program->env.zone, us, out);
 }
 
 static uint8_t format_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
@@ -288,10 +313,10 @@ const struct expr_function EXPR_TIME[] = {
     {"quarter", "t:i", .row = field, .variant = 'Q'},
     {"month", "t:i", .row = field, .variant = 'm'},
     {"day dayofmonth", "t:i", .row = field, .variant = 'd'},
-    {"hour", "t:i", .row = field, .variant = 'H'},
-    {"minute", "t:i", .row = field, .variant = 'i'},
-    {"second", "t:i", .row = field, .variant = 's'},
-    {"microsecond", "t:i", .row = field, .variant = 'f'},
+    {"hour", "h:i", .row = field, .variant = 'H'},
+    {"minute", "h:i", .row = field, .variant = 'i'},
+    {"second", "h:i", .row = field, .variant = 's'},
+    {"microsecond", "h:i", .row = field, .variant = 'f'},
     {"dayofyear", "t:i", .row = field, .variant = 'j'},
     {"dayofweek", "t:i", .row = field, .variant = 'a'},
     {"weekday", "t:i", .row = field, .variant = 'W'},
@@ -323,10 +348,12 @@ const struct expr_function EXPR_TIME[] = {
     {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
     {"date_format", "ts:s", .row = date_format},
     {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},
-    {"unix_timestamp", "|t:i", .row = unix_timestamp, .uses_time = true},
-    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = check_format, .uses_time = true},
-    {"from_unixtime from_second", "i:t", .row = from_epoch, .uses_time = true},
-    {"from_unixtime", "is:s", .row = format_epoch, .uses_time = true},
+    {"unix_timestamp", "|t:i", .row = unix_timestamp, .prepare = timestamp_type, .uses_time = true},
+    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = timestamp_type,
+     .uses_time = true},
+    {"from_unixtime from_second", "e:t", .row = from_epoch, .prepare = epoch_type,
+     .uses_time = true},
+    {"from_unixtime", "es:s", .row = format_epoch, .uses_time = true},
     {"from_millisecond", "i:t", .row = from_epoch, .variant = 3, .prepare = epoch_type,
      .uses_time = true},
     {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type,

@@ -16,6 +16,8 @@ struct source {
     const struct arrow_field *column; /* NULL if the stream lacks it */
     const char *absent;
     bool as_json;
+    bool
+        checks_time; /* false if the converter rejects a time that is out of range, or ignores it */
 };
 
 struct arrow_rows {
@@ -161,6 +163,8 @@ static int match_columns(struct arrow_rows *a)
         int target = m->fields[i].target;
 
         a->sources[i].as_json = target >= 0 && type_is_document(m->targets[target].type);
+        a->sources[i].checks_time =
+            m->fields[i].input != NULL || (target >= 0 && type_is_bytes(m->targets[target].type));
         if (a->sources[i].column != NULL)
             any |= !m->fields[i].is_sign;
         else if (use_default(a, i, unused) != 0)
@@ -184,11 +188,18 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
         buf_append_str(&a->text, "\\N");
     else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
         buf_append(&a->literals, &(struct field_literal){row, field}, sizeof(struct field_literal));
+    if (result == TG_LIMIT) {
+        buf_append_str(&a->text, "out of range");
+        result = source->checks_time ? TG_LIMIT : 0;
+    }
     a->begins[at] = (uint32_t)begin;
     a->ends[at] = (uint32_t)a->text.len;
     buf_append_u8(&a->text, '\t');
     if (result >= 0)
         return 0;
+    if (result == TG_LIMIT)
+        return tg_fail(&a->reason, TG_INVALID, "column(%s) has a date or time that is out of range",
+                       a->mapping->fields[field].name);
     return tg_fail(&a->reason, result, "column(%s) %s", a->mapping->fields[field].name,
                    result == TG_INVALID   ? "is not valid UTF-8; encode binary values as text"
                    : result == TG_CORRUPT ? "has an offset or index that is out of range"

@@ -26,11 +26,14 @@ void conversion_report_add(struct conversion_report *report, const char *column,
     }
 }
 
-void conversion_report_print(const struct conversion_report *report, struct json_writer *json)
+void conversion_report_print(const struct conversion_report *report, bool details,
+                             struct json_writer *json)
 {
     static const char *const changes[] = {"became NULL", "truncated", "rounded"};
 
     json_member_uint(json, "NumberChangedValues", report->total);
+    if (!details)
+        return;
     json_writer_key(json, "Conversions");
     json_writer_array(json);
     for (uint32_t i = 0; i < report->entry_count; i++) {

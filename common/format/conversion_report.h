@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Counts the values that a load stored differently from its input (header report_conversions). */
+/* Counts the values that a load stored differently from its input. */
 #ifndef TG_COMMON_FORMAT_CONVERSION_REPORT_H
 #define TG_COMMON_FORMAT_CONVERSION_REPORT_H
 
@@ -23,7 +23,8 @@ struct conversion_report {
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value);
-/* Writes the members NumberChangedValues and Conversions. */
-void conversion_report_print(const struct conversion_report *report, struct json_writer *json);
+/* Writes the member NumberChangedValues and, with `details`, Conversions. */
+void conversion_report_print(const struct conversion_report *report, bool details,
+                             struct json_writer *json);
 
 #endif

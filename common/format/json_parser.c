@@ -27,6 +27,7 @@ struct json_parser {
     size_t from;
     size_t cut;          /* start of the text that was handed over, or 0 */
     size_t message_left; /* see frame_next */
+    size_t line_left;    /* the rest of a line that has several objects */
     bool at_start;
     bool broken;
     bool skipping;    /* inside an oversized line */
@@ -293,6 +294,46 @@ static int add_parsed(struct json_parser *p, struct slice line, int err,
                              reason->text);
 }
 
+/* The length of the object that `text` starts with, if another follows it. Otherwise 0. */
+static size_t first_of_objects(struct slice text)
+{
+    struct json_scan scan;
+    size_t used;
+
+    json_scan_init(&scan);
+    if (text.len == 0 || text.data[0] != '{' ||
+        json_scan_feed(&scan, text.data, text.len, &used) != 0)
+        return 0;
+    while (used < text.len && is_blank(text.data[used]))
+        used++;
+    return used < text.len && text.data[used] == '{' ? used : 0;
+}
+
+/* Puts the line back for add_next_object, if it has several objects. */
+static bool begin_objects(struct json_parser *p, struct slice line)
+{
+    if (first_of_objects(line) == 0)
+        return false;
+    p->from = (size_t)(line.data - p->data);
+    p->line_left = line.len;
+    return true;
+}
+
+/* Leaves the last object of the line, which may be incomplete, to be read as a line. */
+static int add_next_object(struct json_parser *p)
+{
+    struct slice text = slice_of(p->data + p->from, p->line_left);
+    struct tg_errmsg reason;
+
+    text.len = first_of_objects(text);
+    p->from += text.len;
+    p->line_left = text.len > 0 ? p->line_left - text.len : 0;
+    if (text.len == 0)
+        return 0;
+    return add_parsed(p, trim(text), json_doc_parse(text.data, text.len, p->pool, &p->doc, &reason),
+                      &reason);
+}
+
 static int add_line(struct json_parser *p, struct slice line, bool final)
 {
     struct tg_errmsg reason;
@@ -301,6 +342,8 @@ static int add_line(struct json_parser *p, struct slice line, bool final)
     if (line.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, line)))
         return 0;
     int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
+    if (err == TG_SYNTAX && begin_objects(p, line))
+        return 0;
     if (err == TG_SYNTAX && p->options->multi_line && (err = extend_line(p, &line, final)) == 0)
         err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
     return err == TG_INCOMPLETE ? err : add_parsed(p, line, err, &reason);
@@ -323,6 +366,10 @@ static int split_lines(struct json_parser *p, bool final)
     int err = 0;
 
     while (err == 0 && p->from < p->len && !json_rows_full(p->rows) && !p->in_array) {
+        if (p->line_left > 0) {
+            err = add_next_object(p);
+            continue;
+        }
         const uint8_t *end = find_line_end(p);
         if (end == NULL && !final && p->len - p->from < JSON_ROW_BYTES_MAX)
             return 0;
@@ -332,8 +379,9 @@ static int split_lines(struct json_parser *p, bool final)
         if (p->skipping)
             p->skipping = end == NULL;
         else if (end == NULL && !final) {
-            p->skipping = true;
-            err = json_rows_add_bad(p->rows, excerpt(line), "the row is too long");
+            p->skipping = !begin_objects(p, trim(line));
+            if (p->skipping)
+                err = json_rows_add_bad(p->rows, excerpt(line), "the row is too long");
         } else {
             err = add_line(p, line, final);
         }
@@ -544,7 +592,7 @@ static bool ends_documents(const struct json_parser *p, size_t cut)
     const struct slice last = trim(slice_of(text.data + begin, text.len - begin));
     if (before.len == 0 || before.data[before.len - 1] != '}' || last.data[0] != '{')
         return false;
-    return last.data >= p->data + cut || find_document_end(last, &len) == 0;
+    return last.data >= p->data + cut || (find_document_end(last, &len) == 0 && len == last.len);
 }
 
 bool json_parser_find_cut(struct json_parser *parser)
@@ -552,7 +600,8 @@ bool json_parser_find_cut(struct json_parser *parser)
     struct json_parser *p = parser;
 
     TG_CHECK(p->from == 0);
-    if (p->mode != BY_LINE || p->at_start || p->skipping || p->len >= JSON_ROW_BYTES_MAX)
+    if (p->mode != BY_LINE || p->at_start || p->skipping || p->line_left > 0 ||
+        p->len >= JSON_ROW_BYTES_MAX)
         return false;
     size_t cut = load_separator_find_last(&p->options->line_delimiter, slice_of(p->data, p->len));
     p->cut = !p->options->multi_line || ends_documents(p, cut) ? cut : 0;

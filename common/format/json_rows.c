@@ -26,7 +26,7 @@ struct field_rule {
     struct shared_text bools[2];
     bool rejects_null;
     bool rejects_absent;
-    bool is_stored; /* feeds a visible column or an expression */
+    bool is_stored; /* an object that has only this field is a row */
     bool is_unique_key;
     bool is_document; /* feeds a JSON or VARIANT column */
 };
@@ -88,7 +88,10 @@ static void fill_fields(struct json_rows *r)
     const struct shared_text no = add_shared(r, "false");
     const struct shared_text yes = add_shared(r, "true");
     const struct shared_text absent = add_shared(r, "\\N");
+    bool computes = false; /* a column, so that a row has a value whichever field it has */
 
+    for (uint32_t i = 0; i < r->mapping->target_count; i++)
+        computes |= r->mapping->targets[i].expr != NULL && !r->mapping->targets[i].is_sign;
     r->absent_begin = absent.begin;
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct row_field *field = &r->mapping->fields[i];
@@ -102,7 +105,8 @@ static void fill_fields(struct json_rows *r)
         rule->null = field->is_sign ? zero : null;
         rule->bools[0] = zero;
         rule->bools[1] = one;
-        rule->is_stored = (field->target >= 0 || field->input != NULL) && !field->is_sign;
+        rule->is_stored =
+            (field->target >= 0 || field->input != NULL || computes) && !field->is_sign;
         if (field->target < 0 || field->is_sign)
             continue;
         const struct row_target *target = &r->mapping->targets[field->target];

@@ -11,7 +11,8 @@
 #include "common/model/type_convert.h"
 
 enum { EXCERPT_BYTES = 32 };
-enum { BAD_EXPR = 0xFF /* in c->bad, besides type_convert_bad */ };
+/* In c->bad, besides type_convert_bad. */
+enum { BAD_EXPR = 0xFF, BAD_LOSS = 0xFE /* an EXPR_LOSS_VALUE that the load accepts */ };
 
 /* Why a row was dropped. */
 enum drop {
@@ -203,8 +204,11 @@ static uint64_t convert_field(struct row_converter *c, const struct field_rows *
                               uint32_t field, bool exact, const struct type_node *tree,
                               struct vector *out)
 {
-    const struct type_rules rules = {
-        .zone = &c->options->zone, .strict = c->options->strict_mode, .exact = exact, .tree = tree};
+    const struct type_rules rules = {.zone = &c->options->zone,
+                                     .strict = c->options->strict_mode,
+                                     .exact = exact,
+                                     .notes_rounding = true,
+                                     .tree = tree};
     uint64_t flags = 0;
     uint32_t done = 0;
 
@@ -271,29 +275,26 @@ struct change {
     uint32_t row;
     uint32_t target;
     enum conversion_change kind;
+    struct expr_loss loss; /* if an expression made the change */
 };
 
-static void note_change(struct row_converter *c, struct change change)
+/* `bad` is the row's code in c->bad. */
+static void note_change(struct row_converter *c, uint32_t row, uint32_t index, uint8_t bad)
 {
-    if (c->tally->report != NULL)
-        buf_append(&c->changes, &change, sizeof change);
-}
+    struct expr *expr = c->mapping->targets[index].expr;
+    struct change change = {.row = row, .target = index, .kind = CONVERSION_NULL};
 
-/* Only an exact conversion detects rounding, so it is tried first. */
-static uint64_t convert_noting_rounding(struct row_converter *c, const struct field_rows *rows,
-                                        uint32_t index)
-{
-    const uint32_t field = (uint32_t)c->mapping->targets[index].field;
-    uint64_t flags = convert_field(c, rows, field, true, NULL, &c->columns[index]);
-
-    if (memchr(c->bad, CONVERT_BAD_INEXACT, rows->rows) == NULL)
-        return flags;
-    for (uint32_t r = 0; r < rows->rows; r++)
-        if (c->bad[r] == CONVERT_BAD_INEXACT)
-            note_change(c, (struct change){r, index, CONVERSION_ROUNDED});
-    memset(c->bad, 0, rows->rows);
-    vector_clear(&c->columns[index]);
-    return convert_field(c, rows, field, false, NULL, &c->columns[index]);
+    if (c->tally->report == NULL)
+        return;
+    if (expr != NULL && (bad == BAD_LOSS || bad == CONVERT_BAD_ROUNDED))
+        change.loss = expr_find_loss(expr, row);
+    if (bad == CONVERT_BAD_ROUNDED)
+        change.kind = change.loss.origin != NULL && type_is_bytes(expr_type(change.loss.origin))
+                          ? CONVERSION_TRUNCATED
+                          : CONVERSION_ROUNDED;
+    else if (bad == CONVERT_BAD_TOO_LONG && !vector_is_null(&c->columns[index], row))
+        change.kind = CONVERSION_TRUNCATED;
+    buf_append(&c->changes, &change, sizeof change);
 }
 
 /* An empty field that becomes NULL loses nothing. */
@@ -306,9 +307,15 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         memcpy(&change, c->changes.data + i, sizeof change);
         const struct row_target *target = &c->mapping->targets[change.target];
         struct slice text = rows->lines[change.row];
-        if (has_field(c, rows, target->field))
+        char scratch[TYPE_TEXT_MAX];
+
+        if (c->dropped[change.row] != DROP_NONE)
+            continue;
+        if (change.loss.kind != EXPR_LOSS_NONE)
+            text = expr_loss_input(change.loss, scratch);
+        else if (has_field(c, rows, target->field))
             text = field_text(c, rows, change.row, target->field);
-        if (c->dropped[change.row] == DROP_NONE && text.len > 0)
+        if (text.len > 0)
             conversion_report_add(c->tally->report, target->name, change.kind, text);
     }
     buf_clear(&c->changes);
@@ -331,7 +338,8 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {
-        uint8_t bad = c->bad[r];
+        const uint8_t found = c->bad[r];
+        const uint8_t bad = found == CONVERT_BAD_ROUNDED || found == BAD_LOSS ? 0 : found;
         enum drop reason = DROP_NONE;
         if (bad == BAD_EXPR)
             reason = DROP_EXPR;
@@ -349,9 +357,8 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
         if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0 || decides)) {
             drop(c, r, reason, index);
             any = true;
-        } else if (bad != 0 && (deletes == NULL || deletes[r] == 0)) {
-            bool cut = bad == CONVERT_BAD_TOO_LONG && !vector_is_null(column, r);
-            note_change(c, (struct change){r, index, cut ? CONVERSION_TRUNCATED : CONVERSION_NULL});
+        } else if (found != 0 && (deletes == NULL || deletes[r] == 0)) {
+            note_change(c, r, index, found);
         }
     }
     return any;
@@ -368,6 +375,8 @@ static bool is_null_marker(const struct vector *text, uint32_t row)
 static int store_text(struct row_converter *c, const struct vector *text, uint32_t index)
 {
     const struct type_rules rules = {.zone = &c->options->zone,
+                                     .strict = c->options->strict_mode,
+                                     .notes_rounding = true,
                                      .tree = c->mapping->targets[index].tree};
     const uint32_t zero = 0;
     struct vector *out = &c->columns[index];
@@ -391,7 +400,7 @@ static int store_text(struct row_converter *c, const struct vector *text, uint32
     return flags & (CONVERT_NOMEM | CONVERT_LIMIT) ? TG_NOMEM : flags != 0;
 }
 
-/* As in Doris, strict mode accepts a computed NULL, whatever its cause. */
+/* In strict mode, a value that the expression could not read filters the row. */
 static int compute_target(struct row_converter *c, const struct field_rows *fields, uint32_t index)
 {
     const uint32_t rows = fields->rows;
@@ -410,13 +419,18 @@ static int compute_target(struct row_converter *c, const struct field_rows *fiel
                                               rules_of(c));
         result = omitted != 0 ? omitted : result;
     }
-    if (result < 0 || (result == 0 && !value->has_nulls))
+    const bool has_losses = expr_has_losses(target->expr);
+    if (result < 0 || (result == 0 && !value->has_nulls && !has_losses))
         return result;
     for (uint32_t r = 0; r < rows; r++) {
-        if (expr_state_at(value, r) & refused)
+        const enum expr_loss_kind loss =
+            has_losses ? expr_find_loss(target->expr, r).kind : EXPR_LOSS_NONE;
+
+        if ((expr_state_at(value, r) & refused) ||
+            (loss == EXPR_LOSS_VALUE && c->options->strict_mode))
             c->bad[r] = BAD_EXPR;
-        else if (c->bad[r] == CONVERT_BAD_VALUE && !is_exact(target))
-            c->bad[r] = 0;
+        else if (loss != EXPR_LOSS_NONE && c->bad[r] == 0)
+            c->bad[r] = loss == EXPR_LOSS_VALUE ? BAD_LOSS : CONVERT_BAD_ROUNDED;
         if (vector_is_null(column, r))
             column->nulls[r] = 1;
     }
@@ -439,10 +453,8 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
-    uint64_t flags = c->tally->report != NULL && column->width > 0 && !is_exact(target)
-                         ? convert_noting_rounding(c, rows, index)
-                         : convert_field(c, rows, (uint32_t)target->field, is_exact(target),
-                                         target->tree, column);
+    uint64_t flags =
+        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)
@@ -574,10 +586,13 @@ static int apply_where(struct row_converter *c, uint32_t rows)
 
     if (result == NULL)
         return expr_program_error(c->mapping->program, NULL);
+    const bool may_lose = c->options->strict_mode && expr_has_losses(c->mapping->where);
     for (uint32_t r = 0; r < rows; r++) {
-        if (result->fixed[r] != 0 || c->dropped[r] != DROP_NONE)
+        const bool lost = may_lose && expr_find_loss(c->mapping->where, r).kind == EXPR_LOSS_VALUE;
+
+        if ((result->fixed[r] != 0 && !lost) || c->dropped[r] != DROP_NONE)
             continue;
-        bool fault = expr_state_at(result, r) & EXPR_FAULTS;
+        bool fault = lost || (expr_state_at(result, r) & EXPR_FAULTS);
         drop(c, r, fault ? DROP_WHERE : DROP_UNSELECTED, 0);
         c->unselected += !fault;
         any = 1;
@@ -613,6 +628,20 @@ static bool check_conditions(struct row_converter *c, uint32_t rows)
 
 /* ---- error reporting ---- */
 
+static void print_fault(struct expr *expr, const struct vector *value, uint32_t row,
+                        struct buf *out)
+{
+    if (value == NULL)
+        return;
+    const uint8_t state = expr_state_at(value, row);
+    const struct expr_loss loss = expr_find_loss(expr, row);
+
+    if (loss.kind == EXPR_LOSS_VALUE && (state & EXPR_FAULTS) == 0)
+        expr_loss_print(loss, out);
+    else
+        buf_append_str(out, expr_fault_text(state));
+}
+
 static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
                        struct buf *out)
 {
@@ -627,7 +656,6 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     }
     struct expr *expr = c->dropped[row] == DROP_WHERE ? c->mapping->where : target->expr;
     const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
-    const char *fault = value != NULL ? expr_fault_text(expr_state_at(value, row)) : "";
     if (value != NULL && value->width == 0) {
         text = (const char *)vector_bytes(value, row).data;
         len = (int)vector_bytes(value, row).len;
@@ -636,10 +664,12 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     case DROP_UNSELECTED:
         break;
     case DROP_WHERE:
-        buf_printf(out, "could not evaluate where: %s", fault);
+        buf_append_str(out, "could not evaluate where: ");
+        print_fault(expr, value, row, out);
         break;
     case DROP_EXPR:
-        buf_printf(out, "could not compute column(%s): %s", target->name, fault);
+        buf_printf(out, "could not compute column(%s): ", target->name);
+        print_fault(expr, value, row, out);
         break;
     case DROP_VALUE:
         buf_printf(out,
@@ -681,6 +711,11 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_append_str(out, "delete sign is set, but the table has no unique keys");
         break;
     }
+    const bool is_unreadable = c->dropped[row] == DROP_VALUE || c->dropped[row] == DROP_KEY ||
+                               c->dropped[row] == DROP_SEQUENCE;
+    if (is_unreadable && len == 0 && target->nullable && has_field(c, rows, target->field) &&
+        c->options->format == LOAD_CSV && !c->options->empty_field_as_null)
+        buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
 }
 
 static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,

@@ -116,6 +116,10 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
             m->fields[target->field].target = -1;
         target->field = -1;
         target->reads = reads_of(s, s->count - 1);
+        /* As with CAST, only a JSON or VARIANT column keeps the quotes of a JSON string. */
+        if (value != NULL && expr_type(value).kind == TYPE_JSON && type_is_bytes(target->type) &&
+            target->type.kind != TYPE_JSON && target->type.kind != TYPE_VARIANT)
+            value = expr_cast(m->program, value, (struct column_type){.kind = TYPE_STRING});
         target->expr =
             expr_assign(m->program, value, target->type,
                         target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE);
@@ -152,6 +156,7 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
     struct row_mapping *m = s->mapping;
     int err;
 
+    expr_program_track_losses(m->program, o->strict_mode);
     for (uint32_t i = 0; i < o->columns.assignment_count; i++)
         if ((err = bind_assignment(s, &o->columns.assignments[i], msg)) != 0)
             return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);

@@ -65,6 +65,7 @@ void job_counts_add(struct job_counts *sum, const struct job_counts *counts)
 {
     sum->loaded += counts->loaded;
     sum->filtered += counts->filtered;
+    sum->changed += counts->changed;
     sum->unselected += counts->unselected;
     sum->bytes += counts->bytes;
 }

@@ -56,7 +56,8 @@ RECORD_DECLARE(job_range, JOB_RANGE_FIELDS);
     F(UINT(uint64_t), loaded)     \
     F(UINT(uint64_t), filtered)   \
     F(UINT(uint64_t), unselected) \
-    F(UINT(uint64_t), bytes)
+    F(UINT(uint64_t), bytes)      \
+    F(SINCE(2, UINT(uint64_t)), changed) /* values, not rows */
 RECORD_DECLARE(job_counts, JOB_COUNTS_FIELDS);
 
 /* Progress that a log entry adds to a job. */

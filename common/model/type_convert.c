@@ -78,7 +78,7 @@ static void set_null(struct convert *c, uint32_t i)
 
 static void set_bad(struct convert *c, uint32_t i, enum type_convert_bad reason)
 {
-    c->flags |= CONVERT_BAD;
+    c->flags |= CONVERT_BAD | (reason == CONVERT_BAD_ROUNDED ? CONVERT_ROUNDED : 0);
     if (c->bad != NULL)
         c->bad[i] = (uint8_t)reason;
 }
@@ -92,7 +92,9 @@ static __attribute__((noinline)) void convert_slow(struct convert *c, uint32_t i
         return;
     }
     enum type_parse_result result = type_parse(c->type, p, len, c->rules, &value);
-    if (result == TYPE_PARSED) {
+    if (result == TYPE_ROUNDED)
+        set_bad(c, i, CONVERT_BAD_ROUNDED);
+    if (result == TYPE_PARSED || result == TYPE_ROUNDED) {
         memcpy(c->out->fixed + (size_t)(c->out->rows + i) * c->out->width, &value, c->out->width);
     } else {
         set_bad(c, i, result == TYPE_INEXACT ? CONVERT_BAD_INEXACT : CONVERT_BAD_VALUE);
@@ -461,7 +463,9 @@ static void convert_documents(struct convert *c)
             null ? TYPE_PARSED : make_document(c, pool, &text, &scratch);
         int err;
 
-        if (result != TYPE_PARSED)
+        if (result == TYPE_ROUNDED)
+            set_bad(c, i, CONVERT_BAD_ROUNDED);
+        else if (result != TYPE_PARSED)
             set_bad(c, i, result == TYPE_TOO_LONG ? CONVERT_BAD_TOO_LONG : CONVERT_BAD_VALUE);
         if (null || result == TYPE_BAD || result == TYPE_TOO_LONG || scratch.err != 0) {
             set_null(c, i);

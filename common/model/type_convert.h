@@ -15,7 +15,8 @@ enum type_convert_flags {
     CONVERT_NULL = 2,  /* some row is null, by \N or because it is bad */
     CONVERT_NOMEM = 4, /* out of memory: nothing was appended */
     /* The vector is full (VECTOR_ROWS_MAX, VECTOR_BYTES_MAX): nothing was appended. */
-    CONVERT_LIMIT = 8
+    CONVERT_LIMIT = 8,
+    CONVERT_ROUNDED = 16 /* some bad[i] is CONVERT_BAD_ROUNDED */
 };
 
 /* Values of bad[i]. */
@@ -24,7 +25,8 @@ enum type_convert_bad {
     CONVERT_BAD_VALUE = 1,
     /* Too long: strings are truncated at a character boundary, documents become NULL. */
     CONVERT_BAD_TOO_LONG = 2,
-    CONVERT_BAD_INEXACT = 3 /* see TYPE_INEXACT; the row is NULL */
+    CONVERT_BAD_INEXACT = 3, /* see TYPE_INEXACT; the row is NULL */
+    CONVERT_BAD_ROUNDED = 4  /* see TYPE_ROUNDED; the row has its value */
 };
 
 /* Appends `count` rows to `out`, a vector of `type`. Row i is text[begins[i * stride], ends[i *

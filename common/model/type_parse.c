@@ -145,7 +145,9 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
         return TYPE_PARSED;
     if (!parse_slow(type, text, len, rules, value, &inexact))
         return TYPE_BAD;
-    return inexact && rules->exact ? TYPE_INEXACT : TYPE_PARSED;
+    if (inexact && rules->exact)
+        return TYPE_INEXACT;
+    return inexact && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
 }
 
 static size_t bytes_limit(struct column_type type)

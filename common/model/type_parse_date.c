@@ -298,7 +298,8 @@ static bool resolve(const struct date_text *text, const struct type_rules *rules
         int64_t instant = midnight + seconds - text->offset;
 
         seconds += time_zone_offset(rules->zone, instant) - text->offset;
-        *inexact |= rules->exact && time_zone_repeats(rules->zone, instant);
+        *inexact |=
+            (rules->exact || rules->notes_rounding) && time_zone_repeats(rules->zone, instant);
     }
     int64_t us = seconds * US_PER_SECOND + text->fraction % US_PER_SECOND;
     if (us < 0 || us >= US_PER_DAY)
@@ -319,6 +320,7 @@ bool type_parse_date(const char *text, size_t len, const struct type_rules *rule
     /* Drop the fraction: rounding 23:59:59.9999999 would carry into the next day. */
     *inexact |= parts.fraction != 0;
     parts.fraction = 0;
+    parts.has_offset &= rules->zone == NULL;
     if (!resolve(&parts, rules, &datetime, inexact))
         return false;
     *inexact |= type_datetime_us(datetime) != 0;

@@ -14,6 +14,7 @@ struct parser {
     const struct type_rules *rules;
     struct buf *out;
     bool lossy;    /* an element became null or was truncated */
+    bool rounded;  /* an element was; see type_rules.notes_rounding */
     bool too_long; /* the output has exceeded STRING_BYTES_MAX */
 };
 
@@ -156,8 +157,11 @@ static bool put_scalar(struct parser *p, struct column_type type, struct slice t
     rules.exact = is_key;
     if (ascii_equal_nocase(text, "true") || ascii_equal_nocase(text, "false"))
         text = slice_str(ascii_equal_nocase(text, "true") ? "1" : "0");
-    if (type_parse(type, (const char *)text.data, text.len, &rules, &value) != TYPE_PARSED)
+    enum type_parse_result result =
+        type_parse(type, (const char *)text.data, text.len, &rules, &value);
+    if (result != TYPE_PARSED && result != TYPE_ROUNDED)
         return false;
+    p->rounded |= result == TYPE_ROUNDED;
     size_t len = type_print(type, &value, printed);
     if (!is_key && type_json_is_bare(type) && type_is_digit(printed[len - 1])) /* not inf or nan */
         buf_append(p->out, printed, len);
@@ -383,5 +387,5 @@ enum type_parse_result type_parse_nested(struct slice text, const struct type_ru
         return TYPE_TOO_LONG;
     if (!ok)
         return TYPE_BAD;
-    return p.lossy ? TYPE_INEXACT : TYPE_PARSED;
+    return p.lossy ? TYPE_INEXACT : p.rounded ? TYPE_ROUNDED : TYPE_PARSED;
 }

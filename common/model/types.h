@@ -115,7 +115,9 @@ enum type_parse_result {
     /* Longer than the column allows. */
     TYPE_TOO_LONG,
     /* Only with type_rules.exact: the value is set, but it was rounded or truncated. */
-    TYPE_INEXACT
+    TYPE_INEXACT,
+    /* The same, with only type_rules.notes_rounding. */
+    TYPE_ROUNDED
 };
 
 struct time_zone;
@@ -123,9 +125,12 @@ struct type_node;
 
 /* How text is converted. Passing NULL is the same as all zero: lenient, in UTC. */
 struct type_rules {
-    const struct time_zone *zone; /* dates and times with a UTC offset are converted to it */
+    /* A DATETIME with a UTC offset is converted to it; a DATE is the day as written. If it is NULL,
+     * both are converted to UTC: table definitions in the log must keep their meaning. */
+    const struct time_zone *zone;
     bool strict;                  /* reject dates that need a guess, such as two-digit years */
     bool exact;                   /* report lossy conversions, except to FLOAT and DOUBLE */
+    bool notes_rounding;          /* the same, but the caller accepts such values */
     const struct type_node *tree; /* required for a nested type */
 };
 

@@ -84,6 +84,7 @@ static void respond_write(struct api_request *request, const struct msg_sql_repl
     buf_printf(&json, "{\"type\":\"exec_status\",\"status\":{},\"affected_rows\":%" PRIu64,
                write->affected_rows);
     if (write->txn != 0) {
+        buf_printf(&json, ",\"changed_values\":%" PRIu64, write->changed_values);
         buf_printf(&json, ",\"txn_id\":%" PRIu64 ",\"state\":\"%s\",\"label\":", write->txn,
                    write->visible ? "VISIBLE" : "COMMITTED");
         json_append_cstr(&json, write->label);

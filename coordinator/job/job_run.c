@@ -85,6 +85,8 @@ static void propose(const struct job_view *view, struct job_run *run, enum comma
     step.batch.job = run->job;
     step.batch.generation = run->generation;
     step.batch.error_url = run->error_url[0] != '\0' ? run->error_url : NULL;
+    if (view->state->feature_level < 2)
+        step.batch.counts.changed = 0;
     run->proposals++;
     view->propose(view->data, &(struct command){.type = type, .job_step = step});
 }

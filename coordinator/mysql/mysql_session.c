@@ -123,6 +123,13 @@ static void respond_written(struct mysql_session *s, const struct msg_sql_reply 
     if (write->txn != 0) {
         snprintf(info, sizeof info, "{'label':'%s', 'status':'%s', 'txnId':'%" PRIu64 "'}",
                  write->label, write->visible ? "VISIBLE" : "COMMITTED", write->txn);
+        if (write->changed_values > 0) {
+            char remark[64];
+
+            snprintf(remark, sizeof remark, "rounded %" PRIu64 " value%s", write->changed_values,
+                     write->changed_values == 1 ? "" : "s");
+            warn(s, slice_str(write->label), remark);
+        }
         if (!write->visible)
             warn(s, slice_str(write->label), "is committed but not visible yet; do not repeat it");
         if (!autocommit(s))

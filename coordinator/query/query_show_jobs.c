@@ -165,6 +165,7 @@ static void statistic(const struct row *row, struct json_writer *out)
     json_member_uint(out, "unselectedRows", counts->unselected);
     json_member_uint(out, "committedTaskNum", row->job->batches);
     json_member_uint(out, "abortedTaskNum", row->run->failures);
+    json_member_uint(out, "changedValues", counts->changed);
 }
 
 /* As in Doris, the last offset that was loaded. */
@@ -288,6 +289,7 @@ static void details(const struct row *row, struct json_writer *out)
     json_member_uint(out, "FileSize", row->job->counts.bytes + row->run->bytes);
     json_member_uint(out, "TaskNumber", job_run_task_count(row->run));
     json_member_uint(out, "Attempt", row->job->generation);
+    json_member_uint(out, "ChangedValues", counts.changed);
 }
 
 static const struct query_column load_columns[] = {

@@ -178,7 +178,8 @@ static int parse_offset(const struct load_job *job, const char *text, struct job
     } else if (parse_number("", text, 0, INT64_MAX, &number, NULL) == 0) {
         cursor->offset = (int64_t)number;
     } else if (strlen(text) == strlen(EXAMPLE) &&
-               civil_parse(slice_of(text, strlen(text)), slice_of(FORMAT, strlen(FORMAT)), &time)) {
+               civil_parse(slice_of(text, strlen(text)), slice_of(FORMAT, strlen(FORMAT)), &time,
+                           &(bool){false})) {
         const int64_t local = civil_to_us(time) / US_PER_SECOND;
 
         if (open_zone(&job->targets[0].headers, &zone, msg) != 0)

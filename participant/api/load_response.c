@@ -101,8 +101,7 @@ void load_response_print(const struct load_options *options, const struct load_r
     }
     if (result->status == LOAD_FAIL && result->first_error[0] != 0)
         json_member_str(&json, "FirstErrorMsg", result->first_error);
-    if (options->report_conversions)
-        conversion_report_print(&result->conversions, &json);
+    conversion_report_print(&result->conversions, options->report_conversions, &json);
     json_writer_object_end(&json);
     buf_append_str(out, "\n");
 }

@@ -482,11 +482,10 @@ int load_body_run(struct load_run *run)
 
     TG_CHECK(!loop_is_current_thread(run->context->loop));
     error_log_init(&run->log, run->context->errors);
-    run->tally =
-        (struct row_tally){.log = &run->log,
-                           .report = run->options->report_conversions ? &result->conversions : NULL,
-                           .auto_next = run->plan.auto_first,
-                           .auto_end = run->plan.auto_end};
+    run->tally = (struct row_tally){.log = &run->log,
+                                    .report = &result->conversions,
+                                    .auto_next = run->plan.auto_first,
+                                    .auto_end = run->plan.auto_end};
     int err = run->request->copy != NULL ? copy_rows(run) : write_rows(run);
     if (err == 0)
         err = make_report(run, &run->report);

@@ -38,7 +38,8 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                                   result->unselected_rows,
                                         .filtered = result->filtered_rows,
                                         .unselected = result->unselected_rows,
-                                        .bytes = result->bytes});
+                                        .bytes = result->bytes,
+                                        .changed = result->conversions.total});
     if (result->error_file[0] != '\0')
         set_error_url(call->task, result->error_file);
 }

@@ -199,6 +199,7 @@ static void report(struct write *w, const struct load_result *result, struct msg
     case LOAD_SUCCESS:
     case LOAD_PUBLISH_TIMEOUT:
         reply->affected_rows = result->loaded_rows;
+        reply->changed_values = result->conversions.total;
         reply->txn = result->txn;
         reply->visible = result->status == LOAD_SUCCESS;
         memcpy(reply->label, result->label, sizeof reply->label);

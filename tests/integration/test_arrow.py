@@ -177,7 +177,6 @@ def test_values_of_other_arrow_types(c):
         (pa.decimal256(76, 1), Decimal(f"-{2**192}.0"), f"-{2**192}.0"),
         (pa.decimal256(76, 50), Decimal("1e-50"), "0." + "0" * 49 + "1"),
         (pa.date64(), -86400000, "1969-12-31"),
-        (pa.date32(), 2**31 - 1, "out of range (2147483647)"),
         (pa.time32("s"), 61, "00:01:01"),
         (pa.time64("us"), 5, "00:00:00.000005"),
         (pa.timestamp("ns"), -1, "1969-12-31 23:59:59.999999999"),
@@ -201,6 +200,22 @@ def test_values_of_other_arrow_types(c):
     )
     c.load_ok("u", stream(*parts, emit_dictionary_deltas=True), ARROW)
     assert c.scan("u") == [["0", "a"], ["1", "b"], ["2", "c"]]
+
+
+def test_date_out_of_range_is_not_stored_as_text(c):
+    far = pa.array([2**31 - 1, 0], pa.date32())
+    cases = [
+        ("STRING", far, 1),
+        ("STRING", far.dictionary_encode(), 1),
+        ("JSON", pa.ListArray.from_arrays([0, 1, 2], far), 1),
+        ("DATE", far, 0),
+    ]
+    for i, (kind, values, filtered) in enumerate(cases):
+        c.create_table(f"far{i}", f"k INT, v {kind}")
+        body = stream({"k": [1, 2], "v": values})
+        response = c.load_ok(f"far{i}", body, {**ARROW, "max_filter_ratio": "1"})
+        assert response["NumberFilteredRows"] == filtered
+        assert response["NumberChangedValues"] == 1 - filtered
 
 
 def test_conversion_filters_and_expressions(c):

@@ -49,7 +49,7 @@ def rows_of(response):
     [
         ("INT", {"columns": "k,x,t=x+1,v=t*2"}, r"1,2 2,\N", r"1,6 2,\N", (0, 0)),
         ("INT", {"columns": "k=k*10,v=7"}, "1 2", "10,7 20,7", (0, 0)),
-        ("INT", {"columns": "v=v+1", "strict_mode": "true"}, "1,x", r"1,\N", (0, 0)),
+        ("INT", {"columns": "v=v+1", "strict_mode": "true"}, "1,x", "", (1, 0)),
         ("INT NOT NULL", {"columns": "v=v+1"}, "1,x 2,2147483647 3,1", "3,2", (2, 0)),
         ("BIGINT", {"columns": "v=v+0"}, "1,9007199254740993 2,5", "2,5", (1, 0)),
         ("INT", {"columns": "k=k/2"}, "2,1 3,2 x,3", "1,1", (2, 0)),
@@ -79,6 +79,130 @@ def test_load(c, value, headers, body, stored, counts):
     table = create(c, f"k INT, v {value}")
     assert load(c, table, body, **headers) == counts
     assert c.scan(table) == [row.split(",") for row in stored.split()]
+
+
+@pytest.mark.parametrize(
+    "kind, expression, text, stored, change",
+    [
+        ("INT", "cast(s AS INT)", "x", None, "became NULL"),
+        ("INT", "coalesce(cast(s AS INT), 7)", "x", 7, "became NULL"),
+        ("INT", "if(s + 0 > 1, 1, 2)", "x", 2, "became NULL"),
+        ("INT", "s + 0 IS NULL", "x", 1, "became NULL"),
+        ("STRING", "concat_ws('-', 'a', year(s))", "x", "a", "became NULL"),
+        ("DOUBLE", "ln(s)", "-3", None, "became NULL"),
+        ("INT", "s DIV 0", "5", None, "became NULL"),
+        ("INT", "json_extract_int(s, '$.a')", "{", None, "became NULL"),
+        ("STRING", "split_part(s, '-', 1)", "ann", None, "became NULL"),
+        ("JSON", "s", "{", None, "became NULL"),
+        ("ARRAY<INT>", "s", "[1,x]", [1, None], "became NULL"),
+        ("ARRAY<INT>", "s", "[1.5]", [1], "rounded"),
+        ("INT", "s", "1.5", 1, "rounded"),
+        ("INT", "s * 100", "0.29", 28, "rounded"),
+        ("DATETIME", "from_unixtime(s)", "0.75", "1970-01-01 00:00:01", "rounded"),
+        ("DATE", "str_to_date(s, '%Y-%m-%d')", "2024-01-023", "2024-01-02", "rounded"),
+        ("STRING", "cast(s AS CHAR(2))", "abc", "ab", "truncated"),
+        ("INT", "cast(s AS INT)", r"\N", None, None),
+        ("INT", "nullif(s, 'x')", "x", None, None),
+        ("INT", "json_extract_int(s, '$.a')", "{}", None, None),
+        ("ARRAY<INT>", "json_extract(s, '$.a')", '{"a":null}', None, None),
+        ("STRING", "json_extract(s, '$.a')", '{"a":"ann"}', "ann", None),
+        ("STRING", "split_part(s, '-', 3)", "a-b", None, None),
+        ("INT", "if(s = 'x', 7, cast(s AS INT))", "x", 7, None),
+        ("INT", "CASE WHEN s = 'x' THEN 7 WHEN s + 0 > 1 THEN s + 1 END", "x", 7, None),
+        ("INT", "coalesce(length(s), cast(s AS INT))", "x", 1, None),
+        ("INT", "s + 0 > 1 AND s != 'x'", "x", 0, None),
+        ("INT", "floor(s)", "1.5", 1, None),
+        ("INT", "hour(s)", "14:05:09", 14, None),
+        ("DATE", "date(s)", "2024-01-02 03:04:05.123456789", "2024-01-02", None),
+        ("DATETIME(3)", "from_unixtime(s)", "1700000000.250", "2023-11-14 22:13:20.250", None),
+        (
+            "DATETIME(3)",
+            "from_unixtime(s / 1000)",
+            "1700000000250",
+            "2023-11-14 22:13:20.250",
+            None,
+        ),
+        ("STRING", "from_unixtime(s)", "60", "1970-01-01 00:01:00", None),
+        ("STRING", "unix_timestamp(s)", "1970-01-01 00:01:00", "60", None),
+        ("DOUBLE", "s * 2", "NaN", "nan", None),
+    ],
+)
+def test_a_lost_value_is_filtered_or_counted(c, kind, expression, text, stored, change):
+    table = create(c, f"k INT, v {kind}")
+    headers = {"columns": f"k,s,v={expression}", "timezone": "UTC", "max_filter_ratio": "1"}
+    strict = c.load_ok(table, f"1\t{text}", {**headers, "strict_mode": "true"})
+    lost = change == "became NULL"
+    assert strict["NumberFilteredRows"] == lost
+    assert strict["NumberChangedValues"] == (change is not None and not lost)
+    lenient = c.load_ok(table, f"1\t{text}", {**headers, "report_conversions": "true"})
+    assert [e["Change"] for e in lenient["Conversions"]] == [change] * (change is not None)
+    assert rows_of(read(c, table, "_scan")) == [{"k": 1, "v": stored}]
+
+
+@pytest.mark.parametrize(
+    "headers, body, reason",
+    [
+        ({"columns": "k,s,v=ifnull(s+1,0)"}, "1\t2\n2\tx", "column(v): 'x' is not a valid DOUBLE"),
+        ({"columns": "k,s,v=k/s"}, "1\t0", "column(v): '/' has no result for 1, 0"),
+        ({"columns": "k,s", "where": "s>1"}, "1\tx", "where: 'x' is not a valid DOUBLE"),
+        ({"columns": "k,s", "where": "s+1 IS NULL"}, "1\tx", "where: 'x' is not a valid DOUBLE"),
+        ({"columns": "k,s", "merge_type": "MERGE", "delete": "s>1"}, "1\tx", "'x' is not a valid"),
+        ({"columns": "k,s,v=year(s)"}, "1\t25/12/24", "'25/12/24' is not a valid DATETIME"),
+        ({}, "\t1", "set empty_field_as_null"),
+        ({"strict_mode": "false"}, "\t1", "set empty_field_as_null"),
+    ],
+)
+def test_reason_names_the_value(c, headers, body, reason):
+    response = c.load(create(c, "k INT, v INT"), body, {"strict_mode": "true", **headers})
+    assert reason in response["FirstErrorMsg"]
+
+
+def test_shared_terms_are_searched_once(c):
+    doubling = ",".join(f"t{i + 1}=concat_ws('',t{i},t{i})" for i in range(60))
+    headers = {"columns": f"k,s,t0=year(s),{doubling},v=t60"}
+    assert c.load_ok(create(c, "k INT, v STRING"), "1\tx", headers)["NumberChangedValues"] == 1
+
+
+def test_every_load_counts_changes(c):
+    table = create(c, "k INT, v INT, d DATE")
+    headers = {"timezone": "+08:00", "two_phase_commit": "true"}
+    assert c.load_ok(table, "1\tx\t\n2\t1.5\t2025-03-31", headers)["NumberChangedValues"] == 2
+    insert = f"INSERT INTO {table} VALUES "
+    assert c.sql(insert + "(1, 1.5, '2025-03-31T20:00:00-08:00')", "d")["changed_values"] == 2
+    assert c.scan(table) == [["1", "1", "2025-03-31"]]
+    for value in ("ifnull(cast('x' AS INT), 0)", "1 / 0"):
+        c.sql(insert + f"(2, {value}, NULL)", "d", fails=True)
+
+
+def test_infinity_in_a_query(c):
+    table = create(c, "k INT, x DOUBLE")
+    load(c, table, "1,Infinity")
+    assert c.sql(f"SELECT x + 1 FROM {table}", "d")["data"] == [["inf"]]
+
+
+@pytest.mark.parametrize(
+    "headers, body, keys",
+    [
+        ({"columns": "a,k=7"}, '{"a":1}', [7]),
+        ({"jsonpaths": "[]"}, '{"k":1}', [1]),
+        ({"jsonpaths": '["$.k"]'}, '{"k":1}{"k":2}', [1, 2]),
+        ({}, '{"k":1} {"k":2}{\n"k":3}\n{"k":4}', [1, 2, 3, 4]),
+    ],
+)
+def test_json_bodies(c, headers, body, keys):
+    table = create(c, "k INT")
+    c.load_ok(table, body, {"format": "json", "strict_mode": "true", **headers})
+    assert c.scan(table) == [[str(k)] for k in keys]
+
+
+@pytest.mark.parametrize(
+    "separator, width", [pytest.param("", 3500, marks=pytest.mark.slow), ("\n", 300)]
+)
+def test_long_runs_of_json_objects(c, separator, width):
+    """Without newlines the body is longer than a row may be. With them, each object spans two lines."""
+    table, count = create(c, "k INT"), 20000
+    body = "".join(f'{{{separator}"k":{k},"x":"{"x" * width}"}}' for k in range(count))
+    assert c.load_ok(table, body, {"format": "json"})["NumberLoadedRows"] == count
 
 
 def test_many_batches(c):

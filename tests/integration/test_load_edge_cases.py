@@ -163,7 +163,7 @@ def test_time_zone_offset_is_applied(c):
     c.load_ok("zones", body, {**JSON_LINES, "timezone": "UTC"})
     rows = c.scan("zones")
     assert [row[1] for row in rows] == ["2023-06-15 10:00:00.000"] * 3
-    assert [row[2] for row in rows] == ["2024-04-10", "2024-04-10", "2024-02-29"]
+    assert [row[2] for row in rows] == ["2024-04-11", "2024-04-10", "2024-02-29"]
 
 
 def test_credentials_across_redirect(cluster):

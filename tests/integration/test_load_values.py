@@ -258,7 +258,7 @@ CASES["dates"] = [
             ("UTC", "1880-01-01 00:53:28+00:53:28", "1880-01-01 00:00:00"),
         ]
     ],
-    (value("DATE"), BERLIN, "1,2024-07-01T22:30:00Z", [(1, "2024-07-02")]),
+    (value("DATE"), BERLIN, "1,2024-07-01T22:30:00Z", [(1, "2024-07-01")]),
 ]
 CASES["json"] = [
     # The second of two like rows takes the fast path.

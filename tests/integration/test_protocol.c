@@ -186,7 +186,8 @@ static void test_load_response_fields(void **state)
                                        "    \"ReadDataTimeMs\": N,\n"
                                        "    \"WriteDataTimeMs\": N,\n"
                                        "    \"ReceiveDataTimeMs\": N,\n"
-                                       "    \"CommitAndPublishTimeMs\": N\n"
+                                       "    \"CommitAndPublishTimeMs\": N,\n"
+                                       "    \"NumberChangedValues\": 0\n"
                                        "}\n");
     test_response_close(&response);
 }

@@ -67,6 +67,12 @@ def test_batch_limits(cluster, broker, limit):
     c.participants[0].stop()  # does not wait for the interval
 
 
+def test_changed_values_are_counted(cluster, broker):
+    c = cluster()
+    broker.produce("t", messages(["1.5", 2]))
+    assert start(c, broker.address, "t").wait_keys([1, 2])["Statistic"]["changedValues"] == 1
+
+
 def test_tasks_take_turns(cluster, broker):
     c = cluster(participant=["job_tasks_max=1"])
     broker.produce("t", messages([1]))

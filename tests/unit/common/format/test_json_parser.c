@@ -153,6 +153,14 @@ static void test_duplicate_keys_and_booleans(void **state)
           "<1><0><0>\n");
 }
 
+static void test_objects_on_one_line(void **state)
+{
+    (void)state;
+    check(HEADERS("jsonpaths", "[\"$.k\"]"),
+          "{\"k\":\"}{\"}{\"k\":2} {\n\"k\":3}{\"k\":4}\n{\"k\":5}{\"k\":6}",
+          "<}{><dflt><0>\n<2><dflt><0>\n<3><dflt><0>\n<4><dflt><0>\n<5><dflt><0>\n<6><dflt><0>\n");
+}
+
 static void test_nulls(void **state)
 {
     (void)state;
@@ -518,6 +526,7 @@ int main(void)
         cmocka_unit_test(test_json_lines),
         cmocka_unit_test(test_documents_end_with_their_message),
         cmocka_unit_test(test_duplicate_keys_and_booleans),
+        cmocka_unit_test(test_objects_on_one_line),
         cmocka_unit_test(test_nulls),
         cmocka_unit_test(test_outer_array),
         cmocka_unit_test(test_scalars_across_chunks),

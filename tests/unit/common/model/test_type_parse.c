@@ -350,17 +350,23 @@ static void test_utc_offsets(void **state)
         {DTIME(0), "0000-01-01 00:00:00+01:00", NULL},
         {DTIME(0), "0001-01-01 00:00:00+01:00", "0000-12-31 23:00:00"},
         {DTIME(0), "9999-12-31 23:30:00-01:00", NULL},
-        {T(DATE), "2024-04-11T06:00:13+08:00", "2024-04-10"},
-        {T(DATE), "2024-03-01T06:00:13+08:00", "2024-02-29"},
+        {T(DATE), "2024-04-11T06:00:13+08:00", "2024-04-11"},
+        {T(DATE), "2024-03-01T06:00:13+08:00", "2024-03-01"},
         {T(DATE), "2024-04-10", "2024-04-10"},
     };
     static const struct sample IN_SHANGHAI[] = {
         {DTIME(0), "2023-12-31T23:00:00Z", "2024-01-01 07:00:00"},
         {DTIME(0), "2023-12-31 23:00:00", "2023-12-31 23:00:00"},
-        {T(DATE), "2023-12-31T23:00:00Z", "2024-01-01"},
+        {T(DATE), "2023-12-31T23:00:00Z", "2023-12-31"},
     };
     check_all(IN_UTC, COUNT(IN_UTC), 0);
     check_all(IN_SHANGHAI, COUNT(IN_SHANGHAI), HOURS(8));
+
+    const char *definition = "2024-03-01T06:00:13+08:00"; /* as the log may hold it */
+    union type_value value;
+    assert_int_equal(type_parse(T(DATE), definition, strlen(definition), NULL, &value),
+                     TYPE_PARSED);
+    assert_int_equal(value.i32, type_pack_date(2024, 2, 29));
 }
 
 static void test_string_limits(void **state)

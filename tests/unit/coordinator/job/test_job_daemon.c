@@ -237,6 +237,7 @@ static void complete(struct call *call, int64_t to, uint64_t filtered)
                                    .loads = 1,
                                    .batch.counts = {.loaded = 9,
                                                     .filtered = filtered,
+                                                    .changed = 2,
                                                     .bytes = 100 * call->order.object_count}});
 }
 
@@ -452,12 +453,14 @@ static void test_broker_load_commits_once_all_tasks_are_done(void **state)
     complete(tasks[0], 0, 3);
     complete(tasks[1], 0, 0);
     expect("SHOW LOAD", "l,LOADING,71%");
+    expect("SHOW LOAD", "ChangedValues:4");
     assert_int_equal(finish_txn(COMMAND_TXN_COMMIT, tasks[0]->order.txn), TG_TXN_STATE);
     assert_int_equal(finish_txn(COMMAND_TXN_PRECOMMIT, tasks[0]->order.txn), TG_TXN_STATE);
     complete(tasks[2], 0, 0);
     assert_int_equal(versions(), 1);
     expect("SHOW LOAD", "l,LOADING,100%"); /* not visible yet */
     expect("SHOW LOAD", "ScannedRows:30,LoadBytes:700,FileNumber:7");
+    expect("SHOW LOAD", "ChangedValues:0"); /* feature level 1 cannot record them */
     expect("CANCEL LOAD WHERE LABEL = 'l'", "no uncompleted job");
     expect(LOAD, "has already been used");
 }
@@ -627,11 +630,21 @@ static void test_lists_are_bounded(void **state)
     sql("CANCEL LOAD WHERE STATE = 'PENDING'");
 }
 
+static void test_a_name_cannot_add_an_assignment(void **state)
+{
+    (void)state;
+    sql("LOAD LABEL l (DATA INFILE ('http://h/a') INTO TABLE t (k, `x``,``y`, `a``=1,``b`))");
+    list(1);
+    assert_string_equal(properties_get(&take(TASK_LOAD)->order.target.headers, "columns"),
+                        "`k`,`x``,``y`,`a``=1,``b`");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_offsets_move_only_with_a_commit, setup, teardown),
         cmocka_unit_test_setup_teardown(test_task_of_an_old_leader, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_name_cannot_add_an_assignment, setup, teardown),
         cmocka_unit_test_setup_teardown(test_hung_task_is_replaced, setup, teardown),
         cmocka_unit_test_setup_teardown(test_statements_fence_tasks, setup, teardown),
         cmocka_unit_test_setup_teardown(test_error_limits_span_tasks, setup, teardown),

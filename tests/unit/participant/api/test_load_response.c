@@ -45,7 +45,8 @@ static void test_success_response(void **state)
                                         "    \"ReadDataTimeMs\": 9,\n"
                                         "    \"WriteDataTimeMs\": 15,\n"
                                         "    \"ReceiveDataTimeMs\": 9,\n"
-                                        "    \"CommitAndPublishTimeMs\": 91\n"
+                                        "    \"CommitAndPublishTimeMs\": 91,\n"
+                                        "    \"NumberChangedValues\": 0\n"
                                         "}\n");
     buf_close(&out);
 }
@@ -76,7 +77,7 @@ static void test_error_url(void **state)
     load_response_print(&options, &result, "http://h:8040/api", &out);
     assert_non_null(strstr(buf_cstr(&out),
                            "    \"ErrorURL\": \"http://h:8040/api/_load_error_log?file=f\",\n"
-                           "    \"FirstErrorMsg\": \"bad\"\n}\n"));
+                           "    \"FirstErrorMsg\": \"bad\",\n"));
     assert_non_null(strstr(buf_cstr(&out), "\"LoadTimeMs\": 2147483647,"));
     buf_close(&out);
 }

@@ -142,10 +142,25 @@ static void test_fingerprint_follows_values(void **state)
     assert_int_not_equal(index_fingerprint(&index, &schema), original);
 }
 
+/* Some functions now have other results than in 0.1.0, whose fingerprints these are. */
+static void test_old_summaries_of_expressions_are_not_used(void **state)
+{
+    struct schema_column column = {.id = 1, .name = "a", .type.kind = TYPE_STRING};
+    const struct schema schema = {.column_count = 1, .columns = &column};
+    struct index_def index = {.terms = (char[]){"`1`"}, .column_count = 1, .columns = &column.id};
+
+    (void)state;
+    assert_int_equal(index_fingerprint(&index, &schema), UINT64_C(0x81409e81d659a950));
+    index.terms = (char[]){"`1` * 2"};
+    assert_int_not_equal(index_fingerprint(&index, &schema), UINT64_C(0x42c1eccbc21baeff));
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_matching_rows_are_never_excluded),
-                                       cmocka_unit_test(test_fingerprint_follows_values)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_matching_rows_are_never_excluded),
+        cmocka_unit_test(test_fingerprint_follows_values),
+        cmocka_unit_test(test_old_summaries_of_expressions_are_not_used)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
