@@ -139,6 +139,7 @@ paths:
         - {name: skip_lines, in: header, schema: {type: integer, format: int64}}
         - {name: trim_double_quotes, in: header, schema: {type: boolean}}
         - {name: empty_field_as_null, in: header, schema: {type: boolean}}
+        - {name: strict_allows_empty, in: header, schema: {type: boolean}}
         - {name: read_json_by_line, in: header, schema: {type: boolean}}
         - {name: strip_outer_array, in: header, schema: {type: boolean}}
         - {name: json_root, in: header, description: The path to the rows, schema: {type: string}}

@@ -15,10 +15,13 @@
 #include "client/import/upload.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
+#include "common/format/load_options.h"
 #include "common/format/load_text.h"
 #include "common/proto/txn_2pc_response.h"
 
-enum { LOAD_WAIT_S = 3600 /* the response follows the commit */ };
+enum { LOAD_WAIT_S = 3600 /* the response follows the commit */, PARALLEL_DEFAULT = 4 };
+
+#define NOT_GIVEN UINT64_MAX /* the value of a numeric flag */
 
 struct load_flags {
     struct cli_connect connect;
@@ -124,6 +127,30 @@ static int add_separator(const struct cli_usage *usage, const char *text, struct
     return CLI_OK;
 }
 
+/* Returns the first flag that a plain Stream Load has no use for, or NULL. */
+static const char *flag_of_other_form(const struct load_flags *f)
+{
+    const struct load_files_options *o = &f->files;
+    const struct {
+        const char *name;
+        bool is_given;
+    } flags[] = {{"create", o->create},
+                 {"key", o->key != NULL},
+                 {"dry-run", o->dry_run},
+                 {"strict", o->strict},
+                 {"encoding", o->survey.encoding != NULL},
+                 {"first-line", f->first_line != NULL},
+                 {"skip-lines", o->survey.skip_lines > 0},
+                 {"header-lines", o->survey.header_lines != NOT_GIVEN},
+                 {"ignore-unknown", o->survey.ignore_unknown},
+                 {"parallel", o->parallel != NOT_GIVEN}};
+
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+        if (flags[i].is_given)
+            return flags[i].name;
+    return NULL;
+}
+
 static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
                     const struct cli_args *args, struct buf *lines)
 {
@@ -134,8 +161,11 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
 
     if (args->count != 1 || f->connect.db[0] == '\0')
         return cli_usage_error(usage, "--table needs --db and one FILE");
-    if (o->create || o->key != NULL || o->dry_run || o->strict || f->first_line != NULL)
-        return cli_usage_error(usage, "these flags need the table as DB.TABLE, not --table");
+    if (flag_of_other_form(f) != NULL)
+        return cli_usage_error(usage, "--%s needs the table as DB.TABLE, not --table",
+                               flag_of_other_form(f));
+    if (f->txn != NULL && o->label != NULL)
+        fputs("warning: --label has no effect, because the transaction has its own\n", stderr);
     if (o->survey.separator != NULL && add_separator(usage, o->survey.separator, lines) != CLI_OK)
         return CLI_USAGE;
     cli_header(lines, "label", o->label);
@@ -161,18 +191,31 @@ static int load_raw(const struct cli_usage *usage, const struct load_flags *f,
 
 /* ---- with DB.TABLE ---- */
 
-/* Returns the first header that would contradict those that load_files sets, or NULL. */
+/* Returns the index of the -H argument with this name, or -1. */
+static int find_header(const struct string_list *headers, const char *name)
+{
+    for (size_t i = 0; i < headers->count; i++)
+        if (strncasecmp(headers->items[i], name, strlen(name)) == 0 &&
+            headers->items[i][strlen(name)] == ':')
+            return (int)i;
+    return -1;
+}
+
+/* Returns a header that would contradict those that load_files sets, or NULL. */
 static const char *reserved_header(const struct string_list *headers)
 {
     static const char *const reserved[] = {
-        "label:",     "txn_id:",           "two_phase_commit:", "format:",    "compress_type:",
-        "columns:",   "column_separator:", "line_delimiter:",   "enclose:",   "skip_lines:",
-        "jsonpaths:", "json_root:",        "timezone:",         "overwrite:", "max_filter_ratio:"};
+        "label",       "txn_id",     "two_phase_commit", "format",          "compress_type",
+        "compression", "columns",    "column_separator", "line_delimiter",  "row_delimiter",
+        "enclose",     "skip_lines", "skip_header",      "jsonpaths",       "json_root",
+        "timezone",    "time_zone",  "overwrite",        "max_filter_ratio"};
 
-    for (size_t h = 0; h < headers->count; h++)
-        for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++)
-            if (strncasecmp(headers->items[h], reserved[i], strlen(reserved[i])) == 0)
-                return headers->items[h];
+    for (size_t i = 0; i < sizeof reserved / sizeof reserved[0]; i++) {
+        int index = find_header(headers, reserved[i]);
+
+        if (index >= 0)
+            return headers->items[index];
+    }
     return NULL;
 }
 
@@ -188,6 +231,21 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
             survey->first_line = (enum first_line)i;
     survey->own_columns = f->columns != NULL;
     survey->skips_bad_rows = f->filter_ratio != NULL && strtod(f->filter_ratio, NULL) > 0;
+    f->files.allows_empty = f->files.strict && find_header(&f->headers, "strict_mode") < 0;
+    if (f->files.parallel == 0 || survey->header_lines == 0)
+        return cli_usage_error(usage, "--%s must be at least 1",
+                               f->files.parallel == 0 ? "parallel" : "header-lines");
+    if (f->files.parallel == NOT_GIVEN)
+        f->files.parallel = PARALLEL_DEFAULT;
+    if (survey->header_lines == NOT_GIVEN)
+        survey->header_lines = 0;
+    if (survey->header_lines > 0 && survey->first_line == FIRST_LINE_DATA)
+        return cli_usage_error(usage, "--header-lines contradicts --first-line data");
+    if (survey->encoding != NULL && !input_text_is_encoding(survey->encoding))
+        return cli_usage_error(usage,
+                               "--encoding '%s' is unknown; use a name such as utf-16, "
+                               "windows-1252 or latin1, or another from iconv -l",
+                               survey->encoding);
     if (f->first_line != NULL && survey->first_line == FIRST_LINE_DETECT)
         return cli_usage_error(usage, "--first-line must be names, data or skip");
     if (survey->format != NULL && strcmp(survey->format, "csv") != 0 &&
@@ -224,7 +282,10 @@ static int load_detected(const struct cli_usage *usage, struct load_flags *f,
     f->files.table = dot != NULL ? dot + 1 : args->items[0];
     f->files.headers = buf_cstr(lines);
     TG_CHECK_MEMORY(f->files.db != NULL && f->files.headers != NULL);
-    rc = load_files(&f->files, args->items + 1, args->count - 1);
+    if (f->connect.db[0] != '\0' && strcmp(f->connect.db, f->files.db) != 0)
+        rc = cli_usage_error(usage, "--db %s contradicts %s", f->connect.db, args->items[0]);
+    else
+        rc = load_files(&f->files, args->items + 1, args->count - 1);
     buf_close(&db);
     return rc;
 }
@@ -246,6 +307,42 @@ static int add_headers(const struct cli_usage *usage, const struct string_list *
     return CLI_OK;
 }
 
+struct header_use {
+    const struct string_list *headers;
+    bool is_read[STRING_LIST_MAX];
+};
+
+static const char *note_header(void *data, const char *name)
+{
+    struct header_use *use = data;
+    const size_t len = strlen(name);
+
+    for (size_t i = 0; i < use->headers->count; i++)
+        use->is_read[i] |= strncasecmp(use->headers->items[i], name, len) == 0 &&
+                           use->headers->items[i][len] == ':';
+    return NULL;
+}
+
+/* The server ignores the headers that its parser does not ask for, but a proxy may use them. */
+static void warn_of_unknown_headers(const struct string_list *headers)
+{
+    struct header_use use = {.headers = headers};
+    struct load_options options;
+    struct tg_errmsg msg;
+    int err = load_options_parse(note_header, &use, "", &options, &msg);
+
+    load_options_close(&options);
+    for (size_t i = 0; err == 0 && i < headers->count; i++) {
+        const char *header = headers->items[i];
+        const size_t len = strcspn(header, ":");
+
+        /* Most of HTTP's own headers have hyphens. */
+        if (!use.is_read[i] && memchr(header, '-', len) == NULL)
+            fprintf(stderr, "warning: -H %.*s is no header of a load, so the server ignores it\n",
+                    (int)len, header);
+    }
+}
+
 static int load(const struct cli_usage *usage, struct load_flags *f, const struct cli_args *args)
 {
     struct buf lines = BUF_INIT;
@@ -254,6 +351,15 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
     cli_header(&lines, "where", f->where);
     cli_header(&lines, "partitions", f->partitions);
     int rc = add_headers(usage, &f->headers, &lines);
+    const struct survey_options *survey = &f->files.survey;
+
+    if (rc == CLI_OK && f->headers.count > 0)
+        warn_of_unknown_headers(&f->headers);
+    if (rc == CLI_OK && (survey->separator != NULL || survey->quote != NULL) &&
+        survey->format != NULL &&
+        (strcasecmp(survey->format, "json") == 0 || strcasecmp(survey->format, "arrow") == 0))
+        rc = cli_usage_error(usage, "--separator and --quote do not apply to --format %s",
+                             survey->format);
     /* Repeating an overwrite is harmless, and skipping it would keep rows loaded in between. */
     f->files.identity =
         f->overwrite ? random_u64(random_system()) : checksum64(lines.data, lines.len);
@@ -269,7 +375,8 @@ static int load(const struct cli_usage *usage, struct load_flags *f, const struc
 
 int cli_load(int argc, char **argv)
 {
-    struct load_flags f = {.connect = CLI_CONNECT_INIT, .files.parallel = 4};
+    struct load_flags f = {.connect = CLI_CONNECT_INIT,
+                           .files = {.parallel = NOT_GIVEN, .survey.header_lines = NOT_GIVEN}};
     struct load_files_options *o = &f.files;
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(f.connect),
@@ -278,9 +385,15 @@ int cli_load(int argc, char **argv)
         {"dry-run", 'n', CLI_BOOL, &o->dry_run, 0, NULL, "only print what was detected"},
         {"label", 'l', CLI_TEXT, &o->label, 0, "TEXT", "label (default: derived from the files)"},
         {"format", 'f', CLI_TEXT, &o->survey.format, 0, "FORMAT", "csv or json"},
+        {"encoding", 0, CLI_TEXT, &o->survey.encoding, 0, "NAME",
+         "such as windows-1252, latin1 or utf-16 (default UTF-8)"},
         {"separator", 's', CLI_ANY_TEXT, &o->survey.separator, 0, "TEXT", "column separator"},
         {"quote", 0, CLI_ANY_TEXT, &o->survey.quote, 0, "CHAR", "quote character; '' for none"},
         {"first-line", 0, CLI_TEXT, &f.first_line, 0, "KIND", "names, data or skip"},
+        {"skip-lines", 0, CLI_UINT, &o->survey.skip_lines, UINT32_MAX, "N",
+         "leave out N title lines before the first line"},
+        {"header-lines", 0, CLI_UINT, &o->survey.header_lines, UINT32_MAX, "N",
+         "the header has N lines; the first has the names"},
         {"timezone", 0, CLI_TEXT, &o->zone, 0, "ZONE",
          "for now() and times with an offset (default: the table's or the cluster's)"},
         {"ignore-unknown", 0, CLI_BOOL, &o->survey.ignore_unknown, 0, NULL,
@@ -303,7 +416,8 @@ int cli_load(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate load DB.TABLE FILE... [--create] [FLAGS]",
         "Loads the files ('-' for standard input) as one transaction. Detects their format,\n"
-        "compression, separator, quoting and header, and reports values that did not fit.\n"
+        "compression, byte order mark, separator, quoting and header, and says what it found.\n"
+        "If a file is ambiguous, it names the flag to give. It reports values that did not fit.\n"
         "Running the same command again loads nothing twice.\n\n"
         "With --db and --table instead of DB.TABLE, it streams one FILE as curl would, with\n"
         "Doris's defaults and any of the server's formats, and prints the response.",

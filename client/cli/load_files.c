@@ -16,6 +16,7 @@
 #include "client/import/upload.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/model/time_zone.h"
 #include "common/proto/txn_2pc_response.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
@@ -23,6 +24,9 @@ enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 struct job {
     const struct load_files_options *options;
     struct destination destination;
+    struct survey_options survey;
+    struct time_zone zone; /* of the load, to infer types in */
+    bool has_csv, used_encoding;
     struct column_list columns;
     struct upload *uploads;
     size_t count; /* of open files */
@@ -42,7 +46,7 @@ static int examine(struct job *job, const char *path)
 {
     struct upload *upload = &job->uploads[job->count++];
     struct tg_errmsg *msg = &job->destination.msg;
-    struct buf description = BUF_INIT;
+    struct detection found = {0};
     struct input_pass pass;
     uint8_t start[16];
     size_t len = 0;
@@ -54,16 +58,91 @@ static int examine(struct job *job, const char *path)
     input_pass_close(&pass);
     input_pass_open(&pass, &upload->file);
     if (err == 0)
-        err = detect_input(&job->options->survey, slice_of(start, len), &pass.source, &job->columns,
-                           &upload->headers, &description, msg);
+        err = detect_input(&job->survey, slice_of(start, len), &pass.source, &job->columns, &found,
+                           msg);
     input_pass_close(&pass);
+    upload->form = found.form;
+    upload->headers = found.headers;
+    job->has_csv |= found.is_csv;
+    job->used_encoding |= found.used_encoding;
     for (size_t i = 0; err == 0 && i + 1 < job->count; i++)
         if (strcmp(job->uploads[i].file.path, path) == 0)
             err = tg_fail(msg, TG_INVALID, "it is named twice");
+    if (err == 0 && found.repeated_key[0] != '\0') {
+        tg_fail(msg, TG_INVALID, "an object has the key for column %s twice", found.repeated_key);
+        if (job->options->strict)
+            err = TG_INVALID;
+        else
+            fprintf(stderr, "warning: %s: %s; its first value is loaded\n", path, msg->text);
+    }
     if (err == 0 && !job->options->quiet)
-        printf("%s: %.*s\n", path, (int)description.len, (const char *)description.data);
-    buf_close(&description);
+        printf("%s: %.*s\n", path, (int)found.description.len,
+               (const char *)found.description.data);
+    buf_close(&found.description);
     return err != 0 ? tg_wrap(msg, err, "could not load \"%s\"", path) : 0;
+}
+
+/* Scripts may pass these flags for files of several kinds, so they are not errors. */
+static void warn_of_unused_flags(const struct job *job)
+{
+    const struct survey_options *given = &job->survey;
+    const char *no_csv = job->has_csv ? NULL : "no file is CSV";
+    const struct {
+        const char *name;
+        bool is_given;
+        const char *reason; /* NULL if it has an effect */
+    } flags[] = {{"separator", given->separator != NULL, no_csv},
+                 {"quote", given->quote != NULL, no_csv},
+                 {"first-line", given->first_line != FIRST_LINE_DETECT, no_csv},
+                 {"skip-lines", given->skip_lines > 0, no_csv},
+                 {"header-lines", given->header_lines > 0, no_csv},
+                 {"encoding", given->encoding != NULL,
+                  job->used_encoding ? NULL : "the first bytes of each file show another encoding"},
+                 {"ignore-unknown", given->ignore_unknown,
+                  given->own_columns      ? "--columns names the fields"
+                  : job->columns.inferred ? "the new table gets a column for every field"
+                                          : NULL}};
+
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++)
+        if (flags[i].is_given && flags[i].reason != NULL)
+            fprintf(stderr, "warning: --%s has no effect, because %s\n", flags[i].name,
+                    flags[i].reason);
+}
+
+/* Whether DATETIME holds a time with an offset depends on the zone, which may repeat an hour. A zone
+ * that only the server knows is taken for UTC; the load then reports any value that it changes. */
+static int prepare_new_table(struct job *job)
+{
+    struct destination *d = &job->destination;
+    const char *given = job->options->zone;
+    char zone[NAME_BYTES] = "";
+
+    if (!job->options->create)
+        return tg_fail(&d->msg, TG_NOT_FOUND,
+                       "table %s.%s does not exist; add --create to create it", d->db, d->table);
+    int err = given != NULL ? 0 : destination_cluster_zone(d, zone);
+    if (err == 0 && time_zone_open(given != NULL ? given : zone, &job->zone) == 0)
+        job->survey.zone = &job->zone;
+    job->columns.inferred = true;
+    return err;
+}
+
+static int prepare_existing_table(struct job *job)
+{
+    const struct load_files_options *options = job->options;
+    struct destination *d = &job->destination;
+
+    if (options->key != NULL && !column_list_has_key(&job->columns, options->key))
+        return tg_fail(&d->msg, TG_INVALID,
+                       "table %s.%s exists, and %s is not its UNIQUE key; omit --key, or load into "
+                       "a new table",
+                       d->db, d->table, options->key);
+    if (options->create && !options->quiet)
+        printf("Table %s.%s exists, so its columns are used.\n", d->db, d->table);
+    int err = destination_definition(d, job->table_zone, &job->columns.reordered);
+    if (options->zone != NULL) /* otherwise the table's; in another zone, rows could expire early */
+        job->table_zone[0] = '\0';
+    return err;
 }
 
 static int create_table(struct job *job)
@@ -76,7 +155,8 @@ static int create_table(struct job *job)
     ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
     ascii_backquote(options->table, &statement);
-    int err = column_list_print_definition(&job->columns, options->key, &statement, msg);
+    int err =
+        column_list_print_definition(&job->columns, options->key, options->strict, &statement, msg);
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)
@@ -134,6 +214,9 @@ static bool send_files(struct job *job)
     for (size_t i = 0; i < job->count; i++) {
         bytes += job->uploads[i].file.size;
         cli_header(&job->uploads[i].headers, "timezone", zone);
+        cli_header(&job->uploads[i].headers, "strict_mode", options->strict ? "true" : NULL);
+        cli_header(&job->uploads[i].headers, "strict_allows_empty",
+                   options->allows_empty ? "true" : NULL);
         buf_printf(&job->uploads[i].headers,
                    "%stxn_id: %" PRIu64
                    "\r\ntwo_phase_commit: true\r\nreport_conversions: true\r\n",
@@ -235,19 +318,16 @@ static int run_job(struct job *job, const char *const *paths, size_t count)
     struct destination *d = &job->destination;
     int err = destination_columns(d, &job->columns);
 
-    job->columns.inferred = err == TG_NOT_FOUND;
-    if (err == TG_NOT_FOUND)
-        err = options->create
-                  ? 0
-                  : tg_fail(&d->msg, err, "table %s.%s does not exist; add --create to create it",
-                            d->db, d->table);
+    if (err == 0 || err == TG_NOT_FOUND)
+        err = err == 0 ? prepare_existing_table(job) : prepare_new_table(job);
     for (size_t i = 0; err == 0 && i < count; i++)
         err = examine(job, paths[i]);
+    fflush(stdout);
+    if (err == 0)
+        warn_of_unused_flags(job);
     if (err == 0 && job->columns.inferred)
         err = create_table(job);
-    else if (err == 0 && options->zone == NULL) /* in another zone, rows could expire early */
-        err = destination_time_zone(d, job->table_zone);
-    if (job->table_zone[0] != '\0' && !options->quiet)
+    if (err == 0 && job->table_zone[0] != '\0' && !options->quiet)
         printf("Using the table's time zone, %s.\n", job->table_zone);
     fflush(stdout);
     if (err != 0 || options->dry_run || (d->label == NULL && (err = derive_label(job)) != 0))
@@ -264,6 +344,7 @@ int load_files(const struct load_files_options *options, const char *const *path
 {
     struct job job = {
         .options = options,
+        .survey = options->survey,
         .destination = {.db = options->db, .table = options->table, .label = options->label},
         .uploads = tg_must_calloc(count, sizeof *job.uploads)};
     struct client_options control = options->client;
@@ -279,6 +360,9 @@ int load_files(const struct load_files_options *options, const char *const *path
         json_doc_close(job.uploads[i].response);
     }
     free(job.uploads);
+    column_list_close(&job.columns);
+    if (job.survey.zone != NULL)
+        time_zone_close(&job.zone);
     client_close(job.destination.client);
     return err == 0 ? CLI_OK : cli_failed(&job.destination.msg);
 }

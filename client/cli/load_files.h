@@ -18,6 +18,7 @@ struct load_files_options {
     struct survey_options survey;
     uint64_t parallel;
     bool create, dry_run, strict, two_phase, quiet;
+    bool allows_empty; /* with `strict`: an empty field is NULL in a column that cannot hold it */
 };
 
 /* Prints the outcome and returns an exit status. */

@@ -2,11 +2,68 @@
 /* Column names, and the definition of an inferred table. */
 #include "client/import/column_list.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/base/utf8.h"
 #include "common/model/schema.h"
+
+void column_list_close(struct column_list *list)
+{
+    for (uint32_t i = 0; i < list->count; i++)
+        free(list->comments[i]);
+    list->count = 0;
+}
+
+/* ---- names ---- */
+
+bool column_name_is_valid(struct slice name)
+{
+    char text[NAME_BYTES] = "";
+
+    if (name.len == 0 || name.len >= sizeof text)
+        return false;
+    memcpy(text, name.data, name.len);
+    return strlen(text) == name.len && schema_check_name(text, NULL) == 0;
+}
+
+/* Copies whole characters, with a space for each run of those that `out` cannot hold. */
+static size_t copy_text(struct slice text, bool keep_controls, char *out, size_t size)
+{
+    size_t len = 0;
+
+    for (size_t at = 0, n; at < text.len; at += n + (n == 0)) {
+        n = utf8_char_len(text.data + at, text.len - at);
+        if (len + n + (n == 0) >= size)
+            break;
+        if (n > 0 && text.data[at] != 0 && (keep_controls || !iscntrl(text.data[at]))) {
+            memcpy(out + len, text.data + at, n);
+            len += n;
+        } else if (len > 0 && out[len - 1] != ' ') {
+            out[len++] = ' ';
+        }
+    }
+    out[len] = '\0';
+    return len;
+}
+
+void column_name_derive(struct slice field, uint32_t number, char name[NAME_BYTES])
+{
+    char suffix[16] = "";
+
+    if (number > 0)
+        snprintf(suffix, sizeof suffix, "_%u", number);
+    size_t len = copy_text(field, false, name, NAME_BYTES - strlen(suffix));
+    while (len > 0 && name[len - 1] == ' ')
+        len--;
+    strcpy(name + len, suffix);
+    if (!column_name_is_valid(slice_str(name))) /* empty or reserved */
+        strcat(name, "_");
+}
 
 int column_list_find(const struct column_list *list, struct slice name)
 {
@@ -16,44 +73,77 @@ int column_list_find(const struct column_list *list, struct slice name)
     return -1;
 }
 
-int column_list_add(struct column_list *list, struct slice name, struct tg_errmsg *msg)
+/* The number with which column_name_derive gives this name, or -1. */
+static long derived_number(struct slice field, const char *name)
 {
-    char text[NAME_BYTES + 1] = "";
+    const char *suffix = strrchr(name, '_');
+    const uint32_t numbers[] = {0, suffix != NULL ? (uint32_t)strtoul(suffix + 1, NULL, 10) : 0};
+    char derived[NAME_BYTES];
+
+    for (size_t i = 0; i < 2; i++) {
+        column_name_derive(field, numbers[i], derived);
+        if (strcmp(derived, name) == 0)
+            return numbers[i];
+    }
+    return -1;
+}
+
+/* Prefers the exact name, then a column that was renamed, then the name in another case. Fields of
+ * the same name got rising numbers. An unrelated column may have a valid name as its comment. */
+int column_list_match(const struct column_list *list, struct slice field, const bool *taken)
+{
+    char comment[SCHEMA_COMMENT_MAX];
+    int named = column_list_find(list, field), renamed = -1;
+    long lowest = 0;
+
+    if (named >= 0 && taken != NULL && taken[named])
+        named = -1;
+    if (named >= 0 && slice_equal_str(field, list->names[named]))
+        return named;
+    copy_text(field, true, comment, sizeof comment);
+    for (uint32_t i = 0; i < list->count; i++) {
+        if (list->comments[i] == NULL || (taken != NULL && taken[i]) ||
+            strcmp(list->comments[i], comment) != 0)
+            continue;
+        long number = derived_number(field, list->names[i]);
+        if ((number >= 0 || !column_name_is_valid(field)) && (renamed < 0 || number < lowest)) {
+            renamed = (int)i;
+            lowest = number;
+        }
+    }
+    return renamed >= 0 ? renamed : named;
+}
+
+int column_list_add(struct column_list *list, struct slice name, struct slice comment,
+                    struct tg_errmsg *msg)
+{
+    char text[SCHEMA_COMMENT_MAX];
 
     if (list->count == COLUMNS_MAX)
         return tg_fail(msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
-    snprintf(text, sizeof text, "%.*s", (int)name.len, (const char *)name.data);
-    if (schema_check_name(text, msg) != 0)
-        return TG_INVALID;
-    if (strlen(text) != name.len)
-        return tg_fail(msg, TG_INVALID, "column name '%s' contains a NUL byte", text);
-    memcpy(list->names[list->count], text, NAME_BYTES);
+    if (!column_name_is_valid(name))
+        return tg_fail(msg, TG_INVALID, "\"%.*s\" is not a valid column name", (int)name.len,
+                       (const char *)name.data);
+    copy_text(name, true, list->names[list->count], NAME_BYTES);
+    list->comments[list->count] = NULL;
+    if (copy_text(comment, true, text, sizeof text) > 0) {
+        list->comments[list->count] = strdup(text);
+        TG_CHECK_MEMORY(list->comments[list->count] != NULL);
+    }
     return (int)list->count++;
 }
 
-/* Prefers a column whose values a key can hold unchanged. */
-static uint32_t sort_column(const struct column_list *list)
-{
-    for (uint32_t i = 0; i < list->count; i++)
-        if (!(list->types[i].classes & (VALUE_FLOAT | VALUE_DOCUMENT)) &&
-            list->types[i].longest <= VARCHAR_LENGTH_MAX)
-            return i;
-    return 0;
-}
+/* ---- the definition ---- */
 
-int column_list_print_definition(const struct column_list *list, const char *key, struct buf *out,
-                                 struct tg_errmsg *msg)
+/* Returns the number of columns in `key`, whose indexes it stores in `order` and marks in `is_key`. */
+static int read_key(const struct column_list *list, const char *key, uint32_t *order, bool *is_key,
+                    struct tg_errmsg *msg)
 {
-    uint32_t order[COLUMNS_MAX] = {0}; /* key columns must come first */
-    bool is_key[COLUMNS_MAX] = {false};
-    uint32_t keys = 0;
+    int keys = 0;
 
-    if (list->count == 0)
-        return tg_fail(msg, TG_INVALID,
-                       "the input has no columns: it is empty, or its JSON rows are not objects");
     for (const char *at = key; at != NULL;) {
         size_t len = strcspn(at, ",");
-        int index = column_list_find(list, slice_of(at, len));
+        int index = column_list_match(list, slice_of(at, len), NULL);
 
         if (index < 0 || is_key[index])
             return tg_fail(msg, TG_INVALID, "key column \"%.*s\" is %s", (int)len, at,
@@ -61,22 +151,91 @@ int column_list_print_definition(const struct column_list *list, const char *key
         is_key[order[keys++] = (uint32_t)index] = true;
         at = at[len] == ',' ? at + len + 1 : NULL;
     }
+    return keys;
+}
+
+bool column_list_has_key(const struct column_list *list, const char *key)
+{
+    uint32_t order[COLUMNS_MAX];
+    bool is_key[COLUMNS_MAX] = {false};
+
+    return read_key(list, key, order, is_key, NULL) == (int)list->unique_keys &&
+           memchr(is_key, false, list->unique_keys) == NULL;
+}
+
+/* Prefers a column that keeps its type as a key, apart from STRING becoming VARCHAR. */
+static uint32_t sort_column(const struct column_list *list, bool keep_markers)
+{
+    uint32_t possible = list->count;
+
+    for (uint32_t i = 0; i < list->count; i++) {
+        struct column_type value, key;
+
+        if (type_guess_choose(&list->types[i], ROLE_VALUE, keep_markers, &value, NULL) != 0 ||
+            type_guess_choose(&list->types[i], ROLE_SORT_KEY, keep_markers, &key, NULL) != 0)
+            continue;
+        if (key.kind == value.kind || value.kind == TYPE_STRING)
+            return i;
+        possible = possible < list->count ? possible : i;
+    }
+    return possible < list->count ? possible : 0;
+}
+
+static void print_comment(const char *text, struct buf *out)
+{
+    buf_append_str(out, " COMMENT '");
+    for (; *text != '\0'; text++) {
+        if (strchr("'\\\n\r", *text) != NULL)
+            buf_append_u8(out, '\\');
+        buf_append_u8(out, (uint8_t)(*text == '\n' ? 'n' : *text == '\r' ? 'r' : *text));
+    }
+    buf_append_u8(out, '\'');
+}
+
+int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
+                                 struct buf *out, struct tg_errmsg *msg)
+{
+    const enum column_role key_role = key != NULL ? ROLE_UNIQUE_KEY : ROLE_SORT_KEY;
+    uint32_t order[COLUMNS_MAX] = {0}; /* key columns must come first */
+    bool is_key[COLUMNS_MAX] = {false};
+    bool reordered = false;
+
+    if (list->count == 0)
+        return tg_fail(msg, TG_INVALID,
+                       "the input has no columns: it is empty, or its JSON rows are not objects");
+    int keys = read_key(list, key, order, is_key, msg);
+    if (keys < 0)
+        return keys;
     if (key == NULL)
-        is_key[order[keys++] = sort_column(list)] = true;
-    for (uint32_t i = 0, next = keys; i < list->count; i++)
+        is_key[order[keys++] = sort_column(list, keep_markers)] = true;
+    for (uint32_t i = 0, next = (uint32_t)keys; i < list->count; i++)
         if (!is_key[i])
             order[next++] = i;
     for (uint32_t i = 0; i < list->count; i++) {
+        const uint32_t column = order[i];
+        struct column_type type;
+
+        if (type_guess_choose(&list->types[column], is_key[column] ? key_role : ROLE_VALUE,
+                              keep_markers, &type, msg) != 0)
+            return tg_wrap(msg, TG_INVALID,
+                           "column \"%s\" needs a type that you choose with CREATE TABLE",
+                           list->names[column]);
         buf_append_str(out, i == 0 ? " (\n    " : ",\n    ");
-        ascii_backquote(list->names[order[i]], out);
+        ascii_backquote(list->names[column], out);
         buf_append_u8(out, ' ');
-        type_guess_print(&list->types[order[i]], i < keys, out);
+        type_print_name(type, out);
+        if (list->comments[column] != NULL)
+            print_comment(list->comments[column], out);
+        reordered |= column != i;
     }
     buf_printf(out, "\n) %s KEY", key != NULL ? "UNIQUE" : "DUPLICATE");
-    for (uint32_t i = 0; i < keys; i++) {
+    for (int i = 0; i < keys; i++) {
         buf_append_str(out, i == 0 ? "(" : ", ");
         ascii_backquote(list->names[order[i]], out);
     }
-    buf_append_str(out, key != NULL ? ")" : ") DISTRIBUTED BY RANDOM");
+    buf_append_u8(out, ')');
+    if (reordered)
+        print_comment(COLUMN_LIST_REORDERED, out);
+    buf_append_str(out, key != NULL ? "" : " DISTRIBUTED BY RANDOM");
     return 0;
 }

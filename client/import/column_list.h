@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The columns of the table that files are loaded into, either given or inferred. No I/O. */
+/* The columns of the table that files are loaded into, either given or inferred. No I/O.
+ *
+ * A field whose name is invalid or repeated gets a column with another name. The column's comment
+ * has the field's name, so that later files find it. */
 #ifndef TG_CLIENT_IMPORT_COLUMN_LIST_H
 #define TG_CLIENT_IMPORT_COLUMN_LIST_H
 
@@ -7,21 +10,37 @@
 #include "common/base/err.h"
 #include "common/model/ids.h"
 
+/* The comment of a table whose columns are in another order than the fields it was created from. */
+#define COLUMN_LIST_REORDERED "Created by tidegate load, which moved the key to the front"
+
 /* Starts zeroed. */
 struct column_list {
-    bool inferred; /* the table does not exist, so files add their columns */
+    bool inferred;        /* the table does not exist, so files add their columns */
+    bool reordered;       /* it has the comment COLUMN_LIST_REORDERED */
+    uint32_t unique_keys; /* the leading columns that are its UNIQUE key */
     uint32_t count;
     char names[COLUMNS_MAX][NAME_BYTES];
+    char *comments[COLUMNS_MAX]; /* owned; NULL for none */
     struct type_guess types[COLUMNS_MAX];
 };
 
+void column_list_close(struct column_list *list);
+bool column_name_is_valid(struct slice name);
+/* Makes a valid name out of a field's name. A `number` other than 0 is appended. */
+void column_name_derive(struct slice field, uint32_t number, char name[NAME_BYTES]);
+
 /* Returns the index of the name, ignoring case as the server does, or -1. */
 int column_list_find(const struct column_list *list, struct slice name);
+/* Returns the index of the column for a field, or -1. `taken` is NULL, or marks columns to pass over. */
+int column_list_match(const struct column_list *list, struct slice field, const bool *taken);
 /* Returns the index of the new column. Errors: TG_INVALID (the name), TG_LIMIT. */
-int column_list_add(struct column_list *list, struct slice name, struct tg_errmsg *msg);
+int column_list_add(struct column_list *list, struct slice name, struct slice comment,
+                    struct tg_errmsg *msg);
 /* Appends the part of CREATE TABLE that follows the table's name. `key` is a comma-separated UNIQUE
- * key, or NULL for a DUPLICATE table. Errors: TG_INVALID. */
-int column_list_print_definition(const struct column_list *list, const char *key, struct buf *out,
-                                 struct tg_errmsg *msg);
+ * key, or NULL for a DUPLICATE table. `keep_markers` is as for type_guess_choose. Errors: TG_INVALID. */
+int column_list_print_definition(const struct column_list *list, const char *key, bool keep_markers,
+                                 struct buf *out, struct tg_errmsg *msg);
+/* Whether an existing table has this UNIQUE key, in any order. */
+bool column_list_has_key(const struct column_list *list, const char *key);
 
 #endif

@@ -40,9 +40,15 @@ int destination_columns(struct destination *d, struct column_list *columns)
         return error_has(d, err, "unknown database") || error_has(d, err, "unknown table")
                    ? TG_NOT_FOUND
                    : err;
+    bool is_unique =
+        slice_equal_str(json_value_text(json_value_get(data, "keysType")), "UNIQUE_KEYS");
     for (json_iter_init(&iter, json_value_get(data, "properties"));
-         err >= 0 && json_iter_element(&iter, &column);)
-        err = column_list_add(columns, json_value_text(json_value_get(column, "name")), &d->msg);
+         err >= 0 && json_iter_element(&iter, &column);) {
+        err = column_list_add(columns, json_value_text(json_value_get(column, "name")),
+                              json_value_text(json_value_get(column, "comment")), &d->msg);
+        columns->unique_keys +=
+            is_unique && json_value_text(json_value_get(column, "aggregation_type")).len == 0;
+    }
     json_doc_close(doc);
     return err < 0 ? err : 0;
 }
@@ -72,7 +78,7 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
         snprintf(zone, NAME_BYTES, TIME_ZONE_LEGACY);
 }
 
-int destination_time_zone(struct destination *d, char zone[NAME_BYTES])
+int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *reordered)
 {
     const struct json_value *data;
     struct json_doc *doc;
@@ -91,9 +97,26 @@ int destination_time_zone(struct destination *d, char zone[NAME_BYTES])
         buf_append(&text, definition.data, definition.len);
         TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
         find_time_zone(buf_cstr(&text), zone);
+        *reordered = strstr(buf_cstr(&text), "\nCOMMENT \"" COLUMN_LIST_REORDERED) != NULL;
     }
     json_doc_close(doc);
     buf_close(&text);
+    return err;
+}
+
+int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
+{
+    const struct json_value *data;
+    struct json_doc *doc;
+    int err = client_sql(d->client, "", "SELECT @@time_zone", &doc, &data, &d->msg);
+
+    if (err == 0) {
+        const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
+        struct slice name = json_value_text(json_value_at(row, 0));
+
+        snprintf(zone, NAME_BYTES, "%.*s", (int)name.len, (const char *)name.data);
+    }
+    json_doc_close(doc);
     return err;
 }
 

@@ -18,8 +18,11 @@ struct destination {
 
 /* Adds the table's columns. TG_NOT_FOUND if the table or its database does not exist. */
 int destination_columns(struct destination *destination, struct column_list *columns);
-/* The zone in which the table's row TTL or dynamic partitions read its times; "" without those. */
-int destination_time_zone(struct destination *destination, char zone[NAME_BYTES]);
+/* The zone in which the table's row TTL or dynamic partitions read its times; "" without those.
+ * Also whether it has the comment COLUMN_LIST_REORDERED. */
+int destination_definition(struct destination *destination, char zone[NAME_BYTES], bool *reordered);
+/* The default zone of loads. */
+int destination_cluster_zone(struct destination *destination, char zone[NAME_BYTES]);
 /* Runs a CREATE TABLE statement, creating the database if necessary. */
 int destination_create(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */

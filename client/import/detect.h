@@ -1,15 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Determines how to load an input: its compression, format, dialect and fields. */
+/* Determines how to load an input: its compression, encoding, format, dialect and fields. */
 #ifndef TG_CLIENT_IMPORT_DETECT_H
 #define TG_CLIENT_IMPORT_DETECT_H
 
+#include "client/import/input_text.h"
 #include "client/import/survey.h"
 
-/* Appends the Stream Load headers for `source`, and a description such as "gz, JSON array". Adds the
- * input's columns and types to an inferred table. `start` is its first 16 bytes, or all of it.
+/* Starts zeroed. The caller closes the buffers. */
+struct detection {
+    struct input_form form; /* what to send; all zero if the server can read the input as it is */
+    struct buf headers;     /* Stream Load header lines */
+    struct buf description; /* such as "gz, UTF-8, JSON array"; further lines are indented */
+    char repeated_key[NAME_BYTES]; /* of which the server keeps only the first value, or "" */
+    bool is_csv;
+    bool used_encoding; /* the option decided how the input is read */
+};
+
+/* Adds the input's columns and types to an inferred table. `start` is its first 16 bytes, or all of it.
  * Errors: those of the source, TG_INVALID, TG_LIMIT, TG_TOO_LARGE, TG_UNSUPPORTED. */
 int detect_input(const struct survey_options *options, struct slice start,
-                 struct load_source *source, struct column_list *table, struct buf *headers,
-                 struct buf *description, struct tg_errmsg *msg);
+                 struct load_source *source, struct column_list *table, struct detection *result,
+                 struct tg_errmsg *msg);
 
 #endif

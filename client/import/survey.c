@@ -2,15 +2,60 @@
 /* Shared by the examination of CSV and of JSON. */
 #include "client/import/survey.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
+#include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/utf8.h"
 #include "common/format/csv_splitter.h"
 
-enum { READ_BYTES = 1024 * 1024 };
+enum { READ_BYTES = 1024 * 1024, UTF8_BYTES_MAX = 4, NAME_SHOWN_MAX = 200 };
+/* All names must fit into the 32 KiB of a request's headers, each with quotes and perhaps a number. */
+enum { NAMES_BYTES_MAX = 28 * 1024, NAME_EXTRA_BYTES = sizeof "`_1024`," - 1 };
+
+uint64_t survey_line_number(const struct survey *s, size_t at)
+{
+    const uint8_t *text = s->text.data, *end = text + at;
+    const int delimiter = memchr(text, '\n', s->text.len) != NULL ? '\n' : '\r';
+    uint64_t number = s->lines + 1;
+
+    for (; (text = memchr(text, delimiter, (size_t)(end - text))) != NULL; text++)
+        number++;
+    return number;
+}
+
+int survey_check_utf8(struct survey *s)
+{
+    const uint8_t *text = s->text.data;
+    size_t end = s->text.len;
+
+    /* The last character may continue in the next window. */
+    for (size_t i = 1; !s->ended && i < UTF8_BYTES_MAX && i <= s->text.len - s->checked; i++)
+        if (text[s->text.len - i] >= 0xC0)
+            end = s->text.len - i;
+    if (utf8_valid(text + s->checked, end - s->checked)) {
+        s->checked = end;
+        return 0;
+    }
+    size_t at = s->checked;
+    for (size_t n; (n = utf8_char_len(text + at, end - at)) > 0;)
+        at += n;
+    return tg_fail(s->msg, TG_INVALID,
+                   "line %" PRIu64 " is not UTF-8 (byte 0x%02X); name the file's encoding, as in "
+                   "--encoding windows-1252, or skip such rows with --encoding utf-8 and "
+                   "--max-filter-ratio",
+                   survey_line_number(s, at), text[at]);
+}
 
 int survey_read(struct survey *s)
 {
+    if (s->at > 0)
+        s->lines = survey_line_number(s, s->at) - 1;
+    s->offset += s->at;
+    s->checked -= MIN(s->checked, s->at);
     buf_consume(&s->text, s->at);
     s->at = 0;
     if (s->text.len > CSV_ROW_BYTES_MAX)
@@ -31,27 +76,104 @@ int survey_read(struct survey *s)
         s->text.len += n;
         s->ended = n == 0;
     }
-    return 0;
+    return s->checks_utf8 ? survey_check_utf8(s) : 0;
 }
 
 int survey_add_field(struct survey *s, struct slice name)
 {
-    int field = column_list_find(&s->fields, name);
-    int target = column_list_find(s->table, name);
+    struct survey_fields *fields = &s->fields;
 
-    if (field >= 0)
-        return tg_fail(s->msg, TG_INVALID,
-                       "the fields \"%s\" and \"%.*s\" name the same column; rename one",
-                       s->fields.names[field], (int)name.len, (const char *)name.data);
-    if ((field = column_list_add(&s->fields, name, s->msg)) < 0)
-        return field;
-    if (target < 0 && s->table->inferred && (target = column_list_add(s->table, name, s->msg)) < 0)
+    if (fields->count == COLUMNS_MAX)
+        return tg_fail(s->msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
+    buf_append(&fields->text, name.data, name.len);
+    TG_CHECK_MEMORY(buf_cstr(&fields->text) != NULL);
+    fields->ends[fields->count] = fields->text.len;
+    return (int)fields->count++;
+}
+
+struct slice survey_field_name(const struct survey *s, uint32_t field)
+{
+    const size_t begin = field > 0 ? s->fields.ends[field - 1] : 0;
+
+    return slice_of(s->fields.text.data + begin, s->fields.ends[field] - begin);
+}
+
+static bool is_name_in_use(const struct survey *s, const char *name)
+{
+    for (uint32_t i = 0; i < s->fields.count; i++)
+        if (ascii_equal_nocase(survey_field_name(s, i), name))
+            return true;
+    return column_list_find(s->table, slice_str(name)) >= 0;
+}
+
+static int add_column(struct survey *s, uint32_t field, struct slice given)
+{
+    char name[NAME_BYTES];
+
+    if (column_name_is_valid(given) && column_list_find(s->table, given) < 0)
+        return column_list_add(s->table, given, slice_str(""), s->msg);
+    struct slice start = given;
+    if (!column_name_is_valid(given))
+        start.len = MIN(given.len, NAMES_BYTES_MAX / s->fields.count - NAME_EXTRA_BYTES);
+    column_name_derive(start, 0, name);
+    for (uint32_t number = field + 1; is_name_in_use(s, name); number++)
+        column_name_derive(start, number, name);
+    return column_list_add(s->table, slice_str(name), given, s->msg);
+}
+
+/* A field that is not loaded needs neither a valid nor a unique name of its own. */
+static void name_ignored(struct survey *s, uint32_t field, struct slice given)
+{
+    bool usable = column_name_is_valid(given);
+
+    for (uint32_t i = 0; usable && i < field; i++)
+        usable = !ascii_equal_nocase(given, s->fields.names[i]);
+    if (usable)
+        snprintf(s->fields.names[field], NAME_BYTES, "%.*s", (int)given.len,
+                 (const char *)given.data);
+    else
+        snprintf(s->fields.names[field], NAME_BYTES, "(ignored %u)", field + 1);
+}
+
+static int link_field(struct survey *s, uint32_t field)
+{
+    struct survey_fields *fields = &s->fields;
+    struct slice given = survey_field_name(s, field);
+    char number[16];
+
+    if (given.len == 0)
+        given = slice_of(number, (size_t)snprintf(number, sizeof number, "c%u", field + 1));
+    const int shown = (int)MIN(given.len, NAME_SHOWN_MAX);
+    int target = column_list_match(s->table, given, fields->taken);
+
+    if (target < 0 && s->table->inferred && (target = add_column(s, field, given)) < 0)
         return target;
-    if (target < 0 && !s->options->ignore_unknown)
+    fields->targets[field] = target;
+    if (target >= 0) {
+        fields->taken[target] = true;
+        /* The server matches JSON keys in the case that `columns` has. */
+        memcpy(fields->names[field], s->table->names[target], NAME_BYTES);
+        if (ascii_equal_nocase(given, fields->names[field]))
+            memcpy(fields->names[field], given.data, given.len);
+        return 0;
+    }
+    if ((target = column_list_match(s->table, given, NULL)) >= 0)
+        return tg_fail(s->msg, TG_INVALID, "two fields name the same column, \"%s\"; rename one",
+                       s->table->names[target]);
+    if (!s->options->ignore_unknown)
         return tg_fail(s->msg, TG_INVALID,
-                       "the table has no column \"%s\"; add it with ALTER TABLE, map the fields "
+                       "the table has no column \"%.*s\"; add it with ALTER TABLE, map the fields "
                        "with --columns, or use --ignore-unknown",
-                       s->fields.names[field]);
-    s->targets[field] = target;
-    return field;
+                       shown, (const char *)given.data);
+    name_ignored(s, field, given);
+    return 0;
+}
+
+int survey_link_fields(struct survey *s)
+{
+    int err = 0;
+
+    while (s->fields.linked < s->fields.count && (err = link_field(s, s->fields.linked)) == 0)
+        s->fields.linked++;
+    return err;
 }

@@ -11,32 +11,61 @@ enum first_line { FIRST_LINE_DETECT, FIRST_LINE_NAMES, FIRST_LINE_DATA, FIRST_LI
 /* What the user has specified. */
 struct survey_options {
     const char *format;    /* "csv" or "json"; NULL to detect */
+    const char *encoding;  /* passes input_text_is_encoding; NULL for UTF-8 */
     const char *separator; /* NULL to detect */
     const char *quote;     /* one character, "" for none; NULL to detect */
     enum first_line first_line;
-    bool ignore_unknown; /* skip fields that the table lacks */
-    bool skips_bad_rows; /* the user allows some */
-    bool own_columns;    /* the user sends the header `columns` */
+    uint64_t skip_lines;          /* before the first line */
+    uint64_t header_lines;        /* the first line and those that belong to it; 0 if not given */
+    const struct time_zone *zone; /* of the load; NULL for UTC */
+    bool ignore_unknown;          /* skip fields that the table lacks */
+    bool skips_bad_rows;          /* the user allows some */
+    bool own_columns;             /* the user sends the header `columns` */
+};
+
+/* As the input names and orders them. */
+struct survey_fields {
+    uint32_t count;
+    uint32_t linked; /* the first ones, for which the arrays below `ends` are set */
+    struct buf text; /* their names */
+    size_t ends[COLUMNS_MAX];
+    char names[COLUMNS_MAX][NAME_BYTES]; /* for the header `columns` */
+    int targets[COLUMNS_MAX];            /* index in the table, or -1 */
+    bool taken[COLUMNS_MAX];             /* per column of the table: it has a field */
 };
 
 struct survey {
     const struct survey_options *options;
     struct column_list *table;
     struct load_source *source;
-    struct buf text;           /* the window */
-    size_t at;                 /* start of its unread part */
-    bool ended;                /* the window reaches the end of the input */
-    struct column_list fields; /* as the input names and orders them */
-    int targets[COLUMNS_MAX];  /* per field: index in the table, or -1 */
-    struct buf *headers;       /* Stream Load header lines */
-    struct buf *description;   /* for the user */
+    struct buf text;  /* the window */
+    size_t at;        /* start of its unread part */
+    bool ended;       /* the window reaches the end of the input */
+    uint64_t lines;   /* lines before the window */
+    uint64_t offset;  /* bytes before the window */
+    bool checks_utf8; /* survey_read calls survey_check_utf8 */
+    size_t checked;   /* bytes of the window that have passed */
+    uint64_t skip;    /* bytes at the start of the input that are not to be sent */
+    struct survey_fields fields;
+    const char *repeated_key; /* a name in `fields` whose key some JSON object has twice, or NULL */
+    struct buf *headers;      /* Stream Load header lines */
+    struct buf *description;  /* for the user */
     struct tg_errmsg *msg;
 };
 
 /* Discards the text before `at` and reads at least 1 MiB more, unless the input ends. Errors: those of
- * the source, TG_TOO_LARGE. */
+ * the source, TG_TOO_LARGE, TG_INVALID. */
 int survey_read(struct survey *survey);
-/* Adds a field and links it to the column of that name. Returns its index, or TG_INVALID or TG_LIMIT. */
+/* The line of the input that has this byte of the window, counting from 1. */
+uint64_t survey_line_number(const struct survey *survey, size_t at);
+/* Errors: TG_INVALID. */
+int survey_check_utf8(struct survey *survey);
+
+/* Returns the index of the new field, or TG_LIMIT. */
 int survey_add_field(struct survey *survey, struct slice name);
+/* Valid until a field is added. */
+struct slice survey_field_name(const struct survey *survey, uint32_t field);
+/* Links each new field to its column, which it adds to an inferred table. Errors: TG_INVALID, TG_LIMIT. */
+int survey_link_fields(struct survey *survey);
 
 #endif

@@ -3,10 +3,12 @@
 #include "client/import/survey_csv.h"
 
 #include <ctype.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/import/first_line.h"
 #include "common/format/csv_row.h"
 
 struct row {
@@ -21,6 +23,7 @@ struct fit {
     uint32_t columns; /* of the first row */
     size_t rows;
     size_t ragged;    /* rows with another number of fields */
+    size_t wider;     /* those of them with more */
     size_t quoted;    /* fields that are properly quoted */
     size_t misquoted; /* fields that only begin with a quote */
     size_t merged;    /* those of them that close in a later line */
@@ -44,19 +47,30 @@ static bool next_row(const struct survey *s, const struct csv_format *format, si
     return false;
 }
 
-/* Unquoted, without surrounding spaces. Valid until the next call. */
-static struct slice field_text(const struct survey *s, const struct csv_format *format,
-                               const struct row *row, uint32_t i)
+/* Unquoted. Valid until the next call. *is_literal tells a \N that is text from one that is NULL. */
+static struct slice field_value(const struct survey *s, const struct csv_format *format,
+                                const struct row *row, uint32_t i, bool *is_literal)
 {
     struct csv_field field = {.begin = row->begins[i], .end = row->ends[i]};
     size_t side = s->text.len;
 
     csv_field_decode(format, s->text.data, &side, &field);
-    while (field.begin < field.end && s->text.data[field.begin] == ' ')
-        field.begin++;
-    while (field.begin < field.end && s->text.data[field.end - 1] == ' ')
-        field.end--;
+    *is_literal = field.literal;
     return slice_of(s->text.data + field.begin, field.end - field.begin);
+}
+
+/* Also without surrounding spaces. */
+static struct slice field_text(const struct survey *s, const struct csv_format *format,
+                               const struct row *row, uint32_t i)
+{
+    bool is_literal;
+    struct slice text = field_value(s, format, row, i, &is_literal);
+
+    for (; text.len > 0 && text.data[0] == ' '; text.len--)
+        text.data++;
+    while (text.len > 0 && text.data[text.len - 1] == ' ')
+        text.len--;
+    return text;
 }
 
 static bool is_well_quoted(const struct csv_format *format, const uint8_t *text, size_t len)
@@ -78,6 +92,7 @@ static struct fit measure(const struct survey *s, const struct csv_format *forma
         if (fit.rows == 0)
             fit.columns = row.split.found;
         fit.ragged += row.split.found != fit.columns;
+        fit.wider += row.split.found > fit.columns;
         for (uint32_t i = 0; i < row.count; i++) {
             const uint8_t *text = s->text.data + row.begins[i];
             size_t len = row.ends[i] - row.begins[i];
@@ -93,7 +108,8 @@ static struct fit measure(const struct survey *s, const struct csv_format *forma
     return fit;
 }
 
-/* Changes the quoting if the window contradicts it. Earlier windows had `quoted` proper fields. */
+/* Changes the quoting if the window contradicts it. Earlier windows had `quoted` proper fields,
+ * whose types were inferred without their quotes. */
 static struct fit revise_quoting(const struct survey *s, struct csv_format *format, size_t quoted)
 {
     struct fit fit = measure(s, format);
@@ -105,7 +121,8 @@ static struct fit revise_quoting(const struct survey *s, struct csv_format *form
             return escaped;
         format->escape = -1;
     }
-    if (s->options->quote != NULL || format->escape >= 0 || fit.misquoted <= quoted + fit.quoted)
+    if (s->options->quote != NULL || format->escape >= 0 || quoted > 0 ||
+        fit.misquoted <= fit.quoted)
         return fit;
     format->enclose = -1;
     struct fit unquoted = measure(s, format);
@@ -130,7 +147,7 @@ static uint32_t count_known_names(const struct survey *s, const struct csv_forma
 
     if (next_row(s, format, &at, &row))
         for (uint32_t i = 0; i < row.count; i++)
-            known += column_list_find(s->table, field_text(s, format, &row, i)) >= 0;
+            known += column_list_match(s->table, field_text(s, format, &row, i), NULL) >= 0;
     return known;
 }
 
@@ -152,24 +169,39 @@ static bool commas_are_decimal(const struct survey *s)
 /* Each term outweighs those after it. */
 static double score(const struct survey *s, const struct csv_format *format, struct fit fit)
 {
+    const uint8_t separator = format->column.bytes[0];
     double regular = 1 - (double)fit.ragged / (double)MAX(fit.rows, 1);
 
     if (fit.columns <= 1)
         return regular;
-    bool splits_numbers = format->column.bytes[0] == ',' && commas_are_decimal(s);
     return 1e9 * (count_known_names(s, format) > 1) + 1e8 * (fit.columns == s->table->count) +
-           1e7 * regular + 1e4 * (fit.misquoted == 0) +
-           (splits_numbers ? 0 : MIN(fit.columns, COLUMNS_MAX));
+           1e7 * regular + 16 * (fit.misquoted == 0) + 8 * (separator < ' ') +
+           4 * (fit.quoted > 0) + 2 * (separator != ',' || !commas_are_decimal(s));
+}
+
+static uint8_t line_delimiter(const struct survey *s)
+{
+    return memchr(s->text.data, '\n', s->text.len) == NULL &&
+                   memchr(s->text.data, '\r', s->text.len) != NULL
+               ? '\r'
+               : '\n';
+}
+
+static int title_error(const struct survey *s)
+{
+    return tg_fail(s->msg, TG_INVALID,
+                   "the first line looks like a title or comment; leave out such lines with "
+                   "--skip-lines N, or else give --separator and --first-line");
 }
 
 static int choose_dialect(const struct survey *s, struct csv_format *best)
 {
-    bool cr_only = memchr(s->text.data, '\n', s->text.len) == NULL &&
-                   memchr(s->text.data, '\r', s->text.len) != NULL;
-    struct csv_format format = {.line = {.bytes = {cr_only ? '\r' : '\n'}, .len = 1},
+    struct csv_format format = {.line = {.bytes = {line_delimiter(s)}, .len = 1},
                                 .columns = COLUMNS_MAX};
+    struct fit best_fit = {0};
     double best_score = -1;
-    bool first_splits = false, others_split = false;
+    bool others_split = false;
+    char rival = '\0';
 
     *best = format;
     if (s->options->separator != NULL) {
@@ -179,57 +211,32 @@ static int choose_dialect(const struct survey *s, struct csv_format *best)
             choose_quoting(s, best);
         return err;
     }
-    /* In a tie, the character that is least likely to be data wins. */
     for (const char *separator = "\t\x01|;,"; *separator != '\0'; separator++) {
         format.column = (struct load_separator){.bytes = {(uint8_t)*separator}, .len = 1};
         struct fit fit = choose_quoting(s, &format);
         double points = score(s, &format, fit);
 
-        first_splits |= fit.columns > 1;
         others_split |= 2 * fit.ragged > fit.rows;
         if (points > best_score) {
             best_score = points;
+            best_fit = fit;
             *best = format;
+            rival = '\0';
+        } else if (points >= best_score && fit.columns > 1) {
+            rival = *separator;
         }
     }
-    if ((!first_splits && others_split && s->table->count != 1) ||
+    /* A title has fewer fields than most rows. One row below it may just be bad. */
+    bool is_odd = best_fit.columns <= 1 ? others_split
+                                        : best_fit.wider > 1 && 2 * best_fit.wider > best_fit.rows;
+    if ((is_odd && best_fit.columns != s->table->count) ||
         (s->text.len - s->at > 4 && memcmp(s->text.data + s->at, "sep=", 4) == 0)) /* for Excel */
+        return title_error(s);
+    if (rival != '\0')
         return tg_fail(s->msg, TG_INVALID,
-                       "the first line looks like a title or comment; remove it, as with tail -n "
-                       "+2, or give --separator");
+                       "its fields could be separated by '%c' or by '%c'; choose with --separator",
+                       best->column.bytes[0], rival);
     return 0;
-}
-
-/* Compares the first row with the others: positive if it has text above a typed column, negative if it
- * has a typed or recurring value, 0 without evidence. */
-static int header_evidence(const struct survey *s, const struct csv_format *format,
-                           const struct row *first)
-{
-    struct type_guess below[COLUMNS_MAX] = {{0}};
-    struct row row;
-    int evidence = 0;
-
-    for (size_t at = first->split.next; next_row(s, format, &at, &row);) {
-        for (uint32_t i = 0; row.count == first->count && i < row.count; i++) {
-            struct slice name =
-                slice_of(s->text.data + first->begins[i], first->ends[i] - first->begins[i]);
-
-            type_guess_add(&below[i], field_text(s, format, &row, i), false);
-            if (slice_equal(name,
-                            slice_of(s->text.data + row.begins[i], row.ends[i] - row.begins[i])))
-                evidence = -1;
-        }
-    }
-    for (uint32_t i = 0; i < first->count; i++) {
-        struct type_guess own = {0};
-
-        type_guess_add(&own, field_text(s, format, first, i), false);
-        if (!type_guess_is_text(&own))
-            return -1;
-        if (own.classes != VALUE_MISSING && !type_guess_is_text(&below[i]))
-            evidence = 1;
-    }
-    return evidence;
 }
 
 /* Ignores case, spaces and punctuation, so "First Name" resembles first_name. */
@@ -261,82 +268,113 @@ static bool resembles_names(const struct survey *s, const struct csv_format *for
 }
 
 /* Returns an enum first_line, or an error. A wrong guess would lose or invent a row. */
-static int classify_first_line(const struct survey *s, const struct csv_format *format,
-                               const struct row *first)
+static int judge_sample(const struct survey *s, const struct csv_format *format,
+                        const struct row *first, const struct line_sample *sample)
 {
-    if (s->options->first_line != FIRST_LINE_DETECT)
-        return (int)s->options->first_line;
-    uint32_t known = count_known_names(s, format);
-    int evidence = header_evidence(s, format, first);
+    const uint32_t known = count_known_names(s, format);
+    const enum line_verdict verdict = first_line_judge(sample);
+    const bool is_new = s->table->count == 0;
+    const bool names_table = known == first->count || (known > 0 && verdict == LINE_NAMES) ||
+                             (known > 1 && 2 * known >= first->count);
+    const bool is_data = !names_table && verdict == LINE_DATA;
+    const uint32_t header_rows =
+        is_data || s->options->header_lines > 0 ? 1 : first_line_header_rows(sample);
 
-    if (known == first->count || (known > 0 && evidence > 0) ||
-        (known > 1 && 2 * known >= first->count))
+    if (is_new && !is_data && first_line_is_title(sample))
+        return title_error(s);
+    if (header_rows > 1)
+        return tg_fail(s->msg, TG_INVALID,
+                       "the first %u lines look like titles or headers; use --skip-lines N for "
+                       "those above the names and --header-lines N for the rest, or --first-line "
+                       "if there is at most one",
+                       header_rows);
+    if (names_table || (is_new && (verdict == LINE_NAMES || s->options->header_lines > 0)))
         return FIRST_LINE_NAMES;
-    if (s->table->count == 0)
-        return evidence >= 0 ? FIRST_LINE_NAMES : FIRST_LINE_DATA;
-    if ((evidence < 0 || (known == 0 && evidence == 0)) && !resembles_names(s, format, first))
+    if (is_new && !is_data)
+        return tg_fail(s->msg, TG_INVALID,
+                       "the first line could be a header or data; use --first-line with names or "
+                       "data");
+    if ((is_data || (known == 0 && verdict == LINE_UNKNOWN)) && s->options->header_lines == 0 &&
+        !resembles_names(s, format, first))
         return FIRST_LINE_DATA;
     return tg_fail(s->msg, TG_INVALID,
                    "the first line looks like a header, but does not name the table's columns; "
                    "use --first-line with names, skip or data");
 }
 
-/* Unnamed fields are c1, c2 and so on. If the table lacks those names, they load by position. */
-static int name_fields(struct survey *s, const struct csv_format *format, const struct row *first,
-                       bool has_names)
+static int classify_first_line(const struct survey *s, const struct csv_format *format,
+                               const struct row *first, size_t data_at)
 {
-    const bool skips_unknown = s->options->ignore_unknown && !s->table->inferred;
-    char number[24];
+    struct line_sample sample = {.columns = first->count};
+    struct row row = *first;
 
-    for (uint32_t i = 0; !has_names && s->table->count > 0 && i < first->count; i++) {
-        snprintf(number, sizeof number, "c%u", i + 1);
-        if (first->count == s->table->count && column_list_find(s->table, slice_str(number)) >= 0)
-            continue;
-        return !s->table->inferred ? 0
-                                   : tg_fail(s->msg, TG_INVALID,
-                                             "it has no header, and its fields differ from those "
-                                             "of earlier files; create the table first");
-    }
-    for (uint32_t i = 0; i < first->count; i++) {
-        struct slice name = field_text(s, format, first, i);
+    if (s->options->first_line != FIRST_LINE_DETECT)
+        return (int)s->options->first_line;
+    do
+        for (uint32_t i = 0; row.count == first->count && i < row.count; i++)
+            line_sample_add(&sample, field_text(s, format, &row, i));
+    while (!line_sample_is_full(&sample) && next_row(s, format, &data_at, &row));
+    int result = judge_sample(s, format, first, &sample);
+    buf_close(&sample.cells);
+    return result;
+}
 
-        snprintf(number, sizeof number, "c%u", i + 1);
-        int field = survey_add_field(s, has_names && name.len > 0 ? name : slice_str(number));
-        /* A field that is not loaded needs neither a valid nor a unique name. */
-        if (field == TG_INVALID && skips_unknown && column_list_find(s->table, name) < 0) {
-            snprintf(number, sizeof number, "(ignored %u)", i + 1);
-            field = survey_add_field(s, slice_str(number));
-        }
-        if (field < 0)
-            return field;
-    }
+/* Whether fields without names can load by position, which they do unless the table has c1, c2 and so on. */
+static int check_positions(const struct survey *s)
+{
+    if (s->table->inferred)
+        return tg_fail(
+            s->msg, TG_INVALID,
+            "it has no header, and its fields differ from those of earlier files; create "
+            "the table first");
+    if (s->table->reordered)
+        return tg_fail(s->msg, TG_INVALID,
+                       "it does not name its fields, and the table's columns are in another order "
+                       "than in the file that it was created from; list the fields with --columns");
     return 0;
 }
 
-static size_t count_lines(const struct survey *s, const struct csv_format *format, size_t end)
+static int name_fields(struct survey *s, const struct csv_format *format, const struct row *first,
+                       bool has_names)
 {
-    size_t lines = 0;
+    char number[16];
 
-    for (size_t i = 0; i < end; i++)
-        lines += s->text.data[i] == format->line.bytes[0];
-    return lines;
+    for (uint32_t i = 0; !has_names && s->table->count > 0 && i < first->count; i++) {
+        snprintf(number, sizeof number, "c%u", i + 1);
+        if (first->count != s->table->count || column_list_find(s->table, slice_str(number)) < 0)
+            return check_positions(s);
+    }
+    if (first->split.found > first->count)
+        return tg_fail(s->msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
+    for (uint32_t i = 0; i < first->count; i++) {
+        snprintf(number, sizeof number, "c%u", i + 1);
+        survey_add_field(s, has_names ? field_text(s, format, first, i) : slice_str(number));
+    }
+    return survey_link_fields(s);
 }
 
 /* A row with other fields would fail the load only after the table had been created, with types that
- * need not fit that row once it is corrected. Earlier windows had `lines` lines. */
-static int infer_types(struct survey *s, const struct csv_format *format, size_t at, size_t lines)
+ * need not fit that row once it is corrected. */
+static int infer_types(struct survey *s, const struct csv_format *format, size_t at)
 {
     struct row row;
 
     while (next_row(s, format, &at, &row)) {
         if (row.split.found != s->fields.count && !s->options->skips_bad_rows)
             return tg_fail(s->msg, TG_INVALID,
-                           "line %zu has %u field%s instead of %u; correct the file, or skip such "
+                           "line %" PRIu64
+                           " has %u field%s instead of %u; correct the file, or skip such "
                            "rows with --max-filter-ratio",
-                           lines + count_lines(s, format, row.begins[0]) + 1, row.split.found,
+                           survey_line_number(s, row.begins[0]), row.split.found,
                            row.split.found == 1 ? "" : "s", s->fields.count);
-        for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++)
-            type_guess_add(&s->table->types[s->targets[i]], field_text(s, format, &row, i), false);
+        for (uint32_t i = 0; row.count == s->fields.count && i < row.count; i++) {
+            bool is_literal;
+            struct slice value = field_value(s, format, &row, i, &is_literal);
+
+            if (is_literal || !slice_equal_str(value, "\\N"))
+                type_guess_add(&s->table->types[s->fields.targets[i]], VALUE_FIELD, value,
+                               s->options->zone);
+        }
     }
     return 0;
 }
@@ -366,7 +404,7 @@ static struct fit examine_window(const struct survey *s, struct csv_format *form
 /* Reads to the end, because the first field that shows how a file is quoted can be anywhere. */
 static int read_rows(struct survey *s, struct csv_format *format, size_t data_at)
 {
-    size_t quoted = 0, lines = 0;
+    size_t quoted = 0;
     bool plain_backslash = false;
     int err = 0;
 
@@ -384,11 +422,8 @@ static int read_rows(struct survey *s, struct csv_format *format, size_t data_at
             return tg_fail(s->msg, TG_INVALID,
                            "it escapes quotes with a backslash, but has other backslashes that "
                            "would be lost; export it with doubled quotes, or use --table");
-        if (s->table->inferred) {
-            if ((err = infer_types(s, format, data_at, lines)) != 0)
-                return err;
-            lines += count_lines(s, format, fit.end);
-        }
+        if (s->table->inferred && (err = infer_types(s, format, data_at)) != 0)
+            return err;
         data_at = 0;
         quoted += fit.quoted;
         s->at = fit.end;
@@ -399,7 +434,7 @@ static int read_rows(struct survey *s, struct csv_format *format, size_t data_at
 static void describe(struct survey *s, const struct csv_format *format, bool has_header)
 {
     buf_printf(s->headers, "format: %s\r\ncolumn_separator: \\x",
-               has_header ? "csv_with_names" : "csv");
+               has_header && s->skip == 0 ? "csv_with_names" : "csv");
     for (uint32_t i = 0; i < format->column.len; i++)
         buf_printf(s->headers, "%02x", format->column.bytes[i]);
     buf_append_str(s->headers,
@@ -418,13 +453,53 @@ static void describe(struct survey *s, const struct csv_format *format, bool has
     buf_append_str(s->description, has_header ? ", with header" : ", no header");
 }
 
+/* Titles need not follow the file's quoting, so these are physical lines. */
+static int skip_lines(struct survey *s)
+{
+    const uint8_t delimiter = line_delimiter(s);
+    int err = 0;
+
+    for (uint64_t left = s->options->skip_lines; err == 0 && left > 0;) {
+        const uint8_t *end = memchr(s->text.data + s->at, delimiter, s->text.len - s->at);
+
+        if (end == NULL && s->ended)
+            return tg_fail(s->msg, TG_INVALID, "it has fewer lines than --skip-lines");
+        if (end == NULL) {
+            err = survey_read(s);
+            continue;
+        }
+        s->at = (size_t)(end + 1 - s->text.data);
+        left--;
+    }
+    return err != 0 || s->at < s->text.len / 2 ? err : survey_read(s);
+}
+
+/* Advances *at, which is after the first row, past the other rows of the header. */
+static int skip_header(const struct survey *s, const struct csv_format *format, size_t *at)
+{
+    struct row row;
+
+    for (uint64_t i = 1; i < s->options->header_lines; i++) {
+        if (!csv_row_split(format, s->text.data, *at, s->text.len, s->ended, row.begins, row.ends,
+                           &row.split) ||
+            row.split.open)
+            return tg_fail(s->msg, TG_INVALID, "its first MiB has fewer lines than --header-lines");
+        *at = row.split.next;
+    }
+    return 0;
+}
+
 int survey_csv(struct survey *s)
 {
     struct csv_format format;
     struct row first;
     size_t after_first;
-    int err;
+    int err = skip_lines(s);
 
+    if (err != 0)
+        return err;
+    if (s->options->skip_lines > 0)
+        s->skip = s->offset + s->at;
     for (;;) {
         after_first = s->at;
         if ((err = choose_dialect(s, &format)) != 0)
@@ -438,9 +513,13 @@ int survey_csv(struct survey *s)
         if ((err = survey_read(s)) != 0)
             return err;
     }
-    int first_line = classify_first_line(s, &format, &first);
+    if ((err = skip_header(s, &format, &after_first)) != 0)
+        return err;
+    int first_line = classify_first_line(s, &format, &first, after_first);
     if (first_line < 0)
         return first_line;
+    if (first_line != FIRST_LINE_DATA && (s->skip > 0 || s->options->header_lines > 1))
+        s->skip = s->offset + after_first;
     if (!s->options->own_columns)
         err = name_fields(s, &format, &first, first_line == FIRST_LINE_NAMES);
     if (err == 0)

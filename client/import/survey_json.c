@@ -31,10 +31,34 @@ bool survey_is_json(const struct survey *s)
 /* Rows usually repeat the order of their keys, so `expected` is tried first. */
 static int find_field(const struct survey *s, struct slice name, int expected)
 {
-    if ((uint32_t)expected < s->fields.count && slice_equal_str(name, s->fields.names[expected]))
-        return expected;
-    int field = column_list_find(&s->fields, name);
-    return field >= 0 && slice_equal_str(name, s->fields.names[field]) ? field : -1;
+    for (uint32_t i = 0; i < s->fields.count; i++) {
+        uint32_t field = ((uint32_t)expected + i) % s->fields.count;
+
+        if (slice_equal(name, survey_field_name(s, field)))
+            return (int)field;
+    }
+    return -1;
+}
+
+static void infer_type(const struct survey *s, struct type_guess *guess,
+                       const struct json_value *value)
+{
+    const struct time_zone *zone = s->options->zone;
+    const enum json_kind kind = json_value_kind(value);
+    struct buf text = BUF_INIT;
+
+    if (kind == JSON_NUMBER || kind == JSON_STRING) {
+        type_guess_add(guess, kind == JSON_STRING ? VALUE_STRING : VALUE_NUMBER,
+                       json_value_text(value), zone);
+    } else if (kind == JSON_BOOL) {
+        type_guess_add(guess, VALUE_BOOLEAN, slice_str(json_value_bool(value) ? "true" : "false"),
+                       zone);
+    } else if (kind != JSON_NULL) {
+        json_value_print(value, &text);
+        TG_CHECK_MEMORY(text.err == 0);
+        type_guess_add(guess, VALUE_DOCUMENT, buf_slice(&text), zone);
+        buf_close(&text);
+    }
 }
 
 static int add_row(struct survey *s, const struct json_value *row)
@@ -42,26 +66,57 @@ static int add_row(struct survey *s, const struct json_value *row)
     const struct json_value *value;
     struct json_iter members;
     struct slice name;
-    int field = -1;
+    bool is_seen[COLUMNS_MAX] = {false};
+    int field = -1, err;
 
     for (json_iter_init(&members, row);
          !s->options->own_columns && json_iter_member(&members, &name, &value);) {
         field = find_field(s, name, field + 1);
         if (field < 0 && s->options->ignore_unknown && !s->table->inferred &&
-            column_list_find(s->table, name) < 0)
+            column_list_match(s->table, name, NULL) < 0)
             continue;
         if (field < 0 && (field = survey_add_field(s, name)) < 0)
             return field;
-        if (!s->table->inferred)
-            continue;
-        struct type_guess *guess = &s->table->types[s->targets[field]];
-        enum json_kind kind = json_value_kind(value);
-        if (kind == JSON_NUMBER || kind == JSON_STRING)
-            type_guess_add(guess, json_value_text(value), kind == JSON_STRING);
-        else if (kind != JSON_NULL)
-            guess->classes |= kind == JSON_BOOL ? VALUE_BOOLEAN : VALUE_DOCUMENT;
+        if ((err = survey_link_fields(s)) != 0)
+            return err;
+        if (is_seen[field])
+            s->repeated_key = s->fields.names[field];
+        else if (s->table->inferred)
+            infer_type(s, &s->table->types[s->fields.targets[field]], value);
+        is_seen[field] = true;
     }
     return 0;
+}
+
+/* The server finds a key by the name of its column, or else needs a path for every key. */
+static int add_paths(struct survey *s)
+{
+    struct buf path = BUF_INIT;
+    bool renamed = false;
+    int err = 0;
+
+    for (uint32_t i = 0; i < s->fields.count; i++)
+        renamed |= !slice_equal_str(survey_field_name(s, i), s->fields.names[i]);
+    for (uint32_t i = 0; renamed && err == 0 && i < s->fields.count; i++) {
+        struct slice key = survey_field_name(s, i);
+
+        buf_clear(&path);
+        buf_append_str(&path, "$.\"");
+        buf_append(&path, key.data, key.len);
+        TG_CHECK_MEMORY(buf_cstr(&path) != NULL);
+        if (strcspn(buf_cstr(&path) + strlen("$.\""), "\"\\") != key.len)
+            err = tg_fail(s->msg, TG_INVALID,
+                          "some keys need other column names, which is not possible while the key "
+                          "for \"%s\" has a double quote, a backslash or NUL; rename it",
+                          s->fields.names[i]);
+        buf_append_u8(&path, '"');
+        buf_append_str(s->headers, i == 0 ? "jsonpaths: [" : "");
+        json_append_string(s->headers, buf_slice(&path));
+        buf_append_str(s->headers, i + 1 < s->fields.count ? "," : "]\r\n");
+    }
+    TG_CHECK_MEMORY(path.err == 0);
+    buf_close(&path);
+    return err;
 }
 
 /* For a file that holds a single object, which may be a row or a wrapper around the rows. */
@@ -118,5 +173,5 @@ int survey_json(struct survey *s)
             s->at += line_end != NULL ? (size_t)(line_end - text) + 1 : left;
     }
     json_pool_close(pool);
-    return err;
+    return err != 0 ? err : add_paths(s);
 }

@@ -1,128 +1,313 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Accepts far less than the load parsers do: 007 and +49301234 are identifiers, not numbers. */
+/* Each value excludes the candidate types that do not hold it, and the best remaining one is chosen.
+ * Accepts far less than the load parsers do: 007, +49301234 and 12E3 are identifiers, not numbers. */
 #include "client/import/type_guess.h"
 
 #include <ctype.h>
+#include <float.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
-#include "common/model/types.h"
+#include "common/base/checksum.h"
 
-enum { DOUBLE_DIGITS = 15, BIGINT_DIGITS = 18, DECIMAL_DIGITS = 38, MICROSECOND_DIGITS = 6 };
+enum candidate {
+    AS_BOOLEAN = 1,
+    AS_INTEGER = 2,
+    AS_DECIMAL = 4,
+    AS_DOUBLE = 8,
+    AS_DATE = 16,
+    AS_DATETIME = 32,
+    AS_JSON = 64,
+    AS_TEXT = 128,
+    AS_TYPED = AS_JSON - 1
+};
 
-static size_t count_digits(struct slice value, size_t from)
+enum {
+    BIGINT_DIGITS = 18,
+    SPARE_DIGITS = 3, /* of a DECIMAL, for the values of later files */
+    EXPONENT_DIGITS_MAX = 3,
+    DATE_BYTES = sizeof "YYYY-MM-DD" - 1,
+    TIME_BYTES_MAX = 96
+};
+
+/* The magnitude is 0.DIGITS × 10^point. */
+struct number {
+    char digits[DBL_DECIMAL_DIG]; /* the first of `count` */
+    size_t count;                 /* without leading and trailing zeros */
+    long point;
+    long scale; /* digits after the point once the exponent is applied; may be negative */
+    bool has_exponent;
+};
+
+static size_t count_digits(struct slice text, size_t from)
 {
     size_t at = from;
 
-    while (at < value.len && isdigit(value.data[at]))
+    while (at < text.len && isdigit(text.data[at]))
         at++;
     return at - from;
 }
 
-static bool parses_as(struct column_type type, struct slice value)
+static bool read_exponent(struct slice text, size_t at, long *exponent)
 {
-    const struct type_rules rules = {.strict = true, .exact = true};
-    union type_value parsed;
+    const bool negative = at < text.len && text.data[at] == '-';
 
-    return type_parse(type, (const char *)value.data, value.len, &rules, &parsed) == TYPE_PARSED;
+    at += negative || (at < text.len && text.data[at] == '+');
+    size_t digits = count_digits(text, at);
+    if (digits == 0 || digits > EXPONENT_DIGITS_MAX || at + digits != text.len)
+        return false;
+    for (; at < text.len; at++)
+        *exponent = *exponent * 10 + (negative ? '0' - text.data[at] : text.data[at] - '0');
+    return true;
 }
 
-static enum value_class add_number(struct type_guess *guess, struct slice value)
+static bool read_number(struct slice text, struct number *n)
 {
-    size_t start = value.data[0] == '-';
-    size_t digits = count_digits(value, start);
-    size_t end = start + digits;
-    size_t scale = end < value.len && value.data[end] == '.' ? count_digits(value, end + 1) : 0;
+    const size_t start = text.data[0] == '-';
+    const size_t whole = count_digits(text, start);
+    size_t end = start + whole, seen = 0;
+    const size_t fraction =
+        end < text.len && text.data[end] == '.' ? count_digits(text, end + 1) : 0;
+    long exponent = 0;
 
-    if (digits + scale == 0 || (digits > 1 && value.data[start] == '0'))
-        return VALUE_TEXT;
-    end += scale + (scale > 0);
-    guess->digits = MAX(guess->digits, digits);
-    guess->scale = MAX(guess->scale, scale);
-    if (end == value.len)
-        return VALUE_NUMBER;
-    return tolower(value.data[end]) == 'e' &&
-                   parses_as((struct column_type){.kind = TYPE_DOUBLE}, value)
-               ? VALUE_FLOAT
-               : VALUE_TEXT;
-}
-
-static enum value_class add_time(struct type_guess *guess, struct slice value)
-{
-    const uint8_t *point = memchr(value.data, '.', value.len);
-
-    if (!parses_as((struct column_type){.kind = TYPE_DATETIME, .scale = MICROSECOND_DIGITS}, value))
-        return VALUE_TEXT;
-    if (point != NULL)
-        guess->scale = MICROSECOND_DIGITS;
-    return value.len == strlen("YYYY-MM-DD") ? VALUE_DATE : VALUE_DATETIME;
-}
-
-void type_guess_add(struct type_guess *guess, struct slice value, bool is_string)
-{
-    guess->longest = MAX(guess->longest, value.len);
-    if ((guess->classes & VALUE_TEXT) || value.len == 0 || ascii_equal_nocase(value, "\\N") ||
-        ascii_equal_nocase(value, "null") || ascii_equal_nocase(value, "n/a") ||
-        ascii_equal_nocase(value, "na"))
-        return;
-    if (value.len >= strlen("YYYY-MM-DD") && count_digits(value, 0) == 4 && value.data[4] == '-' &&
-        value.data[7] == '-')
-        guess->classes |= add_time(guess, value);
-    else if (is_string)
-        guess->classes |= VALUE_TEXT;
-    else if (ascii_equal_nocase(value, "true") || ascii_equal_nocase(value, "false"))
-        guess->classes |= VALUE_BOOLEAN;
-    else if (ascii_equal_nocase(value, "nan") || ascii_equal_nocase(value, "inf") ||
-             ascii_equal_nocase(value, "-inf"))
-        guess->classes |= VALUE_FLOAT;
-    else
-        guess->classes |= add_number(guess, value);
-}
-
-static const char *type_name_of(const struct type_guess *guess)
-{
-    switch (guess->classes) {
-    case VALUE_BOOLEAN:
-        return "BOOLEAN";
-    case VALUE_NUMBER:
-        if (guess->digits + guess->scale > DECIMAL_DIGITS)
-            return NULL;
-        return guess->scale > 0                 ? "DECIMAL"
-               : guess->digits <= BIGINT_DIGITS ? "BIGINT"
-                                                : "LARGEINT";
-    case VALUE_FLOAT:
-    case VALUE_FLOAT | VALUE_NUMBER:
-        return guess->digits <= DOUBLE_DIGITS ? "DOUBLE" : NULL;
-    case VALUE_DATE:
-        return "DATE";
-    case VALUE_DATETIME:
-    case VALUE_DATETIME | VALUE_DATE:
-        return guess->scale > 0 ? "DATETIME(6)" : "DATETIME";
-    case VALUE_DOCUMENT:
-        return "JSON";
-    default:
-        return NULL;
+    end += fraction + (fraction > 0);
+    *n = (struct number){.point = (long)whole, .has_exponent = end < text.len};
+    if (whole + fraction == 0 || (whole > 1 && text.data[start] == '0'))
+        return false;
+    if (n->has_exponent &&
+        (tolower(text.data[end]) != 'e' || !read_exponent(text, end + 1, &exponent) ||
+         (fraction == 0 && isdigit(text.data[end + 1]) &&
+          (whole > 1 || (text.data[start] == '0' && exponent != 0)))))
+        return false;
+    for (size_t i = start; i < end; i++) {
+        if (text.data[i] == '.')
+            continue;
+        if (seen == 0 && text.data[i] == '0') {
+            n->point--;
+            continue;
+        }
+        if (seen < sizeof n->digits)
+            n->digits[seen] = (char)text.data[i];
+        seen++;
+        n->count = text.data[i] != '0' ? seen : n->count;
     }
+    n->point = n->count > 0 ? n->point + exponent : 0;
+    n->scale = (long)fraction - exponent;
+    return true;
 }
 
-bool type_guess_is_text(const struct type_guess *guess)
+static bool parses_as(struct column_type type, struct slice text, const struct time_zone *zone,
+                      union type_value *value)
 {
-    return type_name_of(guess) == NULL;
+    const struct type_rules rules = {.zone = zone, .strict = true, .exact = true};
+
+    return type_parse(type, (const char *)text.data, text.len, &rules, value) == TYPE_PARSED;
 }
 
-void type_guess_print(const struct type_guess *guess, bool is_key, struct buf *out)
+/* Whether a DOUBLE column returns the same digits. */
+static bool double_holds(struct slice text, const struct number *n)
 {
-    const char *name = type_name_of(guess);
-    const size_t spare_digits = 3; /* for the values of later files */
+    const struct column_type type = {.kind = TYPE_DOUBLE};
+    char printed[TYPE_TEXT_MAX];
+    union type_value value;
+    struct number back;
 
-    if (is_key && (name == NULL || (guess->classes & (VALUE_FLOAT | VALUE_DOCUMENT))))
-        buf_printf(out, "VARCHAR(%d)", VARCHAR_LENGTH_MAX);
-    else if (name != NULL && strcmp(name, "DECIMAL") == 0)
-        buf_printf(out, "DECIMAL(%d,%zu)",
-                   guess->digits + guess->scale + spare_digits <= BIGINT_DIGITS ? BIGINT_DIGITS
-                                                                                : DECIMAL_DIGITS,
-                   guess->scale);
+    if (n->count <= DBL_DIG && n->point > DBL_MIN_10_EXP && n->point < DBL_MAX_10_EXP)
+        return true;
+    return n->count <= sizeof n->digits && parses_as(type, text, NULL, &value) &&
+           read_number(slice_of(printed, type_print(type, &value, printed)), &back) &&
+           back.point == n->point && back.count == n->count &&
+           memcmp(back.digits, n->digits, n->count) == 0;
+}
+
+/* These functions return the candidates that hold the value. */
+static unsigned add_number(struct type_guess *guess, struct slice text)
+{
+    struct number n;
+
+    if (!read_number(text, &n)) {
+        bool is_special = ascii_equal_nocase(text, "nan") || ascii_equal_nocase(text, "inf") ||
+                          ascii_equal_nocase(text, "-inf") || slice_equal_str(text, "Infinity") ||
+                          slice_equal_str(text, "-Infinity");
+
+        guess->has_float |= is_special;
+        return is_special ? AS_DOUBLE : 0;
+    }
+    guess->digits = MAX(guess->digits, (size_t)MAX(n.point, 0));
+    guess->scale = MAX(guess->scale, (size_t)MAX(n.scale, 0));
+    guess->has_float |= n.has_exponent;
+    guess->may_merge |= n.count == 0 && text.data[0] == '-';
+    return AS_DECIMAL | (n.scale == 0 && !n.has_exponent ? AS_INTEGER : 0) |
+           (!(guess->excluded & AS_DOUBLE) && double_holds(text, &n) ? AS_DOUBLE : 0);
+}
+
+/* The spelling of a time is its text without the digits before the offset. Equally spelled times
+ * differ in one of those digits, and so are different instants. */
+static unsigned add_time(struct type_guess *guess, struct slice text, const struct time_zone *zone,
+                         uint64_t *spelling)
+{
+    const struct column_type datetime = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    uint8_t masked[TIME_BYTES_MAX];
+    union type_value value;
+    size_t colons = 0, at = 0;
+
+    if (text.len > sizeof masked || !parses_as(datetime, text, zone, &value))
+        return 0;
+    if (text.len == DATE_BYTES)
+        return AS_DATE | AS_DATETIME;
+    memcpy(masked, text.data, text.len);
+    for (; at < text.len && (at < DATE_BYTES || (masked[at] != '+' && masked[at] != '-')); at++) {
+        colons += masked[at] == ':';
+        if (masked[at] == '.' || masked[at] == ',')
+            guess->scale = DATETIME_SCALE_MAX;
+        if (isdigit(masked[at]))
+            masked[at] = '0';
+    }
+    *spelling += checksum64(masked, text.len);
+    /* The server would also read a time in "2024-01-31 123456", and an offset in "2024-01-31 10:00-11:00". */
+    bool may_be_range = colons == 1 && at < text.len && masked[at] == '-';
+    return masked[DATE_BYTES] == 'T' || (colons > 0 && !may_be_range) ? AS_DATETIME : 0;
+}
+
+static unsigned add_typed(struct type_guess *guess, enum value_kind kind, struct slice text,
+                          const struct time_zone *zone, uint64_t *spelling)
+{
+    if (text.len >= DATE_BYTES && text.data[4] == '-' && text.data[7] == '-' &&
+        count_digits(text, 0) == 4)
+        return add_time(guess, text, zone, spelling);
+    if (kind == VALUE_STRING || kind == VALUE_DOCUMENT)
+        return 0;
+    if (!ascii_equal_nocase(text, "true") && !ascii_equal_nocase(text, "false"))
+        return add_number(guess, text);
+    guess->may_merge |= !slice_equal_str(text, "true") && !slice_equal_str(text, "false");
+    return AS_BOOLEAN;
+}
+
+/* A JSON column takes a string that holds JSON text for that text, so "1" would become 1. A text
+ * column stores a JSON boolean as 1 or 0. */
+static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, struct slice text)
+{
+    if (kind == VALUE_STRING && !guess->has_number_string && text.len > 0 &&
+        (isdigit(text.data[0]) || text.data[0] == '-')) {
+        struct number n;
+
+        guess->has_number_string = read_number(text, &n);
+    }
+    if (kind != VALUE_STRING)
+        return kind == VALUE_FIELD ? AS_TEXT : kind == VALUE_BOOLEAN ? AS_JSON : AS_TEXT | AS_JSON;
+    if (guess->excluded & AS_JSON)
+        return AS_TEXT;
+    bool is_json = text.len > 0 && strchr(" \t\r\n\"[{-0123456789tfn", text.data[0]) != NULL &&
+                   type_check_bytes((struct column_type){.kind = TYPE_JSON},
+                                    (const char *)text.data, text.len) == TYPE_PARSED;
+    return is_json ? AS_TEXT : AS_TEXT | AS_JSON;
+}
+
+static bool is_marker(struct slice text)
+{
+    return text.len == 0 || ascii_equal_nocase(text, "null") || ascii_equal_nocase(text, "n/a") ||
+           ascii_equal_nocase(text, "na");
+}
+
+void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
+                    const struct time_zone *zone)
+{
+    if (kind == VALUE_FIELD && text.len == 0) { /* NULL in any but a text column */
+        guess->may_merge = true;
+        return;
+    }
+    unsigned holders = add_untyped(guess, kind, text);
+    struct slice core = text;
+    uint64_t spelling = 0;
+
+    guess->longest = MAX(guess->longest, text.len);
+    guess->kinds |= 1u << kind;
+    for (; core.len > 0 && core.data[0] == ' '; core.len--, core.data++)
+        spelling += UINT64_C(1) << 32;
+    for (; core.len > 0 && core.data[core.len - 1] == ' '; core.len--)
+        spelling++;
+    if (text.len > 0 && is_marker(core)) {
+        guess->has_marker = true;
+        holders |= AS_TYPED;
+    } else {
+        if (core.len > 0 && (~guess->excluded & AS_TYPED))
+            holders |= add_typed(guess, kind, core, zone, &spelling);
+        guess->may_merge |= guess->has_value && spelling != guess->spelling;
+        guess->spelling = spelling;
+        guess->has_value = true;
+    }
+    guess->excluded |= ~holders;
+}
+
+bool type_guess_is_typed(const struct type_guess *guess)
+{
+    return guess->has_value && (~guess->excluded & AS_TYPED);
+}
+
+static unsigned candidates(const struct type_guess *guess, enum column_role role, bool keep_markers)
+{
+    unsigned left = ~guess->excluded;
+
+    if (!guess->has_value || (guess->has_marker && (keep_markers || role == ROLE_UNIQUE_KEY)))
+        left &= ~(unsigned)AS_TYPED;
+    if (guess->digits + guess->scale > DECIMAL_PRECISION_MAX)
+        left &= ~(unsigned)(AS_INTEGER | AS_DECIMAL);
+    if (!guess->has_float)
+        left &= ~(unsigned)AS_DOUBLE;
+    if (role != ROLE_VALUE)
+        left &= ~(unsigned)(AS_DOUBLE | AS_JSON);
+    /* Keys with a point, such as the versions 1.1 and 1.10, may be written alike only so far. */
+    if (role == ROLE_UNIQUE_KEY)
+        left &= ~(unsigned)(guess->may_merge ? AS_TYPED : AS_DECIMAL);
+    return left;
+}
+
+/* Whether a text column would store the same for a JSON string and for a value of another kind. */
+static bool kinds_merge(const struct type_guess *guess)
+{
+    return (guess->kinds & 1u << VALUE_STRING) &&
+           ((guess->kinds & 1u << VALUE_DOCUMENT) ||
+            ((guess->kinds & 1u << VALUE_NUMBER) && guess->has_number_string));
+}
+
+int type_guess_choose(const struct type_guess *guess, enum column_role role, bool keep_markers,
+                      struct column_type *type, struct tg_errmsg *msg)
+{
+    const unsigned left = candidates(guess, role, keep_markers);
+    const size_t limit = role == ROLE_VALUE ? STRING_BYTES_MAX : VARCHAR_LENGTH_MAX;
+    const uint8_t scale = (uint8_t)guess->scale;
+    const bool is_short = guess->digits + guess->scale + SPARE_DIGITS <= DECIMAL_PRECISION_64_MAX;
+
+    if (guess->longest > limit)
+        return tg_fail(msg, TG_INVALID, "a value has %zu bytes, and a %scolumn holds at most %zu",
+                       guess->longest, role == ROLE_VALUE ? "" : "key ", limit);
+    if (left & AS_BOOLEAN)
+        *type = (struct column_type){.kind = TYPE_BOOLEAN};
+    else if (left & AS_INTEGER)
+        *type = (struct column_type){.kind = guess->digits <= BIGINT_DIGITS ? TYPE_BIGINT
+                                                                            : TYPE_LARGEINT};
+    else if (left & AS_DOUBLE)
+        *type = (struct column_type){.kind = TYPE_DOUBLE};
+    else if (left & AS_DECIMAL)
+        *type = (struct column_type){.kind = TYPE_DECIMAL,
+                                     .precision = is_short ? DECIMAL_PRECISION_64_MAX
+                                                           : DECIMAL_PRECISION_MAX,
+                                     .scale = scale};
+    else if (left & AS_DATE)
+        *type = (struct column_type){.kind = TYPE_DATE};
+    else if (left & AS_DATETIME)
+        *type = (struct column_type){.kind = TYPE_DATETIME, .scale = scale};
+    else if ((left & AS_JSON) && (guess->kinds & (1u << VALUE_DOCUMENT | 1u << VALUE_BOOLEAN)))
+        *type = (struct column_type){.kind = TYPE_JSON};
+    else if ((left & AS_TEXT) && role == ROLE_VALUE)
+        *type = (struct column_type){.kind = TYPE_STRING};
+    else if ((left & AS_TEXT) && !(role == ROLE_UNIQUE_KEY && kinds_merge(guess)))
+        *type = (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
     else
-        buf_append_str(out, name != NULL ? name : "STRING");
+        return tg_fail(msg, TG_INVALID,
+                       "it mixes kinds of JSON values that no %stype keeps apart, such as true and "
+                       "\"true\", or 1 and \"1\"",
+                       role == ROLE_VALUE ? "" : "key ");
+    return 0;
 }

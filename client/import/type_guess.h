@@ -1,34 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Infers a column type that holds every value seen without loss. No I/O. */
+/* Infers a column type that holds every value seen. No I/O.
+ *
+ * A type holds a value if the server's conversion stores the same number, instant or text. The type
+ * of a UNIQUE key must also store different texts as different values. */
 #ifndef TG_CLIENT_IMPORT_TYPE_GUESS_H
 #define TG_CLIENT_IMPORT_TYPE_GUESS_H
 
-#include "common/base/buf.h"
+#include "common/model/types.h"
 
-enum value_class {
-    VALUE_MISSING = 0, /* empty, or a marker such as NULL or n/a */
-    VALUE_BOOLEAN = 1,
-    VALUE_NUMBER = 2,
-    VALUE_FLOAT = 4, /* written with an exponent */
-    VALUE_DATE = 8,
-    VALUE_DATETIME = 16,
-    VALUE_DOCUMENT = 32,
-    VALUE_TEXT = 64
+enum value_kind {
+    VALUE_FIELD,   /* a CSV field, which may be of any type */
+    VALUE_STRING,  /* marked as a string, so it can be a date but not a number */
+    VALUE_NUMBER,  /* a JSON number */
+    VALUE_BOOLEAN, /* JSON true or false */
+    VALUE_DOCUMENT /* a JSON array or object */
 };
+
+enum column_role { ROLE_VALUE, ROLE_SORT_KEY, ROLE_UNIQUE_KEY };
 
 /* Starts zeroed. */
 struct type_guess {
-    size_t longest;   /* in bytes */
-    unsigned classes; /* enum value_class bits */
-    size_t digits;    /* most digits before the point */
-    size_t scale;     /* most digits after it, in a number or in the seconds of a time */
+    unsigned excluded; /* candidate types that do not hold some value */
+    unsigned kinds;    /* a bit for each enum value_kind seen */
+    size_t longest;    /* in bytes */
+    size_t digits;     /* most digits before the point */
+    size_t scale;      /* most digits after it, in a number or in the seconds of a time */
+    uint64_t spelling; /* a hash of what a conversion drops from the latest value */
+    bool has_value;    /* other than an empty field or a marker */
+    bool has_marker;   /* such as NULL or n/a, which only a text type keeps */
+    bool has_float;    /* a number with an exponent, an infinity or NaN */
+    bool may_merge;    /* different texts may be the same number or time */
+    bool has_number_string;
 };
 
-/* is_string: the format marks the value as a string, so it can be a date but not a number. */
-void type_guess_add(struct type_guess *guess, struct slice value, bool is_string);
-/* Whether only a string type fits. */
-bool type_guess_is_text(const struct type_guess *guess);
-/* Appends the SQL type. A key column gets VARCHAR instead of a type that cannot be a key. */
-void type_guess_print(const struct type_guess *guess, bool is_key, struct buf *out);
+/* `text` is unquoted but not trimmed. NULL values are not added. `zone` is that of the load. */
+void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice text,
+                    const struct time_zone *zone);
+/* Whether all values are numbers, times or booleans, and there is one. */
+bool type_guess_is_typed(const struct type_guess *guess);
+/* Unless `keep_markers` is set, markers among typed values become NULL; a key always keeps them.
+ * Errors: TG_INVALID if no type will do. */
+int type_guess_choose(const struct type_guess *guess, enum column_role role, bool keep_markers,
+                      struct column_type *type, struct tg_errmsg *msg);
 
 #endif

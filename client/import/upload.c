@@ -23,6 +23,7 @@ struct transfer {
     struct batch *batch;
     struct upload *upload;
     struct input_pass pass;
+    struct input_text *text;
     bool begun;
 };
 
@@ -38,13 +39,14 @@ static long produce(void *data, void *bytes, size_t cap)
     struct transfer *transfer = data;
     struct batch *batch = transfer->batch;
     struct upload *upload = transfer->upload;
-    struct load_source *source = &transfer->pass.source;
+    struct load_source *source = input_text_source(transfer->text);
+    const uint64_t before = transfer->pass.source.received;
     size_t n = 0;
 
     mark_begun(transfer);
     upload->err = source->read(source, bytes, cap, UINT64_MAX, &n, &upload->msg);
     pthread_mutex_lock(&batch->reporting);
-    batch->sent += n;
+    batch->sent += transfer->pass.source.received - before;
     bool wanted = batch->options->progress(batch->options->data, batch->sent);
     pthread_mutex_unlock(&batch->reporting);
     return upload->err == 0 && wanted && !batch->failed ? (long)n : -1;
@@ -72,6 +74,7 @@ static void send_file(struct batch *batch, struct upload *upload)
 
     TG_CHECK_MEMORY(headers != NULL);
     input_pass_open(&transfer.pass, &upload->file);
+    transfer.text = input_text_open(&upload->form, &transfer.pass.source);
     if (err == 0)
         err = client_upload(client, batch->options->target, headers, produce, &transfer, &reply,
                             &msg);
@@ -84,6 +87,7 @@ static void send_file(struct batch *batch, struct upload *upload)
     if (err != 0)
         batch->failed = true;
     mark_begun(&transfer);
+    input_text_close(transfer.text);
     input_pass_close(&transfer.pass);
     http_reply_close(&reply);
     client_close(client);

@@ -5,11 +5,13 @@
 
 #include "client/client.h"
 #include "client/import/input_file.h"
+#include "client/import/input_text.h"
 
 enum { UPLOAD_THREADS_MAX = 32 };
 
 struct upload {
     struct input_file file;
+    struct input_form form;
     struct buf headers;
     struct json_doc *response; /* owned by the caller; NULL without one */
     int err;                   /* of this file itself; 0 if another's failure stopped it */
@@ -20,7 +22,7 @@ struct upload_options {
     const struct client_options *client;
     const char *target;
     unsigned threads; /* 1 to UPLOAD_THREADS_MAX */
-    /* Called with the bytes sent so far, by one thread at a time. Returns false to cancel. */
+    /* Called with the bytes of the files sent so far, by one thread at a time. Returns false to cancel. */
     bool (*progress)(void *data, uint64_t sent);
     void *data;
 };

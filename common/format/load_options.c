@@ -327,6 +327,7 @@ static int read_csv(const struct reader *r)
                        INVALID "enclose must not be part of column_separator or line_delimiter");
     o->trim_double_quotes = header_bool(r, "trim_double_quotes");
     o->empty_field_as_null = header_bool(r, "empty_field_as_null");
+    o->strict_allows_empty = header_bool(r, "strict_allows_empty") && o->format == LOAD_CSV;
     if (skip == NULL)
         return 0;
     if ((err = parse_int(r, "skip_lines", skip, &lines)) != 0)

@@ -73,6 +73,7 @@ struct load_options {
     enum csv_dialect dialect;
     bool trim_double_quotes;
     bool empty_field_as_null;
+    bool strict_allows_empty; /* strict_mode treats an empty CSV field as a lenient load does */
     uint32_t skip_lines;
     bool named_header; /* csv_with_names or csv_with_names_and_types */
 

@@ -257,6 +257,14 @@ static int null_empty(struct row_converter *c, const struct field_rows *rows, ui
     return 0;
 }
 
+/* Applies strict_allows_empty. The conversion has already stored NULL. */
+static void allow_empty(struct row_converter *c, const struct field_rows *rows, int field)
+{
+    for (uint32_t r = 0; r < rows->rows; r++)
+        if (c->bad[r] == CONVERT_BAD_VALUE && field_text(c, rows, r, field).len == 0)
+            c->bad[r] = 0;
+}
+
 /* Columns that decide which row is replaced or deleted tolerate no lossy conversion. */
 static bool is_exact(const struct row_target *target)
 {
@@ -462,6 +470,9 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
         null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
         return TG_NOMEM;
+    if (c->options->strict_allows_empty && (flags & CONVERT_BAD) && !is_exact(target) &&
+        target->rule != RULE_SEQUENCE)
+        allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);
 }
 

@@ -26,16 +26,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int pass = 0; pass < 2; pass++, table.inferred = false) {
         struct cursor input = {.data = data, .len = size};
         struct load_source source = {.read = read_input, .ctx = &input};
-        struct buf text = BUF_INIT;
+        struct detection result = {0};
         struct tg_errmsg msg = {""};
         /* Decompression has its own target. */
         int err = detect_input(&(struct survey_options){0}, slice_of(data, 0), &source, &table,
-                               &text, &text, &msg);
+                               &result, &msg);
 
         if (err == 0)
-            err = column_list_print_definition(&table, NULL, &text, &msg);
+            err = column_list_print_definition(&table, NULL, false, &result.headers, &msg);
         TG_CHECK(err == 0 || msg.text[0] != '\0');
-        buf_close(&text);
+        buf_close(&result.headers);
+        buf_close(&result.description);
     }
+    column_list_close(&table);
     return 0;
 }

@@ -133,6 +133,193 @@ def test_types_fit_every_row(tool):
     assert tool.rows("t")[0][10] == "2024-03-01 01:02:03.400000"
 
 
+def test_keys_stay_different(tool):
+    for i, keys in enumerate(
+        [
+            ["1.1", "1.10"],
+            ["0", "-0"],
+            ["1", " 1"],
+            ["true", "TRUE"],
+            ["2024-01-01", "2024-01-01 00:00:00"],
+            ["2024-01-01T01:00:00+01:00", "2024-01-01T00:00:00Z"],
+            ["2024-10-27T00:30:00Z", "2024-10-27T01:30:00Z"],  # both are 02:30 in Berlin
+            ["1", "NA"],
+        ]
+    ):
+        text = "release,name\n" + "".join(f"{key},x\n" for key in keys)
+        flags = "--create", "--key=release", "--strict", "--timezone=Europe/Berlin"
+        tool.load(f"t{i}", text, *flags)
+        assert sorted(row[0] for row in tool.rows(f"t{i}")) == sorted(keys)
+    assert "keeps apart" in tool.load("u", '{"k":1}{"k":"1"}', "--create", "--key=k", status=1)
+
+
+def test_inferred_types_hold_their_values(tool):
+    columns = [
+        ["123456789012.123456", "NaN"],
+        ["1e-400", "1"],
+        ["12E3", "45E1"],
+        ["1", "n/a"],
+        ["2024-01-01 10:00-11:00", "2024-01-02 10:00-11:00"],
+    ]
+    rows = [[k, *values] for k, values in enumerate(zip(*columns, strict=True))]
+    text = "k,a,b,c,d,e\n" + "".join(",".join(map(str, row)) + "\n" for row in rows)
+    tool.load("t", text, "--create", "--strict")
+    assert tool.rows("t") == rows
+
+    values = [True, 1, "maybe", {"a": [None]}, ""]
+    text = "\n".join(json.dumps({"k": k, "v": v}) for k, v in enumerate(values))
+    assert "`v` JSON" in tool.load("j", text, "--create", "--strict")
+    assert [repr(v) for _, v in tool.rows("j")] == list(map(repr, values))
+    assert "keeps apart" in tool.load("u", '{"k":1,"v":true}{"k":2,"v":"1"}', "--create", status=1)
+    assert "v twice" in tool.load("u", '{"v":1,"v":2}', "--create", "--strict", status=1)
+    assert "v twice" in tool.load("j", '{"v":1,"v":2}')
+    assert "holds at most" in tool.load("u", f"k,v\n1,{'x' * 1100000}\n", "--create", status=1)
+
+
+def test_header_is_no_row_and_no_row_a_header(tool):
+    countries = "Country,ID\nAngola,AO\nIndonesia,ID\nNorway,NO\n"
+    titled = 'Sales, "draft\n\nday,n\n2024-01-01,1\n2024-01-02,2\n'
+    units = "day,n\nUTC,pieces\n2024-01-01,1\n2024-01-02,2\n"
+    sales = [["2024-01-01", 1], ["2024-01-02", 2]]
+    for i, (content, flags, rows) in enumerate(
+        [
+            (countries, [], [["Angola", "AO"], ["Indonesia", "ID"], ["Norway", "NO"]]),
+            ("1,5;2,5\n3,5;4,5\n5,5;6,5\n", [], [["1,5", "2,5"], ["3,5", "4,5"], ["5,5", "6,5"]]),
+            ("district,2020\na,17\nb,4\n", [], [["a", 17], ["b", 4]]),
+            ("Ann,Oslo\nBob,Rome\n", ["--first-line", "data"], [["Ann", "Oslo"], ["Bob", "Rome"]]),
+            ("1,a;b\n2,c;d\n", ["--separator", ","], [[1, "a;b"], [2, "c;d"]]),
+            (titled, ["--skip-lines", "2"], sales),
+            (
+                gzip.compress(b"Sales,\nday,n\n2024-01-01,1\n2024-01-02,2"),
+                ["--skip-lines", "1"],
+                sales,
+            ),
+            (units, ["--header-lines", "2"], sales),
+        ]
+    ):
+        if flags:
+            assert flags[0] in tool.load(f"t{i}", content, "--create", status=1), content
+        tool.load(f"t{i}", content, "--create", "--strict", *flags)
+        assert tool.rows(f"t{i}") == rows
+    assert "--header-lines" in tool.load(f"t{i}", units + "2024-01-03,3\n", status=1)
+    assert "--first-line" in tool.load("t2", "Bezirk,2021\na,18\nb,5\n", status=1)
+
+
+def test_no_load_by_position_into_reordered_columns(tool):
+    tool.load("t", "qty,id\n10,1\n", "--create", "--key", "id")
+    assert "--columns" in tool.load("t", "30,3\n", status=1)
+    assert "--columns" in tool.load("t", "a,b\n30,3\n", "--first-line=skip", status=1)
+    tool.load("t", "30,3\n", "--columns", "qty,id")
+    assert tool.rows("t") == [[1, 10], [3, 30]]
+    tool.load("sorted", "x,n\n1e-9,1\n", "--create")
+    assert "--columns" in tool.load("sorted", "2,3\n", status=1)
+    tool.load("unnamed", "10,1\n", "--create", "--key", "c2")
+    tool.load("unnamed", "30,3\n")
+    assert tool.rows("unnamed") == [[1, 10], [3, 30]]
+
+
+def test_strict_includes_strict_mode(tool):
+    tool.c.sql("CREATE DATABASE d")
+    tool.c.create_table("t", "k INT, d DATE, s STRING")
+    assert "nothing was loaded" in tool.load("t", "1,25/12/24,a\n", "--strict", status=1)
+    tool.load("t", "1,,\n", "--strict", "-Hstrict_mode:true", status=1)
+    tool.load("t", '1,,\n2,"",""\n', "--strict")
+    assert tool.rows("t") == [[1, None, ""], [2, None, ""]]
+
+
+def test_no_flag_is_ignored_silently(tool):
+    tool.load("t", "id,v\n1,a\n", "--create")
+    tool.load("u", "v,id,n\na,1,1\n", "--create", "--key=id,n")
+    for table, key in ("t", "id"), ("u", "id"), ("u", "id,v"), ("u", "id,n,v"):
+        assert "UNIQUE key" in tool.load(table, "id\n1\n", "--create", "--key", key, status=1)
+    assert "exists" in tool.load("u", "id,n\n1,2\n", "--create", "--key=N,id")
+    for flag, *others in [
+        ["--quote='"],
+        ["--first-line=skip"],
+        ["--skip-lines=1"],
+        ["--header-lines=2"],
+        ["--encoding=latin1"],
+        ["--ignore-unknown", "--columns=id"],
+    ]:
+        output = tool.load("t", '\ufeff{"id":2}', "--dry-run", flag, *others)
+        assert f"warning: {flag.split('=')[0]} has no effect" in output
+    output = tool.load("t", "id\n2\n", "-n", "-Hstrictmode:true", "-HStrict_Mode:true")
+    assert re.findall("-H (.*) is no header", output) == ["strictmode"]
+    for flags in ["-fjson", "-s,"], ["-Dother"], ["-j0"], ["--header-lines=2", "--first-line=data"]:
+        tool.load("t", "id\n2\n", *flags, status=2)
+    for flag in "--ignore-unknown", "--parallel=2", "--encoding=latin1", "--skip-lines=1":
+        output = tide.run("tidegate", "load", "-Dd", "-tt", os.devnull, flag, status=2)
+        assert f"{flag.split('=')[0]} needs the table as DB.TABLE" in output
+    assert tool.rows("t") == [[1, "a"]]
+
+
+def test_names_that_columns_cannot_have(tool):
+    question = "Wie zufrieden sind Sie, alles in allem, mit der Qualität Ihrer Ärzte"
+    names = [question + " (2023)?", question + "'s \\ (2024)?", "two\nlines", "a", "A", "a_5", "id"]
+
+    def as_csv(names, values):
+        return ",".join(f'"{name}"' for name in names) + "\n" + ",".join(map(str, values))
+
+    output = tool.load("t", as_csv(names, range(7)), "--create", "--key", "id")
+    assert 'field 3, "two\\nlines", is column `two lines`' in output
+    schema = tool.c.coordinators[0].get("/api/d/t/_schema").json()["data"]["properties"]
+    assert [column["comment"] or column["name"] for column in schema] == ["id", *names[:-1]]
+    tool.load("t", as_csv(names[::-1], range(16, 9, -1)))
+    tool.load("t", json.dumps({"id": 26, names[0]: 20, names[2]: 22, "A": 24}))
+    assert tool.rows("t") == [
+        [6, *range(6)],
+        [16, *range(10, 16)],
+        [26, 20, None, 22, None, 24, None],
+    ]
+    assert "no column" in tool.load("t", as_csv(["id", question + "!"], [1, 2]), status=1)
+
+    tool.load("same", "x,x,x\n1,2,3\n", "--create", "--key", "x_3")
+    tool.load("same", "x,x,x\n4,5,6\n")
+    assert tool.rows("same") == [[3, 1, 2], [6, 4, 5]]
+    survey = [f"{question} {i}" for i in range(600)]
+    tool.load("wide", as_csv(survey, range(600)), "--create")
+    tool.load("wide", as_csv(survey[::-1], range(599, -1, -1)))
+    assert tool.rows("wide") == [list(range(600))] * 2
+    tool.load("keys", json.dumps({"k": 1, question: 2, "": 3}), "--create", "--strict")
+    assert tool.rows("keys") == [[1, 2, 3]]
+
+
+def test_encodings(tool):
+    def text(word):  # characters cross the boundaries of chunks
+        return "k,größe\r\n" + f"1,{word * 30001}\r\n2,é\r\n"
+
+    for i, (word, codec, flags, pack) in enumerate(
+        [
+            ("a😀", "utf-16", [], bytes),
+            ("a😀", "utf-32", [], gzip.compress),
+            ("a😀", "utf-16-be", ["--encoding=utf-16"], bytes),
+            ("€ü", "cp1252", ["--encoding=windows-1252"], bz2.compress),
+            ("ÿü", "latin-1", ["--encoding=latin-1"], bytes),
+        ]
+    ):
+        content = pack(text(word).encode(codec))
+        if flags:
+            assert "--encoding" in tool.load(f"t{i}", content, "--create", status=1)
+        assert "`größe` STRING" in tool.load(f"t{i}", content, "--create", "--strict", *flags)
+        assert tool.rows(f"t{i}") == [[1, word * 30001], [2, "é"]]
+    command = [f"{tide.BIN}/tidegate", "load", "d.t0", "-"]
+    piped = '\ufeff[{"k":3,"größe":"ß"}]'.encode("utf-16-be")
+    assert b"UTF-16BE, JSON" in subprocess.check_output(command, input=piped)
+    assert tool.rows("t0")[-1] == [3, "ß"]
+
+    late = ("k\tgröße\n" + f"4\t{'€' * 1000}\n" * 400).encode() + b"5\t\xfc\n"
+    for content, flags, message in [
+        (late, [], "line 402 is not UTF-8"),
+        (late, ["--max-filter-ratio=1"], "--encoding"),
+        (text("ü"), ["--encoding=latin1"], "looks like UTF-8"),
+        (text("ü").encode("utf-16")[:-1], [], "not valid UTF-16LE"),
+        (b"4,\x81\n", ["--encoding=cp1252"], "not valid cp1252 at byte 3"),
+    ]:
+        assert message in tool.load("t0", content, *flags, status=1)
+    tool.load("t0", "4,a\n", "--encoding=utf-8//IGNORE", status=2)
+    assert "skipped 1" in tool.load("t0", late, "--encoding=utf-8", "--max-filter-ratio=0.1")
+
+
 def test_nothing_is_lost_silently(tool):
     tool.c.sql("CREATE DATABASE d")
     tool.c.create_table("t", "k INT, s VARCHAR(2), p DECIMAL(5,1)")
@@ -145,7 +332,7 @@ def test_nothing_is_lost_silently(tool):
         ('{"k":1}\n{"K":2}', [], "name the same column"),
         (["1,a,1\n", "2,a,1\n3,a\n", "4,a,1\n"], [], "Column count mismatch"),
         (gzip.compress(b"1,a,1\n")[:-4], [], "f0"),
-        ("1,a,1\n".encode("utf-16"), [], "UTF-16"),
+        ("1,a,1\n".encode("utf-16-le"), [], "--encoding utf-16"),
     ]:
         assert message in tool.load("t", content, *flags, status=1)
     tool.load("t", lossy, "--dry-run")
@@ -238,7 +425,7 @@ def test_bad_rows_in_a_new_table(tool):
     assert "`k` DECIMAL" in tool.load("t", "k,v\n1,a\n1.5,b\n", "--create")
     assert "skipped 1" in tool.load("u", "k,v\n1,a\n2\n", "--create", "--max-filter-ratio=0.5")
     assert "--max-filter-ratio; the new table remains" in tool.load(
-        "v", b"k,v\n1,\xfc\n", "--create", status=1
+        "v", '{"k":1}\n{"k":\n', "--create", status=1
     )
 
 

@@ -1,0 +1,192 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An inferred type holds its values, and that of a key keeps them different. */
+#include "client/import/type_guess.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/random.h"
+#include "common/model/time_zone.h"
+
+enum { VALUES = 3, TEXT_BYTES = 160, ROUNDS = 30000 };
+
+/* A value is one choice from each part. A column's values differ in few parts, so they often collide. */
+static const char *const NUMBERS[] = {
+    "|||| ",
+    "||-|+",
+    "0|1|10|12||007|123456789012|9007199254740993|999999999999999999|9223372036854775808|"
+    "170141183460469231731687303715884105728|99999999999999999999999999999999999999",
+    "||||.0|.1|.10|.123456|.30000000000000004|.10000000000000001|.000000000000000000001",
+    "||||||e0|e1|E+2|e-7|e+22|e-320|e-400|e+308",
+    "||||| ",
+    NULL};
+static const char *const TIMES[] = {"2024-10-27|2024-10-27|2024-10-26|9999-12-31|0000-01-01",
+                                    "T|T| ",
+                                    "00:30:00|01:30:00|02:30:00|23:59:59|0:30:00|01:30",
+                                    "|||.0|.5|.500|,5|.1234567|.9999999",
+                                    "||Z|Z|+00:00|+01:00|+0200|-05:00| UTC| AM",
+                                    NULL};
+static const char *const WORDS[] = {
+    "true|false|TRUE|NaN|nan|inf|-inf|NA|null|||2024-10-27|2024-10-27 00:00:00|1|0", NULL};
+
+static void make_value(const char *const *parts, const uint64_t *choices, char *out)
+{
+    for (*out = '\0'; *parts != NULL; parts++, choices++) {
+        const char *at = *parts;
+        uint64_t count = 1;
+
+        for (const char *c = at; *c != '\0'; c++)
+            count += *c == '|';
+        for (uint64_t skip = *choices % count; skip > 0; skip--)
+            at += strcspn(at, "|") + 1;
+        strncat(out, at, strcspn(at, "|"));
+    }
+}
+
+/* Rewrites a number as its sign, its significant digits and their exponent. */
+static void normalize(const char *text, char out[TEXT_BYTES])
+{
+    char digits[TEXT_BYTES / 2] = "";
+    size_t count = 0;
+    long exponent = 0;
+    bool after_point = false;
+
+    text += strspn(text, " ");
+    const char *sign = *text == '-' ? "-" : "";
+    for (text += strspn(text, "+-"); isdigit((uint8_t)*text) || *text == '.'; text++) {
+        exponent -= after_point;
+        after_point |= *text == '.';
+        if (*text != '.' && (count > 0 || *text != '0'))
+            digits[count++] = *text;
+    }
+    exponent += *text == 'e' || *text == 'E' ? strtol(text + 1, NULL, 10) : 0;
+    for (; count > 0 && digits[count - 1] == '0'; exponent++)
+        digits[--count] = '\0';
+    if (count > 0)
+        snprintf(out, TEXT_BYTES, "%s%se%ld", sign, digits, exponent);
+    else /* zero, inf or nan */
+        snprintf(out, TEXT_BYTES, "%c",
+                 *text == 'i' || tolower(*text) == 'n' ? tolower(*text) : '0');
+}
+
+/* Converts as a strict load does, and fails if that loses anything. */
+static void store(struct column_type type, const char *text, const struct time_zone *zone,
+                  char stored[TEXT_BYTES])
+{
+    const struct type_rules rules = {.zone = zone, .strict = true, .exact = true};
+    char before[TEXT_BYTES], after[TEXT_BYTES];
+    union type_value value;
+
+    if (type_is_bytes(type) || text[0] == '\0') {
+        strcpy(stored, text);
+        return;
+    }
+    if (type_parse(type, text, strlen(text), &rules, &value) != TYPE_PARSED)
+        fail_msg("type %d does not hold \"%s\"", type.kind, text);
+    stored[type_print(type, &value, stored)] = '\0';
+    if (type.kind == TYPE_BOOLEAN || type.kind == TYPE_DATE || type.kind == TYPE_DATETIME)
+        return;
+    normalize(text, before);
+    normalize(stored, after);
+    if (strcmp(before, after) != 0)
+        fail_msg("\"%s\" is stored as %s", text, stored);
+}
+
+static void test_types_hold_their_values(void **state)
+{
+    const char *const *const families[] = {NUMBERS, NUMBERS, TIMES, TIMES, WORDS};
+    unsigned chosen[ROLE_UNIQUE_KEY + 1] = {0};
+    struct random_seeded seeded;
+    struct time_zone zone;
+
+    (void)state;
+    random_seeded_init(&seeded, 1);
+    assert_int_equal(time_zone_open("Europe/Berlin", &zone), 0);
+    for (int round = 0; round < ROUNDS; round++) {
+        char texts[VALUES][TEXT_BYTES], stored[VALUES][TEXT_BYTES];
+        struct type_guess guess = {0};
+        uint64_t choices[6];
+
+        random_fill(&seeded.source, choices, sizeof choices);
+        for (int i = 0; i < VALUES; i++) {
+            bool is_stray = random_below(&seeded.source, 10) == 0;
+
+            choices[random_below(&seeded.source, 6)] = random_u64(&seeded.source);
+            make_value(is_stray ? WORDS : families[round % 5], choices, texts[i]);
+            type_guess_add(&guess, VALUE_FIELD, slice_str(texts[i]), &zone);
+        }
+        for (enum column_role role = ROLE_VALUE; role <= ROLE_UNIQUE_KEY; role++) {
+            struct column_type type;
+
+            assert_int_equal(type_guess_choose(&guess, role, true, &type, NULL), 0);
+            assert_int_equal(type_validate(type, NULL), 0);
+            assert_true(role == ROLE_VALUE || type_can_be_key(type));
+            chosen[role] |= 1u << type.kind;
+            for (int i = 0; i < VALUES; i++) {
+                store(type, texts[i], &zone, stored[i]);
+                for (int j = 0; role == ROLE_UNIQUE_KEY && j < i; j++)
+                    if (strcmp(texts[i], texts[j]) != 0 && strcmp(stored[i], stored[j]) == 0)
+                        fail_msg("\"%s\" and \"%s\" are one key", texts[i], texts[j]);
+            }
+        }
+    }
+    const unsigned keys = 1u << TYPE_BOOLEAN | 1u << TYPE_BIGINT | 1u << TYPE_LARGEINT |
+                          1u << TYPE_DATE | 1u << TYPE_DATETIME;
+    assert_int_equal(chosen[ROLE_UNIQUE_KEY], keys | 1u << TYPE_VARCHAR);
+    assert_int_equal(chosen[ROLE_VALUE],
+                     keys | 1u << TYPE_DECIMAL | 1u << TYPE_DOUBLE | 1u << TYPE_STRING);
+    time_zone_close(&zone);
+}
+
+static void test_usual_values_get_usual_types(void **state)
+{
+    static const struct {
+        const char *values[2], *type, *key_type;
+    } cases[] = {
+        {{"1", "-20"}, "BIGINT", "BIGINT"},
+        {{" 1", " 20"}, "BIGINT", "BIGINT"},
+        {{"1", "NA"}, "BIGINT", "VARCHAR(65533)"},
+        {{"1.25", ""}, "DECIMAL(18,2)", "VARCHAR(65533)"},
+        {{"0.30000000000000004", "1e-05"}, "DOUBLE", "VARCHAR(65533)"},
+        {{"2.5", "NaN"}, "DOUBLE", "VARCHAR(65533)"},
+        {{"1.000000000000000056e-01", "1"}, "DECIMAL(38,19)", "VARCHAR(65533)"},
+        {{"True", "False"}, "BOOLEAN", "VARCHAR(65533)"},
+        {{"2024-01-01T00:00:00Z", "2025-02-03T04:05:06Z"}, "DATETIME", "DATETIME"},
+        {{"2024-01-01 00:00:00,120", "2024-01-01 00:00:00,121"}, "DATETIME(6)", "DATETIME(6)"},
+        {{"2024-01-01 123456", "2024-01-01 123457"}, "STRING", "VARCHAR(65533)"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct type_guess guess = {0};
+
+        type_guess_add(&guess, VALUE_FIELD, slice_str(cases[i].values[0]), NULL);
+        type_guess_add(&guess, VALUE_FIELD, slice_str(cases[i].values[1]), NULL);
+        for (int is_key = 0; is_key < 2; is_key++) {
+            const enum column_role role = is_key ? ROLE_UNIQUE_KEY : ROLE_VALUE;
+            struct buf name = BUF_INIT;
+            struct column_type type;
+
+            assert_int_equal(type_guess_choose(&guess, role, false, &type, NULL), 0);
+            type_print_name(type, &name);
+            assert_string_equal(buf_cstr(&name), is_key ? cases[i].key_type : cases[i].type);
+            buf_close(&name);
+        }
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_types_hold_their_values),
+                                       cmocka_unit_test(test_usual_values_get_usual_types)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
