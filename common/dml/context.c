@@ -64,6 +64,15 @@ bool dml_check(struct dml_context *ctx, int err)
     return ctx->err == 0;
 }
 
+struct expr_program *dml_program_open(struct dml_context *ctx)
+{
+    struct expr_program *program = expr_program_open(&ctx->env);
+
+    expr_program_watch(program, ctx->stop);
+    expr_program_share_pattern_cost(program, &ctx->pattern_cost);
+    return program;
+}
+
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program)
 {
     if (program != NULL && ctx->err == 0)
@@ -105,7 +114,7 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
         (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
          strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
         return dml_check(ctx, vector_append_bytes(text, node->text, len));
-    struct expr_program *p = expr_program_open(&ctx->env);
+    struct expr_program *p = dml_program_open(ctx);
     const struct vector *value = NULL;
     struct expr *e = NULL;
 

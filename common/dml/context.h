@@ -21,6 +21,7 @@ struct dml_context {
     struct memory_budget *memory;
     const atomic_bool *stop; /* optional; cancels the statement */
     struct time_zone zone;
+    uint64_t pattern_cost; /* of all its programs */
     int err;
     struct tg_errmsg msg;
 };
@@ -35,6 +36,8 @@ bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Takes the result of a vector or buffer operation, and notices cancellation. */
 bool dml_check(struct dml_context *ctx, int err);
+/* Opens a program that stops with the statement. NULL if out of memory. */
+struct expr_program *dml_program_open(struct dml_context *ctx);
 /* Takes the error of a program, which is NULL if it could not be opened. */
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program);
 /* calloc that accepts a count of 0. NULL if there is an error. */

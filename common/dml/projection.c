@@ -23,7 +23,7 @@ static bool append(struct dml_context *ctx, const struct projection *p, struct b
 
 bool projection_open(struct dml_context *ctx, struct projection *p)
 {
-    *p = (struct projection){.program = expr_program_open(&ctx->env)};
+    *p = (struct projection){.program = dml_program_open(ctx)};
     return dml_check_program(ctx, p->program);
 }
 

@@ -7,6 +7,8 @@
 #ifndef TG_COMMON_EXPR_EXPR_H
 #define TG_COMMON_EXPR_EXPR_H
 
+#include <stdatomic.h>
+
 #include "common/base/random.h"
 #include "common/expr/sql_tree.h"
 #include "common/model/time_zone.h"
@@ -52,8 +54,14 @@ struct expr_program *expr_program_open(const struct expr_env *env); /* NULL if o
 void expr_program_close(struct expr_program *p);                    /* accepts NULL */
 size_t expr_program_memory(const struct expr_program *p);           /* accepts NULL */
 /* Errors are sticky: after the first, the functions below accept and return NULL. This returns 0,
- * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE or TG_NOMEM. */
+ * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE, TG_CANCELED or TG_NOMEM. */
 int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg);
+/* Makes evaluation fail with TG_CANCELED soon after another thread sets *stop. Borrows the flag until
+ * the next call. Both pointers may be NULL. */
+void expr_program_watch(struct expr_program *p, const atomic_bool *stop);
+/* The work of binding a program's patterns is limited. Programs that are given the same counter,
+ * which starts at 0, share that limit. Borrows the counter. Accepts a NULL program. */
+void expr_program_share_pattern_cost(struct expr_program *p, uint64_t *cost);
 
 /* Returns the input or other expression that a name stands for, or NULL if it is unknown. */
 typedef struct expr *expr_resolver(void *ctx, const char *name);

@@ -18,6 +18,7 @@ struct expr_program *expr_program_open(const struct expr_env *env)
 
     if (p != NULL) {
         p->env = *env;
+        p->pattern_cost = &p->own_pattern_cost;
         vector_init(&p->repeated, EXPR_TYPE(BOOLEAN));
     }
     return p;
@@ -50,6 +51,26 @@ size_t expr_program_memory(const struct expr_program *p)
 int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg)
 {
     return p->err == 0 ? 0 : tg_fail(msg, p->err, "%s", p->msg.text);
+}
+
+void expr_program_watch(struct expr_program *p, const atomic_bool *stop)
+{
+    if (p != NULL)
+        p->stop = stop;
+}
+
+void expr_program_share_pattern_cost(struct expr_program *p, uint64_t *cost)
+{
+    if (p != NULL)
+        p->pattern_cost = cost;
+}
+
+bool expr_is_stopped(struct expr_program *p)
+{
+    if (p->stop == NULL || !atomic_load_explicit(p->stop, memory_order_relaxed))
+        return false;
+    expr_fail(p, TG_CANCELED, "the request was canceled");
+    return true;
 }
 
 struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)

@@ -124,6 +124,9 @@ struct expr_program {
     size_t folded_bytes;    /* of the text arguments of constant calls */
     struct buf text;        /* scratch for a row's text result; empty when a row starts */
     struct vector repeated; /* a constant result, once per row */
+    const atomic_bool *stop;
+    uint64_t *pattern_cost; /* own_pattern_cost, unless it is shared; see functions_pattern.c */
+    uint64_t own_pattern_cost;
     int err;
     struct tg_errmsg msg;
 };
@@ -134,6 +137,8 @@ bool expr_may_have_clock(struct slice text);
 /* Sets the program's error, unless it has one. Returns NULL. */
 struct expr *expr_fail(struct expr_program *p, int err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Fails the program and returns true if it was told to stop. */
+bool expr_is_stopped(struct expr_program *p);
 /* Fails the program. Returns EXPR_NULL, for use in a row function. */
 uint8_t expr_no_memory(struct expr_program *p);
 enum expr_class expr_class_of(struct column_type type);
@@ -169,6 +174,8 @@ static inline size_t expr_next_char(struct slice text, size_t at)
 }
 
 /* ---- The row loop ---- */
+
+enum { EXPR_STOP_CHECK_ROWS = 64 }; /* a function may read a megabyte for each */
 
 static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
 {
@@ -294,6 +301,8 @@ static EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *functi
         struct expr_value out = {.i = 0};
         uint8_t state = EXPR_VALUE;
 
+        if (row % EXPR_STOP_CHECK_ROWS == 0)
+            expr_is_stopped(e->program);
         for (uint32_t i = 0; i < count; i++) {
             if (!e->args[i]->is_constant)
                 expr_load(e->args[i], row, &values[i]);

@@ -1,33 +1,57 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* LIKE and regular expressions. Both backtrack, so each value gets a number of steps that is linear
- * in its length. Steps, unlike a timer, do not depend on the machine's load. */
+ * in its length. Steps, unlike a timer, do not depend on the machine's load.
+ *
+ * Binding cannot be interrupted, so what it spends on patterns is limited in sum: compiling them, and
+ * matching them against constants. The unit of that cost is one character of a caseless range, for
+ * which PCRE2 needs a few nanoseconds. */
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <ctype.h>
 #include <pcre2.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/utf8.h"
 #include "common/expr/expr_node.h"
 
 enum { STEPS_MIN = 20000, STEPS_PER_BYTE = 200, BYTES_PER_STEP = 16, REGEX_HEAP_KIB = 4096 };
 
-static int64_t step_budget(struct slice text)
+enum {
+    REGEX_BYTES_MAX = 32 * 1024, /* some of PCRE2's passes are quadratic */
+    PATTERN_COST_MAX = 64 * 1024 * 1024,
+    COST_PER_BYTE = 32,
+    COST_PER_STEP = 4,
+    CODE_POINT_MAX = 0x10FFFF
+};
+
+static int64_t step_budget(const struct expr *e, struct slice text)
 {
-    return STEPS_MIN + STEPS_PER_BYTE * (int64_t)text.len;
+    const int64_t steps = STEPS_MIN + STEPS_PER_BYTE * (int64_t)text.len;
+
+    if (!e->is_constant)
+        return steps;
+    const uint64_t spent = MIN(*e->program->pattern_cost, PATTERN_COST_MAX);
+    return MIN(steps, (int64_t)(PATTERN_COST_MAX - spent) / COST_PER_STEP);
+}
+
+/* Call after matching one value. */
+static void charge_steps(const struct expr *e, int64_t steps)
+{
+    if (e->is_constant)
+        *e->program->pattern_cost += (uint64_t)steps * COST_PER_STEP;
 }
 
 /* Backtracks only to the most recent '%'. */
-static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
+static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, int64_t *steps,
+                                      struct expr_value *out)
 {
-    (void)e;
-    const struct slice text = v[0].s, pattern = v[1].s;
     size_t t = 0, p = 0, retry = 0, after_percent = 0;
 
-    for (int64_t steps = step_budget(text); t < text.len; steps--) {
+    for (; t < text.len; --*steps) {
         const int c = p < pattern.len ? pattern.data[p] : -1;
         const bool escaped = c == '\\' && p + 1 < pattern.len;
 
-        if (steps == 0)
+        if (*steps == 0)
             return EXPR_TOO_SLOW;
         if (c == '%') {
             after_percent = ++p;
@@ -51,12 +75,26 @@ static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_valu
     return EXPR_VALUE;
 }
 
+static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const int64_t budget = step_budget(e, v[0].s);
+    int64_t steps = budget;
+    const uint8_t state = match_like(v[0].s, v[1].s, &steps, out);
+
+    charge_steps(e, budget - steps);
+    if (budget - steps >= STEPS_MIN)
+        expr_is_stopped(e->program);
+    return state;
+}
+
 struct regex {
+    struct expr_program *program;
     pcre2_code *code;
     pcre2_match_data *match;
     pcre2_match_context *context;
     const uint8_t *pattern;
-    int64_t steps; /* left for the current value */
+    int64_t budget, steps; /* given to the current value, and left */
+    uint32_t callouts;
     size_t position;
 };
 
@@ -75,6 +113,8 @@ static int count_step(pcre2_callout_block *block, void *data)
     r->steps -=
         1 + (repeats + labs((long)block->current_position - (long)r->position)) / BYTES_PER_STEP;
     r->position = block->current_position;
+    if (++r->callouts % 1024 == 0 && expr_is_stopped(r->program))
+        r->steps = 0;
     return r->steps > 0 ? 0 : PCRE2_ERROR_MATCHLIMIT;
 }
 
@@ -85,6 +125,78 @@ static void regex_close(void *data)
     pcre2_match_context_free(r->context);
     pcre2_code_free(r->code);
     free(r);
+}
+
+/* Whether the pattern has an option setting with an i, such as (?i) or (?s-i: */
+static bool may_be_caseless(struct slice pattern)
+{
+    bool in_options = false;
+
+    for (size_t i = 1; i < pattern.len; i++) {
+        const uint8_t c = pattern.data[i];
+
+        if (in_options && c == 'i')
+            return true;
+        in_options = (c == '?' && pattern.data[i - 1] == '(') ||
+                     (in_options && (isalpha(c) || c == '-' || c == '^'));
+    }
+    return false;
+}
+
+/* No character that the pattern names is higher. Besides literally, one above 0777 can only be
+ * written as \x{...}, \o{...} or \N{U+...}; reading octal digits as hexadecimal errs upward. */
+static uint32_t highest_code_point(struct slice pattern)
+{
+    uint32_t highest = 0777, number = 0;
+    bool in_number = false;
+
+    for (size_t i = 0; i < pattern.len; i++) {
+        const uint8_t c = pattern.data[i];
+
+        if (c >= 0xF0 && i + 1 < pattern.len) { /* the first two bytes of four */
+            highest = MAX(highest, (c & 7u) << 18 | (pattern.data[i + 1] & 0x3Fu) << 12 | 0xFFF);
+        } else if (c >= 0xC0) {
+            highest = MAX(highest, c >= 0xE0 ? 0xFFFFu : 0x7FFu);
+        } else if (c == '{' || c == '}') {
+            in_number = c == '{' && i >= 2 && pattern.data[i - 2] == '\\' &&
+                        memchr("xoN", pattern.data[i - 1], 3) != NULL;
+            number = 0;
+        } else if (in_number && isxdigit(c)) {
+            const uint32_t digit = (uint32_t)(isdigit(c) ? c - '0' : tolower(c) - 'a' + 10);
+
+            number = MIN(number * 16 + digit, CODE_POINT_MAX);
+            highest = MAX(highest, number);
+        }
+    }
+    return highest;
+}
+
+/* PCRE2 looks up the other case of each character in a caseless range. An estimate that parsed the
+ * pattern could disagree with PCRE2, so this takes every hyphen for the widest possible range. */
+static uint64_t compile_cost(struct slice pattern)
+{
+    uint64_t hyphens = 0;
+
+    for (size_t i = 0; i < pattern.len; i++)
+        hyphens += pattern.data[i] == '-';
+    return pattern.len * COST_PER_BYTE +
+           (may_be_caseless(pattern) ? hyphens * highest_code_point(pattern) : 0);
+}
+
+static bool admit_pattern(struct expr_program *p, struct slice pattern)
+{
+    const uint64_t cost = compile_cost(pattern);
+
+    if (pattern.len > REGEX_BYTES_MAX)
+        expr_fail(p, TG_TOO_LARGE, "a regular expression is longer than %d bytes; split it",
+                  REGEX_BYTES_MAX);
+    else if (*p->pattern_cost + cost > PATTERN_COST_MAX)
+        expr_fail(p, TG_TOO_LARGE,
+                  "the regular expressions would take too long to compile; use fewer or shorter "
+                  "ones, and avoid wide character ranges with (?i)");
+    else
+        *p->pattern_cost += cost;
+    return p->err == 0;
 }
 
 static void regex_open(struct expr *e)
@@ -101,6 +213,9 @@ static void regex_open(struct expr *e)
         expr_no_memory(e->program);
         return;
     }
+    if (!admit_pattern(e->program, pattern))
+        return;
+    r->program = e->program;
     r->pattern = pattern.data;
     r->code = pcre2_compile(pattern.data, pattern.len, options, &code, &offset, NULL);
     if (r->code == NULL) {
@@ -112,6 +227,8 @@ static void regex_open(struct expr *e)
     }
     pcre2_pattern_info(r->code, PCRE2_INFO_SIZE, &size);
     e->program->memory += size;
+    /* A short pattern can repeat a group into long code, of at most 64 KiB. */
+    *e->program->pattern_cost += size * size / 512;
     pcre2_pattern_info(r->code, PCRE2_INFO_BACKREFMAX, &references);
     if (references > 0)
         expr_fail(e->program, TG_UNSUPPORTED,
@@ -130,6 +247,7 @@ static void regex_batch(struct expr *e, uint32_t rows)
         expr_no_memory(e->program);
     expr_map(e, rows, e->function->row, e->values, e->count);
     pcre2_match_data_free(r->match);
+    charge_steps(e, r->budget - r->steps);
 }
 
 /* Sets *groups to 0 if there is no match. The first search in a value starts at 0. */
@@ -139,7 +257,7 @@ static uint8_t search(struct expr *e, struct slice text, size_t start, int *grou
 
     *groups = 0;
     if (start == 0) {
-        r->steps = step_budget(text);
+        r->steps = r->budget = step_budget(e, text);
         r->position = 0;
         if (!utf8_valid(text.data, text.len))
             return EXPR_MALFORMED;

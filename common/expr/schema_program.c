@@ -79,7 +79,7 @@ uint32_t schema_program_bind_index(struct schema_program *p, const struct index_
         size_t used = 0;
 
         program->err = sql_parse_expression(text, &used, &tree, &program->msg);
-        program->refuses_text_folding = true; /* a coordinator binds on its event loop */
+        program->refuses_text_folding = true; /* every scan with a condition binds it again */
         terms[count] = expr_bind(program, tree.root, resolve_id, p);
         program->refuses_text_folding = false;
         sql_tree_close(&tree);

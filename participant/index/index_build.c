@@ -80,6 +80,7 @@ static int build_group(struct index_build *build, const struct schema *schema,
                   : schema_program_open(&s.program, schema, &(struct expr_env){0});
 
     if (err == 0) {
+        expr_program_watch(s.program.program, build->stop);
         s.term_count = schema_program_bind_index(&s.program, index, s.terms);
         for (; plan.column_count < s.program.id_count; plan.column_count++) {
             const struct schema_column *column =

@@ -274,6 +274,11 @@ static int read_matches(struct tablet_scan *s, uint32_t wanted, bool with_versio
     return result != NULL ? select_matches(s, result, msg) : 0;
 }
 
+void tablet_scan_watch(struct tablet_scan *s, const atomic_bool *stop)
+{
+    expr_program_watch(s->program.program, stop);
+}
+
 int tablet_scan_next(struct tablet_scan *s, uint32_t max, struct vector *out,
                      struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {

@@ -5,6 +5,8 @@
 #ifndef TG_PARTICIPANT_INDEX_TABLET_SCAN_H
 #define TG_PARTICIPANT_INDEX_TABLET_SCAN_H
 
+#include <stdatomic.h>
+
 #include "common/model/vector.h"
 #include "common/proto/msg_read.h"
 #include "participant/tablet/tablet_set.h"
@@ -18,6 +20,8 @@ int tablet_scan_open(struct store *store, struct tablet_set *tablets,
                      struct tg_errmsg *msg);
 void tablet_scan_close(struct tablet_scan *scan); /* accepts NULL */
 
+/* See expr_program_watch, for the condition. */
+void tablet_scan_watch(struct tablet_scan *scan, const atomic_bool *stop);
 /* As tablet_cursor_next, but its work is bounded, so it may advance without returning rows. Only
  * tablet_scan_is_done marks the end. A fault in the condition is TG_INVALID. */
 int tablet_scan_next(struct tablet_scan *scan, uint32_t max, struct vector *out,

@@ -81,6 +81,7 @@ static int open_lane(struct chunk_parser *p, struct lane **opened)
         mapping = &lane->own_mapping;
         err = row_mapping_build(o->schema, o->load, o->now_us, &lane->own_mapping, o->msg);
     }
+    expr_program_watch(mapping->program, o->stop);
     if (err == 0)
         err = row_converter_init(&lane->converter, mapping, o->load, o->tally);
     if (err == 0 && o->file->path != NULL)

@@ -23,6 +23,7 @@ struct chunk_parser_options {
     size_t chunk_bytes;          /* 0 for the format's default */
     uint64_t text_bytes_max;     /* see arrow_rows_open */
     struct row_tally *tally;
+    const atomic_bool *stop; /* optional; interrupts the evaluation of expressions */
     /* Gets each batch in input order, on the caller's thread. An error ends the parse. */
     int (*consume)(void *ctx, const struct field_rows *rows, struct row_batch *batch);
     void *ctx;

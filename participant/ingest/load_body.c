@@ -276,6 +276,7 @@ static int read_file(struct load_run *run, const struct load_file *file)
         .chunk_bytes = run->context->chunk_bytes,
         .text_bytes_max = run->context->body_bytes_max,
         .tally = &run->tally,
+        .stop = &run->canceled,
         .consume = consume,
         .ctx = run,
         .msg = &run->msg};

@@ -45,7 +45,8 @@ static int check(const struct read_filter *f)
 }
 
 int read_filter_open(const struct read_request *request, const struct schema *schema,
-                     struct read_terms *terms, struct read_filter **filter, struct tg_errmsg *msg)
+                     struct read_terms *terms, const atomic_bool *stop, struct read_filter **filter,
+                     struct tg_errmsg *msg)
 {
     *filter = NULL;
     if (request->where.root == NULL)
@@ -60,6 +61,7 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     f->program = expr_program_open(&(struct expr_env){&terms->zone, request->now_us, NULL});
     if (f->program == NULL)
         return TG_NOMEM;
+    expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
     return check(f);
 }

@@ -11,7 +11,8 @@ struct read_filter;
 /* Appends the columns that the condition needs to terms->ids. *filter is NULL if the request has no
  * condition; close it even on failure. The arguments must outlive it. Fails as expr_program_error. */
 int read_filter_open(const struct read_request *request, const struct schema *schema,
-                     struct read_terms *terms, struct read_filter **filter, struct tg_errmsg *msg);
+                     struct read_terms *terms, const atomic_bool *stop, struct read_filter **filter,
+                     struct tg_errmsg *msg);
 void read_filter_close(struct read_filter *filter);
 /* Evaluates a batch whose columns are those of terms->ids. Accepts NULL. */
 int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows);

@@ -321,13 +321,20 @@ static bool wait_for(struct batch *batch)
     return batch != NULL && batch->timer != NULL;
 }
 
+/* They may be slow, and must not delay a batch of gets or the loop. A row TTL is a condition too, and
+ * any condition is compared with the expressions of the indexes. */
+static bool binds_expressions(const struct read_job *job)
+{
+    return job->request->where.root != NULL ||
+           (job->point.schema.ttl.column != 0 && job->point.indexes.count > 0);
+}
+
 static void on_turn_end(struct loop_turn_hook *hook)
 {
     struct read_service *service = hook->data;
 
     for (struct read_job *job; (job = pop(&service->resolved)) != NULL;) {
-        /* A condition may be slow, and must not delay a batch of gets. */
-        if (job->request->kind != READ_GET || job->request->where.root != NULL) {
+        if (job->request->kind != READ_GET || binds_expressions(job)) {
             schedule(job);
             continue;
         }

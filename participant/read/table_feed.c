@@ -409,8 +409,8 @@ static int view_open(const struct table_feed *f, struct view *view)
         return err;
     if (view == &f->images)
         select_all_columns(&f->point->schema, &view->terms);
-    return read_filter_open(f->request, &f->point->schema, &view->terms, &view->filter,
-                            f->context->msg);
+    return read_filter_open(f->request, &f->point->schema, &view->terms, f->page->sink->stop,
+                            &view->filter, f->context->msg);
 }
 
 static void view_close(struct view *view)

@@ -110,8 +110,10 @@ static int next_local(struct tablet_source *source, uint32_t max, struct vector 
     if (source->cursor == NULL)
         err = tablet_scan_open(source->context->store, source->context->tablets, &source->message,
                                &source->cursor, msg);
-    if (err == 0)
+    if (err == 0) {
+        tablet_scan_watch(source->cursor, source->stop);
         err = tablet_scan_next(source->cursor, max, out, versions, rows, msg);
+    }
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(source->context->tablets, source->message.tablet);
     if (err != 0) {

@@ -335,6 +335,41 @@ static void test_limits(void **state)
     buf_close(&sum);
 }
 
+static void test_cost_of_patterns(void **state)
+{
+    /* Ways to write a wide caseless range: a prefix, and a part that is repeated in a class. */
+    static const char *const WIDE[][2] = {{"(?i)", "\U00020000-\U0010FFFF"},
+                                          {"(?s-mx)(?^i)", "a-\\\\x{0010ffff}"},
+                                          {"(?xxi)", "a- \\\\o{4177777}"},
+                                          {"(?i)", "a-\\\\E\\\\N{U+10FFFF}"},
+                                          {"(?i)", "\\\\Qa\\\\E-\\\\Q\U0010FFFF\\\\E"}};
+    struct buf text = BUF_INIT;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof WIDE / sizeof WIDE[0]; i++) {
+        for (int count = 1; count <= 100; count += 99) {
+            buf_clear(&text);
+            buf_printf(&text, "'!' REGEXP concat('%s[', repeat('%s', %d), ']')", WIDE[i][0],
+                       WIDE[i][1], count);
+            assert_non_null(
+                strstr(evaluate(buf_cstr(&text), 1), count == 1 ? "0" : "too long to compile"));
+        }
+    }
+    assert_string_equal(evaluate("'b' REGEXP concat('[', repeat('a-\U0010FFFF', 1000), ']')", 1),
+                        "1");
+    assert_string_equal(evaluate("'B' REGEXP concat('(?i)[', repeat('a-z', 1000), ']')", 1), "1");
+    assert_non_null(strstr(evaluate("'' REGEXP repeat('(?#)', 9000)", 1), "longer than"));
+
+    /* The limit is on the sum. This one is cheap to compile, but the estimate cannot know that. */
+    buf_clear(&text);
+    for (int n = 1; n <= 2; n++) {
+        buf_printf(&text, "%s'' REGEXP concat('(?i)\U0010FFFF', repeat('-', 40), %d)",
+                   n > 1 ? " OR " : "", n);
+        assert_non_null(strstr(evaluate(buf_cstr(&text), 1), n == 1 ? "0" : "too long to compile"));
+    }
+    buf_close(&text);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -348,6 +383,7 @@ int main(void)
         cmocka_unit_test(test_errors),
         cmocka_unit_test(test_printing_keeps_the_tree),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_cost_of_patterns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
