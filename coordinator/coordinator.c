@@ -2,7 +2,7 @@
 /* Coordinator startup: lock the data directory, listen for RPC, run the preflight check or wait to
  * join if the directory is empty, start Raft and the daemons, then listen for clients.
  *
- * Everything runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
+ * Everything that uses the state runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
 
 #include <inttypes.h>
@@ -134,6 +134,7 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
         c->dispatch.jobs = job_daemon_open(consensus, rpc_participants_calls(c->participants),
                                            &c->health, clock, random_system());
     c->dispatch.waits = &c->waits;
+    c->dispatch.growth = &c->growth;
     c->dispatch.publisher = c->publisher;
     c->dispatch.repairs = c->repairer;
     return err;
@@ -153,6 +154,8 @@ static int open_api(struct coordinator *c, struct tg_errmsg *msg)
     };
     int err = leader_link_open(&c->link, c->loop, &c->dispatch, c->options->cluster_secret, msg);
 
+    if (err == 0)
+        err = query_workers_open(c->loop, &c->dispatch.workers);
     return err != 0 ? err : api_open(&c->link, &options, random_system(), &c->api);
 }
 

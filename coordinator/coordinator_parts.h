@@ -63,6 +63,8 @@ struct coordinator {
     struct raft_node *raft;
     struct health health;
     struct query_waits waits;
+    struct query_growth growth;
+    uint64_t measured_bytes, measured_steps; /* state_bytes, and growth_steps at that time */
     struct archive_store *archive_store;
     struct timeline_daemon *timeline;
     struct txn_manager *txns;

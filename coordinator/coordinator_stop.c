@@ -21,6 +21,7 @@ static void close_rest(void *data)
     rpc_participants_close(c->participants);
     rpc_archive_close(c->archive_store);
     api_close(c->api);
+    query_workers_close(c->dispatch.workers);
     preflight_close(c->preflight);
     join_close(c->join);
     members_calls_close(c->dispatch.members);
@@ -47,6 +48,7 @@ static void close_raft(struct coordinator *c)
     rpc_archive_shutdown(c->archive_store);
     timeline_daemon_close(c->timeline);
     c->timeline = NULL;
+    query_workers_stop(c->dispatch.workers);
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
     txn_archiver_close(c->txn_archiver);

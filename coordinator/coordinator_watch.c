@@ -2,6 +2,7 @@
 /* Reacts to leadership changes, applied entries and timers. */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/clock_watch.h"
 #include "common/base/log.h"
@@ -48,6 +49,24 @@ static void on_limits_set(struct consensus_request *request, int err,
     c->limits_in_flight = false;
 }
 
+static void measure_state(struct coordinator *c)
+{
+    const struct state *state = consensus_state(c->dispatch.consensus);
+
+    c->measured_bytes = state_bytes(state);
+    c->measured_steps = state->growth_steps;
+}
+
+/* How many more of the largest commands certainly fit below state_memory_max. */
+static uint64_t steps_left(const struct coordinator *c)
+{
+    const uint64_t limit = c->options->state_memory_max;
+    const uint64_t fit = (limit - MIN(c->measured_bytes, limit)) / STATE_GROWTH_MAX;
+    const uint64_t taken = consensus_state(c->dispatch.consensus)->growth_steps - c->measured_steps;
+
+    return fit - MIN(taken, fit);
+}
+
 /* Proposes the leader's configured limits if they differ from the replicated ones. */
 static void set_limits(struct coordinator *c)
 {
@@ -60,7 +79,7 @@ static void set_limits(struct coordinator *c)
             .unpublished_per_table_max = (uint32_t)c->options->max_unpublished_per_table,
             .label_memory_max = c->options->label_memory_max,
             .label_keep_ms = c->options->label_keep_s * 1000,
-            .state_full = state_bytes(state) >= c->options->state_memory_max}};
+            .state_full = c->measured_bytes >= c->options->state_memory_max}};
     const struct limits *wanted = &command.limits.limits;
 
     if (c->limits_in_flight ||
@@ -78,6 +97,20 @@ static void set_limits(struct coordinator *c)
     c->limits.done = on_limits_set;
     c->limits.data = c;
     consensus_propose(c->dispatch.consensus, &command, &c->limits);
+}
+
+/* Runs after each batch. If a statement has filled the state, that is proposed before its client can
+ * send the next. Measuring visits every tablet, so it waits until the limit may have been reached. */
+static void watch_growth(struct coordinator *c)
+{
+    if (!consensus_is_leader(c->dispatch.consensus))
+        return;
+    if (steps_left(c) == 0 &&
+        consensus_state(c->dispatch.consensus)->growth_steps != c->measured_steps) {
+        measure_state(c);
+        set_limits(c);
+    }
+    c->growth.allowed = steps_left(c);
 }
 
 static void on_level_raised(struct consensus_request *request, int err,
@@ -129,6 +162,7 @@ void coordinator_watch_leadership(void *data, bool leads)
         c->alive_seen = UINT64_MAX;
         c->level_candidate = (struct feature_level_candidate){0};
         form_cluster(c);
+        measure_state(c);
         set_limits(c);
         publish_daemon_run(c->publisher);
         return;
@@ -144,6 +178,7 @@ void coordinator_watch_applied(void *data)
     if (c->txns == NULL)
         return;
     coordinator_peers_refresh(c);
+    watch_growth(c);
     publish_daemon_run(c->publisher);
     members_daemon_run(c->members);
     txn_manager_run(c->txns);
@@ -239,6 +274,7 @@ void coordinator_watch_sweep(void *data)
     log_participants(c);
     rpc_participants_probe(c->participants, &consensus_state(c->dispatch.consensus)->members);
     form_cluster(c);
+    measure_state(c);
     set_limits(c);
     raise_feature_level(c);
 }

@@ -46,7 +46,7 @@ SYSTEM_HEADER = re.compile(
     | (assert|ctype|dirent|dlfcn|endian|errno|execinfo|fcntl|float|ftw|glob|iconv|ifaddrs|inttypes
        |libgen|limits|link|locale|malloc|math|netdb|poll|pthread|pwd|sched|semaphore|setjmp|signal
        |spawn|std\w+|strings?|sysexits|termios|time|ucontext|unistd|\w+intrin|arm_\w+|cpuid|uthash
-       |utlist)\.h""",
+       |utlist|search)\.h""",
     re.X,
 )
 COMMENT_OR_LITERAL = re.compile(

@@ -34,6 +34,15 @@ const struct user *users_find(const struct users *users, const char *name)
                : NULL;
 }
 
+bool users_is_owner(const struct users *users, const char *name, const char *owner,
+                    uint64_t made_us)
+{
+    if (strcmp(name, owner) != 0)
+        return false;
+    const struct user *user = users_find(users, name);
+    return user == NULL || user->id <= made_us;
+}
+
 static bool covers(const char *granted, const char *name)
 {
     return granted[0] == '\0' || strcmp(granted, name) == 0;

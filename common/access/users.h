@@ -39,10 +39,10 @@ enum privilege {
     F(RANGE(uint32_t, 0, PRIV_ALL), privileges)
 RECORD_DECLARE(grant, GRANT_FIELDS);
 
-#define USER_FIELDS(F)                                                        \
-    F(CHARS(NAME_BYTES), name)                                                \
-    F(UINT(uint64_t), id) /* tells it from a dropped user of the same name */ \
-    F(RAW(struct password_hash), password)                                    \
+#define USER_FIELDS(F)                                        \
+    F(CHARS(NAME_BYTES), name)                                \
+    F(UINT(uint64_t), id) /* the timestamp of its creation */ \
+    F(RAW(struct password_hash), password)                    \
     F(LIST(RECORD(grant), grant_count, GRANTS_PER_USER_MAX), grants)
 RECORD_DECLARE(user, USER_FIELDS);
 
@@ -54,6 +54,11 @@ RECORD_DECLARE(users, USERS_FIELDS);
 
 /* Returns NULL for root and for an unknown user. */
 const struct user *users_find(const struct users *users, const char *name);
+
+/* Whether `name` is the user who, as `owner`, made something at a timestamp of the log. A user who was
+ * created later under the same name is not. */
+bool users_is_owner(const struct users *users, const char *name, const char *owner,
+                    uint64_t made_us);
 
 /* In these, table is "" for a whole database, and db is "" for the cluster. */
 uint32_t users_privileges(const struct users *users, const char *name, const char *db,

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
+
 static bool validate_range(void *record)
 {
     const struct partition_range *range = record;
@@ -198,26 +200,82 @@ struct partition *partition_by_id(const struct partition_map *map, partition_id 
                            : bsearch(&id, map->list, map->count, sizeof *map->list, compare_id);
 }
 
-int partition_map_select(const struct partition_map *map, const char *names, bool *named,
-                         struct tg_errmsg *msg)
+static const struct partition *name_at(const struct partition_names *names, uint32_t at)
+{
+    return &names->map->list[names->order[at]];
+}
+
+/* The first position that is not below the name, or with `past`, the first above it. */
+static uint32_t seek_name(const struct partition_names *names, const char *name, bool past)
+{
+    uint32_t low = 0;
+    uint32_t high = names->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (strcasecmp(name_at(names, middle)->name, name) < (past ? 1 : 0))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void update_names(struct partition_names *names)
+{
+    TG_CHECK(names->map->count <= sizeof names->order / sizeof *names->order);
+    for (; names->count < names->map->count; names->count++) {
+        const struct partition *partition = &names->map->list[names->count];
+        const uint32_t at = seek_name(names, partition->name, partition->dropped != 0);
+
+        memmove(names->order + at + 1, names->order + at,
+                (names->count - at) * sizeof *names->order);
+        names->order[at] = (uint16_t)names->count;
+    }
+}
+
+static bool has_name_at(const struct partition_names *names, uint32_t at, const char *name)
+{
+    return at < names->count && strcasecmp(name_at(names, at)->name, name) == 0;
+}
+
+struct partition *partition_names_find(struct partition_names *names, const char *name)
+{
+    update_names(names);
+    const uint32_t at = seek_name(names, name, false);
+    return has_name_at(names, at, name) && name_at(names, at)->dropped == 0
+               ? &names->map->list[names->order[at]]
+               : NULL;
+}
+
+int partition_names_select(struct partition_names *names, const char *list, bool *named,
+                           struct tg_errmsg *msg)
 {
     int err = 0;
 
-    for (const char *end = NULL; end == NULL || *end != '\0'; names = end + 1) {
-        bool found = false;
+    update_names(names);
+    for (const char *end = NULL; end == NULL || *end != '\0'; list = end + 1) {
+        char name[NAME_BYTES + 1] = ""; /* a longer one matches nothing, even when cut to this */
 
-        names += strspn(names, " `");
-        size_t len = strcspn(names, ",");
-        end = names + len;
-        while (len > 0 && (names[len - 1] == ' ' || names[len - 1] == '`'))
+        list += strspn(list, " `");
+        size_t len = strcspn(list, ",");
+        end = list + len;
+        while (len > 0 && (list[len - 1] == ' ' || list[len - 1] == '`'))
             len--;
-        for (uint32_t i = 0; i < map->count; i++)
-            if (strncasecmp(map->list[i].name, names, len) == 0 && map->list[i].name[len] == '\0')
-                found = named[i] = true;
-        if (!found && err == 0)
-            err = tg_fail(msg, TG_INVALID, "Unknown partition '%.*s'", (int)len, names);
+        memcpy(name, list, len < NAME_BYTES ? len : NAME_BYTES);
+        uint32_t at = seek_name(names, name, false);
+        if (err == 0 && !has_name_at(names, at, name))
+            err = tg_fail(msg, TG_INVALID, "Unknown partition '%.*s'", (int)len, list);
+        for (; has_name_at(names, at, name) && !named[names->order[at]]; at++)
+            named[names->order[at]] = true;
     }
     return err;
+}
+
+int partition_map_select(const struct partition_map *map, const char *names, bool *named,
+                         struct tg_errmsg *msg)
+{
+    return partition_names_select(&(struct partition_names){.map = map}, names, named, msg);
 }
 
 bool partition_overlaps(const struct partition *partition, struct slice from, struct slice to)

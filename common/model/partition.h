@@ -108,7 +108,7 @@ bool partition_map_is_valid(const struct partition_map *map, const struct schema
 struct partition *partition_by_name(const struct partition_map *map, const char *name);
 struct partition *partition_by_id(const struct partition_map *map, partition_id id);
 /* Sets named[i] for each partition in a comma-separated list of names, dropped or not. Fails with
- * TG_INVALID for an unknown name, but still selects the others. */
+ * TG_INVALID for an unknown name, but still selects the others. `named` starts all false. */
 int partition_map_select(const struct partition_map *map, const char *names, bool *named,
                          struct tg_errmsg *msg);
 /* Whether the partition can hold a key in [from, to). */
@@ -119,6 +119,17 @@ bool partition_is_dropped_by(const struct partition *partition, version_t versio
 bool partition_is_dropped_at(const struct partition *partition, version_t version);
 /* Whether it had been created by the end of the version, and was not dropped. */
 bool partition_exists_at(const struct partition *partition, version_t version);
+
+/* For looking up many names. Start with {.map = map}; partitions may be appended to the map later. */
+struct partition_names {
+    const struct partition_map *map;
+    uint32_t count;                     /* of the partitions that are in `order` */
+    uint16_t order[2 * PARTITIONS_MAX]; /* by name, then live before dropped */
+};
+/* As partition_by_name and partition_map_select. Several lists may be selected into one `named`. */
+struct partition *partition_names_find(struct partition_names *names, const char *name);
+int partition_names_select(struct partition_names *names, const char *list, bool *named,
+                           struct tg_errmsg *msg);
 
 /* The ranges of the partitions that are not dropped, in key order. Borrows their bounds. */
 struct partition_index {

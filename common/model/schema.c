@@ -292,17 +292,43 @@ static int check_rule(const struct schema_column *column, struct tg_errmsg *msg)
     return 0;
 }
 
-int schema_validate(const struct schema *schema, struct tg_errmsg *msg)
+int schema_revalidate(const struct schema *schema, bool parsed[COLUMN_IDS_MAX],
+                      struct tg_errmsg *msg)
 {
     if (schema->key_model < KEY_DUPLICATE || schema->key_model > KEY_AGGREGATE)
         return tg_fail(msg, TG_INVALID, "unknown key model number %u", (unsigned)schema->key_model);
     if (schema->column_count == 0)
         return tg_fail(msg, TG_INVALID, "the table has no columns");
     int err = check_keys(schema, msg);
-    for (uint32_t i = 0; err == 0 && i < schema->column_count; i++)
-        if ((err = check_rule(&schema->columns[i], msg)) == 0)
-            err = check_default(schema, &schema->columns[i], msg);
+    for (uint32_t i = 0; err == 0 && i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        const bool tracked =
+            parsed != NULL && column->default_kind == DEFAULT_TEXT && column->id < COLUMN_IDS_MAX;
+
+        err = check_rule(column, msg);
+        if (err == 0 && !(tracked && parsed[column->id]))
+            err = check_default(schema, column, msg);
+        if (tracked)
+            parsed[column->id] = err == 0;
+    }
     return err;
+}
+
+int schema_validate(const struct schema *schema, struct tg_errmsg *msg)
+{
+    return schema_revalidate(schema, NULL, msg);
+}
+
+uint64_t schema_bytes(const struct schema *schema)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        bytes += (1 + column->tree_size) * 2 * NAME_BYTES + column->initial.len +
+                 (column->comment != NULL ? strlen(column->comment) : 0) +
+                 (column->default_text != NULL ? strlen(column->default_text) : 0);
+    }
+    return bytes;
 }
 
 int schema_find(const struct schema *schema, const char *name, size_t len)
@@ -319,6 +345,8 @@ int schema_find(const struct schema *schema, const char *name, size_t len)
 
 int schema_find_id(const struct schema *schema, uint32_t column_id)
 {
+    if (column_id - 1 < schema->column_count && schema->columns[column_id - 1].id == column_id)
+        return (int)column_id - 1; /* as CREATE TABLE numbers them */
     for (uint32_t i = 0; i < schema->column_count; i++) {
         if (schema->columns[i].id == column_id)
             return (int)i;

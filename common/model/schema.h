@@ -113,6 +113,10 @@ int schema_check_name(const char *name, struct tg_errmsg *msg);
 /* Checks a complete schema: key columns exist, come first and pass type_can_be_key, and all
  * defaults parse. */
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
+/* The same, for a schema that is validated after each of many changes. Skips the default of a column
+ * with parsed[id], and sets that. Clear it after changing the column. */
+int schema_revalidate(const struct schema *schema, bool parsed[COLUMN_IDS_MAX],
+                      struct tg_errmsg *msg);
 /* Checks a column's type, including its tree. Returns 0 or TG_INVALID. */
 int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg);
 /* Checks that the column's type can have DEFAULT_NOW. Returns 0 or TG_INVALID. */
@@ -124,6 +128,8 @@ void schema_print_type(const struct schema_column *column, struct buf *out);
 /* Index by name, ASCII case-insensitive; -1 if none. */
 int schema_find(const struct schema *schema, const char *name, size_t len);
 int schema_find_id(const struct schema *schema, uint32_t column_id);
+/* Estimated memory. Commands use it, so it must not change. */
+uint64_t schema_bytes(const struct schema *schema);
 /* The AUTO_INCREMENT column, or NULL. */
 const struct schema_column *schema_auto_column(const struct schema *schema);
 

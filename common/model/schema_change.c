@@ -95,7 +95,7 @@ static int freeze_default(struct schema_column *column, int64_t local_us, struct
 }
 
 static int add(struct schema *schema, const struct column_change *change, int64_t local_us,
-               struct tg_errmsg *msg)
+               bool *parsed, struct tg_errmsg *msg)
 {
     const struct schema_column *given = &change->column;
     uint32_t at = schema_visible_count(schema);
@@ -115,7 +115,7 @@ static int add(struct schema *schema, const struct column_change *change, int64_
                        "the table has used all %d column ids; copy the rows to a new table",
                        COLUMN_IDS_MAX);
     int err = schema_add_column(schema, given, msg);
-    if (err != 0 || (err = schema_validate(schema, msg)) != 0)
+    if (err != 0 || (err = schema_revalidate(schema, parsed, msg)) != 0)
         return err;
     schema_move_column(schema, schema->column_count - 1, at);
     schema->columns[at].typed_by = schema->id;
@@ -203,16 +203,17 @@ static int rename_column(struct schema *schema, int at, const char name[NAME_BYT
 }
 
 static int apply_clause(struct schema *schema, int at, const struct column_change *change,
-                        int64_t local_us, struct tg_errmsg *msg)
+                        int64_t local_us, bool *parsed, struct tg_errmsg *msg)
 {
     const char *name = change->column.name;
 
     if (change->action == COLUMN_ADD)
-        return at < 0 ? add(schema, change, local_us, msg)
+        return at < 0 ? add(schema, change, local_us, parsed, msg)
                       : tg_fail(msg, TG_EXISTS,
                                 "Can not add column which already exists in base table: %s", name);
     if (at < 0)
         return fail_unknown(name, msg);
+    parsed[schema->columns[at].id] &= change->action != COLUMN_MODIFY;
     if (change->action == COLUMN_RENAME)
         return rename_column(schema, at, change->new_name, msg);
     if (change->action == COLUMN_MODIFY)
@@ -231,6 +232,7 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 {
     const int64_t offset = change->has_utc_offset ? change->utc_offset : TIME_ZONE_LEGACY_OFFSET;
     const int64_t local_us = (int64_t)now_us + offset * 1000000;
+    bool parsed[COLUMN_IDS_MAX] = {0}; /* see schema_revalidate */
     int applied = 0, err = 0;
 
     for (uint32_t i = 0; i < change->count && err == 0; i++) {
@@ -239,7 +241,7 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
 
         if (clause->if_exists && (at >= 0) == (clause->action == COLUMN_ADD))
             continue;
-        err = apply_clause(schema, at, clause, local_us, msg);
+        err = apply_clause(schema, at, clause, local_us, parsed, msg);
         applied++;
     }
     applied += row_ttl_is_given(&change->ttl);

@@ -48,7 +48,8 @@ MESSAGE_DECLARE(msg_load_stats_reply, MSG_LOAD_STATS_REPLY_FIELDS);
     F(CHARS(TG_ERRMSG_MAX), message)                                \
     F(CHARS(NAME_BYTES), error_file) /* "" if there is none */      \
     F(UINT(uint64_t), total_rows)                                   \
-    F(UINT(uint64_t), filtered_rows)
+    F(UINT(uint64_t), filtered_rows)                                \
+    F(ADDED(UINT(table_id)), loaded_table) /* 0 if no transaction began */
 RECORD_DECLARE(load_error, LOAD_ERROR_FIELDS);
 
 /* In any order. */

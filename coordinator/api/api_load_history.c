@@ -177,14 +177,30 @@ static bool matches(const struct error_filter *filter, const struct load_error *
            (filter->time_us == 0 || filter->time_us == error->time_us);
 }
 
-/* The message and the error log quote rows, so the loads of others need SELECT_PRIV. */
+/* The message and the error log quote rows, so the loads of others need SELECT_PRIV on the table that
+ * was loaded, under its current name. If it is gone, or the participant is too old to identify it,
+ * that takes a wider grant, as for a transaction. A load that never began has read no rows. */
 static int authorize(const struct api_request *request, const struct load_error *error)
 {
+    const struct state *state = consensus_state(request->api->link->dispatch->consensus);
+    const struct table *table = catalog_table_by_id(&state->catalog, error->loaded_table);
+    struct guard *guard = request->api->options.login.guard;
     const char *user = request->user.user;
+    const struct txn *txn = txn_table_find(&state->txns, error->txn);
+    /* The participant's clock is a substitute for the log's. */
+    const bool is_own = users_is_owner(&state->users, user, error->user,
+                                       txn != NULL ? txn->begin_us : error->time_us);
+    const uint32_t need = is_own ? NEED_ANY : PRIV_SELECT;
 
-    return guard_check(request->api->options.login.guard, user,
-                       strcmp(error->user, user) == 0 ? NEED_ANY : PRIV_SELECT, error->db,
-                       error->table, NULL);
+    if (table != NULL && !table->dropped)
+        return guard_check(guard, user, need,
+                           catalog_database_by_id(&state->catalog, table->db)->name, table->name,
+                           NULL);
+    if (error->txn == 0 || is_own)
+        return guard_check(guard, user, need, error->db, error->table, NULL);
+    const struct database *db =
+        txn != NULL ? catalog_database_by_id(&state->catalog, txn->db) : NULL;
+    return guard_check(guard, user, need, db != NULL ? db->name : "", "", NULL);
 }
 
 static int newest_first(const void *a, const void *b)

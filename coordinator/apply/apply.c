@@ -76,6 +76,10 @@ void state_apply(struct state *state, const struct command *command, struct appl
     if (key != NULL && result->err == 0)
         *statements_add(&state->statements) = (struct applied_statement){
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};
+    /* Loads add partitions without a key. */
+    if (result->err == 0 && !result->repeated &&
+        (key != NULL || command->type == COMMAND_PARTITION_ADD))
+        state->growth_steps++;
     state_raise_low_water(state);
     archive_table_adjust_replication(state);
 }

@@ -29,6 +29,8 @@ int apply_create_db(struct state *state, const struct command_name *command,
     }
     if (HASH_CNT(hh, catalog->databases) >= DATABASES_MAX)
         return tg_fail(&result->msg, TG_LIMIT, "too many databases (limit %d)", DATABASES_MAX);
+    if (txn_check_state_growth(state, &result->msg) != 0)
+        return TG_LIMIT;
 
     struct database *database = state_alloc(1, sizeof *database);
     database->id = state->next_db++;

@@ -96,6 +96,7 @@ int apply_index_change(struct state *state, const struct command_index *command,
     snprintf(instant->label, sizeof instant->label, "%s", command->name);
     record_close(index_list_record, &table->indexes);
     table->indexes = indexes;
+    table_measure_definition(table);
     table->indexes.changed_us = result->time_us = instant->requested_us;
     if (command->change == INDEX_DROP) {
         snprintf(instant->reason, sizeof instant->reason, "dropped");

@@ -106,6 +106,8 @@ int apply_load_job_create(struct state *state, const struct command_load_job *co
                NULL) {
         return tg_fail(&result->msg, TG_EXISTS, "Name %s already used in db %s", command->job.name,
                        db->name);
+    } else if (txn_check_state_growth(state, &result->msg) != 0) {
+        return TG_LIMIT;
     }
     struct load_job *job = load_jobs_add(&state->load_jobs, &command->job);
     job->id = state->seq;

@@ -3,6 +3,7 @@
 #include "coordinator/apply/partitions.h"
 
 #include <inttypes.h>
+#include <search.h>
 #include <stdio.h>
 
 #include "common/model/partition_key.h"
@@ -105,14 +106,18 @@ struct staging {
     const struct table *table;
     const struct command_partitions *command;
     struct partition_map *staged;
-    struct partition_index index; /* numbers the staged partitions after the table's */
+    struct partition_names table_names, staged_names;
+    struct partition_index index; /* of the table */
+    /* The staged ranges, as a tree of <search.h>: inserting into an index would move its entries.
+     * They number their partitions after the table's. */
+    void *tree;
     struct tg_errmsg *msg;
 };
 
-static bool name_is_taken(const struct staging *s, const char *name)
+static bool name_is_taken(struct staging *s, const char *name)
 {
-    return partition_by_name(&s->table->partitions, name) != NULL ||
-           partition_by_name(s->staged, name) != NULL;
+    return partition_names_find(&s->table_names, name) != NULL ||
+           partition_names_find(&s->staged_names, name) != NULL;
 }
 
 static int check_definition(const struct staging *s, const struct partition *partition)
@@ -133,14 +138,58 @@ static int check_definition(const struct staging *s, const struct partition *par
     return 0;
 }
 
-static void start_after_previous(const struct partition_index *index, struct partition_range *range)
+/* Overlapping ranges are equal. */
+static int compare_ranges(const void *a, const void *b)
 {
-    uint32_t at = partition_index_seek(index, buf_slice(&range->to));
+    const struct partition_entry *x = a, *y = b;
 
-    if (at == 0 || slice_equal(index->entries[at - 1].to, buf_slice(&range->to)))
+    return slice_compare(x->to, y->from) <= 0 ? -1 : slice_compare(y->to, x->from) <= 0;
+}
+
+static const struct partition_entry *find_overlap(const struct staging *s,
+                                                  const struct partition *partition)
+{
+    const struct partition_entry *overlap = partition_index_overlap(&s->index, partition);
+
+    for (uint32_t i = 0; overlap == NULL && i < partition->range_count; i++) {
+        const struct partition_entry range = {.from = buf_slice(&partition->ranges[i].from),
+                                              .to = buf_slice(&partition->ranges[i].to)};
+        struct partition_entry *const *found = tfind(&range, &s->tree, compare_ranges);
+
+        overlap = found != NULL ? *found : NULL;
+    }
+    return overlap;
+}
+
+struct previous_search {
+    struct slice limit;
+    struct slice *highest; /* end of a range, at or below the limit */
+};
+
+/* Never matches, so the search passes the ranges on both sides of the limit. */
+static int note_previous(const void *key, const void *node)
+{
+    const struct previous_search *search = key;
+    const struct partition_entry *entry = node;
+
+    if (slice_compare(entry->to, search->limit) > 0)
+        return -1;
+    if (slice_compare(entry->to, *search->highest) > 0)
+        *search->highest = entry->to;
+    return 1;
+}
+
+static void start_after_previous(const struct staging *s, struct partition_range *range)
+{
+    const struct slice to = buf_slice(&range->to);
+    const uint32_t at = partition_index_seek(&s->index, to);
+    struct slice previous = at > 0 ? s->index.entries[at - 1].to : slice_of(NULL, 0);
+
+    (void)tfind(&(struct previous_search){to, &previous}, &s->tree, note_previous);
+    if (previous.len == 0 || slice_equal(previous, to))
         return;
     buf_clear(&range->from);
-    buf_append(&range->from, index->entries[at - 1].to.data, index->entries[at - 1].to.len);
+    buf_append(&range->from, previous.data, previous.len);
     TG_CHECK_MEMORY(range->from.err == 0);
 }
 
@@ -148,7 +197,7 @@ static int index_range(struct staging *s, uint32_t staged, struct partition_rang
 {
     const struct partition_map *map = &s->table->partitions;
     const struct partition_entry *overlap =
-        partition_index_overlap(&s->index, &(struct partition){.range_count = 1, .ranges = range});
+        find_overlap(s, &(struct partition){.range_count = 1, .ranges = range});
 
     if (overlap != NULL) {
         uint32_t other = overlap->partition;
@@ -157,9 +206,10 @@ static int index_range(struct staging *s, uint32_t staged, struct partition_rang
             s->staged->list[staged].name,
             other < map->count ? map->list[other].name : s->staged->list[other - map->count].name);
     }
-    struct partition_entry entry = {buf_slice(&range->from), buf_slice(&range->to),
-                                    map->count + staged};
-    TG_CHECK_MEMORY(partition_index_insert(&s->index, entry) == 0);
+    struct partition_entry *entry = state_alloc(1, sizeof *entry);
+    *entry = (struct partition_entry){buf_slice(&range->from), buf_slice(&range->to),
+                                      map->count + staged};
+    TG_CHECK_MEMORY(tsearch(entry, &s->tree, compare_ranges) != NULL);
     return 0;
 }
 
@@ -168,7 +218,7 @@ static int stage(struct staging *s, const struct partition *given)
     struct partition named = *given;
     int err = check_definition(s, given);
 
-    if (err != 0 || (s->command->automatic && partition_index_overlap(&s->index, given) != NULL))
+    if (err != 0 || (s->command->automatic && find_overlap(s, given) != NULL))
         return err;
     for (partition_id n = s->state->next_partition + s->staged->count; name_is_taken(s, named.name);
          n++) {
@@ -183,7 +233,7 @@ static int stage(struct staging *s, const struct partition *given)
     struct partition *added = partition_map_append(s->staged, &named);
     TG_CHECK_MEMORY(added != NULL);
     if (given->less_than)
-        start_after_previous(&s->index, &added->ranges[0]);
+        start_after_previous(s, &added->ranges[0]);
     for (uint32_t i = 0; err == 0 && i < added->range_count; i++)
         err = index_range(s, s->staged->count - 1, &added->ranges[i]);
     return err;
@@ -213,8 +263,13 @@ int partitions_stage(const struct state *state, const struct table *table,
                      const struct command_partitions *command, struct partition_map *staged,
                      struct tg_errmsg *msg)
 {
-    struct staging s = {
-        .state = state, .table = table, .command = command, .staged = staged, .msg = msg};
+    struct staging s = {.state = state,
+                        .table = table,
+                        .command = command,
+                        .staged = staged,
+                        .table_names.map = &table->partitions,
+                        .staged_names.map = staged,
+                        .msg = msg};
     int err = 0;
 
     TG_CHECK_MEMORY(partition_index_open(&s.index, &table->partitions) == 0);
@@ -224,6 +279,7 @@ int partitions_stage(const struct state *state, const struct table *table,
     for (uint32_t i = 0; err == 0 && i < command->partitions.count; i++)
         err = stage(&s, &command->partitions.list[i]);
     partition_index_close(&s.index);
+    tdestroy(s.tree, free);
     return err == 0 && staged->count > 0 ? partitions_check_limits(state, table, staged, msg) : err;
 }
 
@@ -298,23 +354,26 @@ static int replace(struct state *state, const struct command_partitions *command
                    struct apply_result *result)
 {
     bool named[PARTITIONS_MAX] = {0};
+    const struct txn *precommitted[PARTITIONS_MAX] = {0};
     bool any = false;
     struct table *table;
     int err = find_table(state, command, &table, result);
 
     if (err != 0)
         return err;
+    struct partition_names names = {.map = &table->partitions};
+    if (drop && !command->force)
+        partitions_open_txns(state, table, true, precommitted);
     for (uint32_t i = 0; i < command->partitions.count; i++) {
         const struct partition *given = &command->partitions.list[i];
-        const struct partition *partition = partition_by_name(&table->partitions, given->name);
+        const struct partition *partition = partition_names_find(&names, given->name);
         if (partition == NULL || (given->id != 0 && given->id != partition->id)) {
             if (command->if_exists)
                 continue;
             return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
                            given->name, table->name);
         }
-        const struct txn *txn =
-            drop && !command->force ? partition_open_txn(state, table, partition, true) : NULL;
+        const struct txn *txn = precommitted[partition - table->partitions.list];
         if (txn != NULL)
             return tg_fail(&result->msg, TG_REFUSED,
                            "could not drop partition '%s': transaction [%" PRIu64

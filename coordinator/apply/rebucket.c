@@ -97,7 +97,9 @@ static void discard_copy(struct state *state, struct table *table, const struct 
     if (staged == NULL)
         return;
     tg_wrap(reason, TG_CONFLICT, "partition '%s'", staged->name);
-    catalog_remove_partition(&state->catalog, table, (uint32_t)(staged - table->partitions.list));
+    bool removed[PARTITIONS_MAX] = {0};
+    removed[staged - table->partitions.list] = true;
+    catalog_remove_partitions(&state->catalog, table, removed);
 }
 
 int apply_rebucket_step(struct state *state, const struct command_rebucket *command,

@@ -25,11 +25,13 @@ static int check_precommitted(const struct state *state, const struct table *tab
 {
     bool narrows = table_restore_narrows(table, parent);
     const struct txn *txn = narrows ? find_precommitted(state, table) : NULL;
+    const struct txn *precommitted[PARTITIONS_MAX] = {0};
 
+    partitions_open_txns(state, table, true, precommitted);
     for (uint32_t i = 0; txn == NULL && i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
         if (partition->dropped == 0 && !partition_exists_at(partition, parent))
-            txn = partition_open_txn(state, table, partition, true);
+            txn = precommitted[i];
     }
     if (txn == NULL)
         return 0;
@@ -54,6 +56,8 @@ static int check_restore(const struct state *state, const struct table *table,
                        "table %s retains too many restores (limit %d); clean it first", table->name,
                        RESTORES_MAX);
     int err = txn_check_unpublished(state, table, msg);
+    if (err == 0 && table_schema_at(table, parent) != &table->schema)
+        err = txn_check_state_growth(state, msg); /* the current schema joins the history */
     if (err == 0)
         err = table_check_schema_restore(table, parent, msg);
     return err != 0 || command->force ? err : check_precommitted(state, table, parent, msg);

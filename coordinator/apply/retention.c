@@ -6,6 +6,7 @@
 
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
+#include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/users.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/horizon.h"
@@ -68,6 +69,8 @@ int apply_savepoint_create(struct state *state, const struct command_keep *comma
         return tg_fail(&result->msg, TG_REFUSED,
                        "table %s has too many savepoints (limit %d); drop one first", table->name,
                        SAVEPOINTS_MAX);
+    if (txn_check_state_growth(state, &result->msg) != 0)
+        return TG_LIMIT;
     version_t version = command->has_version ? command->version : table->visible;
     int err = horizon_check(table, version, false, &result->msg);
     if (err != 0)
@@ -104,6 +107,9 @@ int apply_savepoint_drop(struct state *state, const struct command_keep *command
 
 /* ---- Holds ---- */
 
+/* Backups and connectors need holds, and must be able to read a cluster whose state is full. */
+enum { HOLDS_WHEN_FULL = 16 };
+
 int apply_hold_set(struct state *state, const struct command_keep *command,
                    struct apply_result *result)
 {
@@ -119,6 +125,9 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
         return tg_fail(&result->msg, TG_REFUSED,
                        "table %s has too many holds (limit %d); drop one first", table->name,
                        HOLDS_MAX);
+    else if (retention->hold_count >= HOLDS_WHEN_FULL &&
+             txn_check_state_growth(state, &result->msg) != 0)
+        return TG_LIMIT;
     /* The scans of all users share a hold, so any reader may extend that. */
     const bool is_shared = hold_is_for_scans(command->name);
     const bool may_reduce =

@@ -14,6 +14,8 @@
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/rebucket.h"
 
+enum { OVERWRITTEN_NAMES_BYTES_MAX = 128 * 1024 /* of a transaction */ };
+
 static int check_label(const struct state *state, db_id db, const struct command_begin *command,
                        struct apply_result *result)
 {
@@ -217,6 +219,27 @@ static int check_join(const struct state *state, const struct txn *txn, const st
     return check_table(state, table, msg);
 }
 
+/* The commit looks up the names that its loads overwrite, and the state holds them until then. */
+static int check_overwrites(const struct state *state, const struct txn *txn, table_id table,
+                            const struct load_intent *intent, struct tg_errmsg *msg)
+{
+    if (state->feature_level < 2 || intent->partitions == NULL)
+        return 0;
+    const char *names = txn_new_overwrites(txn, txn->load_count, table, intent);
+    size_t bytes = names != NULL ? strlen(names) : 0;
+    for (uint32_t i = 0; names != NULL && i < txn->load_count; i++) {
+        const char *earlier =
+            txn_new_overwrites(txn, i, txn->loads[i].table, &txn->loads[i].intent);
+        bytes += earlier != NULL ? strlen(earlier) : 0;
+    }
+    if (bytes > OVERWRITTEN_NAMES_BYTES_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "the loads of transaction [%" PRIu64 "] name over %d bytes of partitions to "
+                       "overwrite; name each partition once, or give all loads the same list",
+                       txn->id, OVERWRITTEN_NAMES_BYTES_MAX);
+    return txn_check_state_size(state, msg);
+}
+
 int apply_load_start(struct state *state, const struct command_load_start *command,
                      struct apply_result *result)
 {
@@ -244,6 +267,8 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
     err = catalog_find_table(database, command->table, &table, msg);
     if (err == 0)
         err = check_join(state, txn, table, msg);
+    if (err == 0)
+        err = check_overwrites(state, txn, table->id, &command->intent, msg);
     if (err != 0)
         return err;
 

@@ -114,6 +114,11 @@ int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
     return 0;
 }
 
+int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg)
+{
+    return state->feature_level >= 2 ? txn_check_state_size(state, msg) : 0;
+}
+
 int txn_check_epoch(const struct state *state, const struct request_key *key, struct tg_errmsg *msg)
 {
     if (key->node != 0 && !members_is_current(&state->members, key->node, key->epoch))
@@ -173,6 +178,8 @@ static uint32_t merge_writes(struct tablet_writes *list, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         if (merged == 0 || list[merged - 1].tablet != list[i].tablet)
             list[merged++] = list[i];
+        else
+            list[merged - 1].rowsets += list[i].rowsets;
         list[merged - 1].sealed &= list[i].sealed;
         list[merged - 1].planned |= list[i].planned;
         list[merged - 1].replace |= list[i].replace;
@@ -185,13 +192,16 @@ static uint32_t list_overwritten(const struct txn *txn, const struct table *tabl
                                  struct tablet_writes **list)
 {
     bool named[PARTITIONS_MAX] = {0};
+    struct partition_names names = {.map = &table->partitions};
     bool all = txn_overwrites(txn, table->id) == OVERWRITE_TABLE;
     uint32_t count = 0;
     for (uint32_t i = 0; i < txn->load_count && !all; i++) {
         const struct txn_load *load = &txn->loads[i];
+        const char *given =
+            load->table == table->id ? txn_new_overwrites(txn, i, table->id, &load->intent) : NULL;
         /* The load checked the names. A partition that was dropped since has no rows to replace. */
-        if (load->table == table->id && load->intent.overwrite)
-            (void)partition_map_select(&table->partitions, load->intent.partitions, named, NULL);
+        if (given != NULL)
+            (void)partition_names_select(&names, given, named, NULL);
     }
     *list = state_alloc(table->tablet_count, sizeof **list);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
@@ -224,8 +234,8 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
             TG_CHECK(tablet != NULL && tablet->table == table);
             uint8_t sealed = load->tablets[j].sealed;
             uint8_t planned = (uint8_t)(tablet_planned(tablet, load->rowset) & (unsigned)~sealed);
-            (*written)[count++] =
-                (struct tablet_writes){.tablet = tablet, .sealed = sealed, .planned = planned};
+            (*written)[count++] = (struct tablet_writes){
+                .tablet = tablet, .rowsets = 1, .sealed = sealed, .planned = planned};
         }
     }
     return (overwrites || txn->load_count > 1) && count > 0 ? merge_writes(*written, count) : count;

@@ -24,6 +24,8 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
 
 /* TG_LIMIT if the state has reached state_memory_max. */
 int txn_check_state_size(const struct state *state, struct tg_errmsg *msg);
+/* The same, for the commands that ignored the limit before feature level 2. */
+int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg);
 /* TG_FENCED if a participant's request is not from its current registration. */
 int txn_check_epoch(const struct state *state, const struct request_key *key,
                     struct tg_errmsg *msg);
@@ -43,6 +45,7 @@ int txn_check_schema(const struct table *table, const struct txn_load *load, str
 /* Summary of a transaction's writes to one tablet. */
 struct tablet_writes {
     struct tablet *tablet;
+    uint32_t rowsets;
     uint8_t sealed;  /* slots that hold every load's rowset */
     uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
     bool replace;    /* it is overwritten, with or without rows */

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "coordinator/apply/txn_check.h"
 
 static int fail_condition(const struct table *table, const char *header, version_t given,
@@ -28,14 +29,6 @@ int txn_check_condition_early(const struct table *table, const struct commit_con
     return 0;
 }
 
-static bool share_values(const struct partition *a, const struct partition *b)
-{
-    for (uint32_t i = 0; i < a->range_count; i++)
-        if (partition_overlaps(b, buf_slice(&a->ranges[i].from), buf_slice(&a->ranges[i].to)))
-            return true;
-    return false;
-}
-
 static int check_partition(const struct partition *partition, version_t since,
                            struct tg_errmsg *detail)
 {
@@ -45,20 +38,33 @@ static int check_partition(const struct partition *partition, version_t since,
     return 0;
 }
 
-/* At version `since`, the values of a newer partition may have been in one that is now dropped. */
-static int check_predecessors(const struct table *table, const struct partition *partition,
-                              version_t since, struct tg_errmsg *detail)
+/* Whether a later partition with newer[i] has any of the values of partition `old`. */
+static bool has_successor(const struct partition_map *map, const struct partition_index *index,
+                          uint32_t old, const bool *newer)
 {
-    if (partition->created <= since)
-        return 0;
-    if (since < table->retention.horizon)
-        return tg_fail(detail, TG_CONFLICT,
-                       "that version has expired, partition '%s' is newer and ", partition->name);
-    for (const struct partition *old = table->partitions.list; old < partition; old++)
-        if (old->dropped > since && share_values(old, partition) &&
-            check_partition(old, since, detail) != 0)
-            return TG_CONFLICT;
-    return 0;
+    for (uint32_t r = 0; r < map->list[old].range_count; r++) {
+        const struct partition_range *range = &map->list[old].ranges[r];
+        for (uint32_t at = partition_index_seek(index, buf_slice(&range->from));
+             at < index->count && slice_compare(index->entries[at].from, buf_slice(&range->to)) < 0;
+             at++)
+            if (index->entries[at].partition > old && newer[index->entries[at].partition])
+                return true;
+    }
+    return false;
+}
+
+/* At version `since`, the values of a newer partition may have been in one that is now dropped. */
+static int check_predecessors(const struct partition_map *map, const bool *newer, version_t since,
+                              struct tg_errmsg *detail)
+{
+    struct partition_index index;
+    int err = 0;
+    TG_CHECK_MEMORY(partition_index_open(&index, map) == 0);
+    for (uint32_t old = 0; err == 0 && old < map->count; old++)
+        if (map->list[old].dropped > since && has_successor(map, &index, old, newer))
+            err = check_partition(&map->list[old], since, detail);
+    partition_index_close(&index);
+    return err;
 }
 
 static int check_unchanged(const struct state *state, const struct txn *txn,
@@ -70,17 +76,25 @@ static int check_unchanged(const struct state *state, const struct txn *txn,
         return TG_CONFLICT;
     struct tablet_writes *writes;
     uint32_t count = txn_summarize_writes(state, txn, table, &writes);
+    bool newer[PARTITIONS_MAX] = {0};
+    bool any_newer = false;
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < count; i++) {
         if (i > 0 && writes[i].tablet->partition == writes[i - 1].tablet->partition)
             continue;
         const struct partition *partition = tablet_partition(writes[i].tablet);
         err = check_partition(partition, since, detail);
-        if (err == 0)
-            err = check_predecessors(table, partition, since, detail);
+        if (err != 0 || partition->created <= since)
+            continue;
+        any_newer = newer[partition - table->partitions.list] = true;
+        if (since < table->retention.horizon)
+            err =
+                tg_fail(detail, TG_CONFLICT,
+                        "that version has expired, partition '%s' is newer and ", partition->name);
     }
     free(writes);
-    return err;
+    return err == 0 && any_newer ? check_predecessors(&table->partitions, newer, since, detail)
+                                 : err;
 }
 
 static int check_condition(const struct state *state, const struct txn *txn,
@@ -135,21 +149,24 @@ static int check_table(const struct state *state, const struct txn *txn, const s
                        struct tg_errmsg *msg)
 {
     version_t seen = UINT64_MAX;
-    version_t unchanged_since = table->committed; /* known to hold, as do all later versions */
+    /* If the partitions are unchanged since the earliest version, they are since all later ones. */
+    struct commit_condition earliest = {.has_since = true, .since = table->committed};
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
         struct commit_condition condition = load->intent.condition;
-        if (condition.since >= unchanged_since && condition.since <= table->committed)
+        if (condition.has_since && condition.since <= table->committed) {
+            earliest.since = condition.since < earliest.since ? condition.since : earliest.since;
             condition.has_since = false;
+        }
         if (check_condition(state, txn, table, &condition, msg) != 0)
             return TG_CONFLICT;
-        if (condition.has_since)
-            unchanged_since = condition.since;
         if (load->seen_version < seen)
             seen = load->seen_version;
     }
+    if (check_condition(state, txn, table, &earliest, msg) != 0)
+        return TG_CONFLICT;
     return table->occ ? check_concurrent_writes(state, txn, table, seen, msg) : 0;
 }
 

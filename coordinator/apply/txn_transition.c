@@ -43,18 +43,27 @@ void txn_set_precommitted(struct state *state, struct txn *txn)
     txn->precommit_us = state_take_time(state);
 }
 
-void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
-                   struct tablet *tablet)
+/* The rowsets must follow, in the order of their loads. */
+static void chain_add_version(const struct txn *txn, const struct txn_publish_tablet *publish,
+                              uint32_t rowsets, struct tablet *tablet)
 {
     const struct txn_table_ref *ref = &txn->tables[publish->table_index];
     struct chain_version version = {.version = ref->version,
                                     .prev = publish->prev,
                                     .txn = txn->id,
                                     .replace = publish->replace,
-                                    .parent = ref->parent};
-    for (uint32_t i = 0; i < txn->load_count; i++)
-        version.rowset_count += txn_load_part(&txn->loads[i], tablet->id) != NULL;
+                                    .parent = ref->parent,
+                                    .rowset_count = rowsets};
     version_chain_add(&tablet->chain, &version);
+}
+
+void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
+                   struct tablet *tablet)
+{
+    uint32_t rowsets = 0;
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        rowsets += txn_load_part(&txn->loads[i], tablet->id) != NULL;
+    chain_add_version(txn, publish, rowsets, tablet);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
         if (part != NULL)
@@ -62,7 +71,8 @@ void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publi
     }
 }
 
-static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *tablet, bool replace)
+static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *tablet, bool replace,
+                        uint32_t rowsets)
 {
     version_t version = txn->tables[table_index].version;
     struct txn_publish_tablet *publish = &txn->publish[txn->publish_count++];
@@ -72,7 +82,14 @@ static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *ta
                                            .replace = replace};
     tablet_partition(tablet)->changed = version;
     tablet_touch(tablet, version);
-    txn_chain_add(txn, publish, tablet);
+    chain_add_version(txn, publish, rowsets, tablet);
+}
+
+static void chain_add_rowsets(const struct catalog *catalog, const struct txn_load *load)
+{
+    for (uint32_t i = 0; i < load->tablet_count; i++)
+        version_chain_add_rowset(&catalog_tablet(catalog, load->tablets[i].tablet)->chain,
+                                 load->rowset, &load->tablets[i].digest);
 }
 
 static bool commit_table(struct state *state, struct txn *txn, uint32_t table_index)
@@ -87,13 +104,17 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
     for (uint32_t i = 0; i < written; i++) {
-        add_publish(txn, table_index, writes[i].tablet, writes[i].replace);
+        add_publish(txn, table_index, writes[i].tablet, writes[i].replace, writes[i].rowsets);
         if (writes[i].replace && !whole_table && writes[i].tablet->bucket == 0)
             partition_add_truncation(tablet_partition(writes[i].tablet), ref->version);
+    }
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        if (txn->loads[i].table == table->id)
+            chain_add_rowsets(&state->catalog, &txn->loads[i]);
+    for (uint32_t i = 0; i < written; i++)
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
-    }
     free(writes);
     return marked;
 }
@@ -160,7 +181,7 @@ struct txn *txn_commit_truncate(struct state *state, struct table *table, const 
         if (named != NULL)
             partition_add_truncation(partition, table->committed);
         for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
-            add_publish(txn, 0, table->tablets[partition->first_tablet + bucket], true);
+            add_publish(txn, 0, table->tablets[partition->first_tablet + bucket], true, 0);
     }
     return txn;
 }
@@ -191,7 +212,7 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
         for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
             written = written || tablet_last_touched(tablets[bucket]) > parent;
         for (uint32_t bucket = 0; written && bucket < partition->bucket_count; bucket++)
-            add_publish(txn, 0, tablets[bucket], true);
+            add_publish(txn, 0, tablets[bucket], true, 0);
     }
     return txn;
 }
@@ -224,11 +245,14 @@ static void record_visible_write(const struct txn *txn, const struct txn_publish
     partition->written = version;
     if (publish->replace)
         partition->emptied = partition->written;
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
-        partition->row_estimate += part != NULL ? part->rows : 0;
-    }
     tablet_forget_touches(tablet);
+}
+
+static void count_visible_rows(const struct catalog *catalog, const struct txn_load *load)
+{
+    for (uint32_t i = 0; i < load->tablet_count; i++)
+        tablet_partition(catalog_tablet(catalog, load->tablets[i].tablet))->row_estimate +=
+            load->tablets[i].rows;
 }
 
 void txn_set_visible(struct state *state, struct txn *txn)
@@ -255,6 +279,8 @@ void txn_set_visible(struct state *state, struct txn *txn)
     for (uint32_t i = 0; i < txn->publish_count; i++)
         record_visible_write(txn, &txn->publish[i],
                              catalog_tablet(&state->catalog, txn->publish[i].tablet));
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        count_visible_rows(&state->catalog, &txn->loads[i]);
     instant_add_txn(state, txn);
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
     TG_CHECK(database == NULL || database->running_txns > 0);

@@ -8,13 +8,19 @@
 
 #include "common/proto/msg_archive.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
 #include "coordinator/state/txn_access.h"
 
 int apply_user_change(struct state *state, const struct command_user_change *command,
                       struct apply_result *result)
 {
-    int err =
-        user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
+    /* Grants stay possible, because someone may need one in order to drop a table. */
+    const bool grows = command->change.action == USER_CREATE &&
+                       users_find(&state->users, command->change.name) == NULL;
+    int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
+    if (err == 0)
+        err =
+            user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
     if (err == 0)
         result->time_us = state_take_time(state);
     return err;

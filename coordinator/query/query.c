@@ -66,14 +66,12 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 static query_printer *const printers[QUERY_KIND_END] = {
     [QUERY_SCHEMA] = query_print_schema,
     [QUERY_COUNT] = query_print_count,
-    [QUERY_HEALTH] = query_print_health,
     [QUERY_CLUSTER] = query_print_cluster,
     [QUERY_NODES] = query_print_nodes,
     [QUERY_REPLICAS] = query_print_replicas,
     [QUERY_TABLES] = query_print_table_sizes,
     [QUERY_UNFINISHED] = query_print_unfinished,
     [QUERY_INFORMATION_SCHEMA] = query_print_information,
-    [QUERY_BACKUP] = query_print_backup,
 };
 
 static void run(const struct query_context *context, const struct msg_query *message,
@@ -106,6 +104,12 @@ static void run(const struct query_context *context, const struct msg_query *mes
         query_statement(call);
     } else if (message->kind == QUERY_USERS) {
         query_poll_users(call, &message->poll);
+    } else if (message->kind == QUERY_HEALTH) {
+        /* It needs no login, and a barrier would write to the log. Liveness is not in the log. */
+        call->print = query_print_health;
+        query_finish(call);
+    } else if (message->kind == QUERY_BACKUP) {
+        query_backup(call);
     } else if (message->kind == QUERY_TIMELINE) {
         query_timeline(call);
     } else if (query_is_retention(message->kind)) {

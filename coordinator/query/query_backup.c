@@ -31,25 +31,36 @@ static int check_settled(const struct state *state, db_id db, struct tg_errmsg *
     return 0;
 }
 
-/* ALTER may have made a table that CREATE refuses. That must not first show during a restore. */
-static int check_restorable(const struct table *table, struct tg_errmsg *msg)
+/* Appends the table's name and the statement that a restore would run, each followed by a NUL. */
+static void append_statement(const struct table *table, struct buf *out)
 {
-    struct buf text = BUF_INIT;
-    struct ddl ddl;
+    buf_append(out, table->name, strlen(table->name) + 1);
+    buf_append_str(out, "CREATE TABLE t");
+    table_text_print_definition(table, out);
+    buf_append_str(out, "PROPERTIES (");
+    table_text_print_properties(table, out);
+    buf_append(out, ")", sizeof ")");
+    TG_CHECK_MEMORY(out->err == 0);
+}
 
-    buf_append_str(&text, "CREATE TABLE t");
-    table_text_print_definition(table, &text);
-    buf_append_str(&text, "PROPERTIES (");
-    table_text_print_properties(table, &text);
-    buf_append_u8(&text, ')');
-    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
-    int err = text.len > BATCH_BYTES_MAX
-                  ? tg_fail(msg, TG_TOO_LARGE, "its definition is too long; shorten its comments")
-                  : ddl_parse(buf_cstr(&text), text.len, &ddl, msg);
-    buf_close(&text);
-    if (err != 0)
-        return tg_wrap(msg, err, "a restore could not create table %s", table->name);
-    ddl_close(&ddl);
+/* ALTER may have made a table that CREATE refuses. That must not first show during a restore. */
+static int check_restorable(struct query_call *call, struct tg_errmsg *msg)
+{
+    for (size_t at = 0; at < call->text.len;) {
+        const char *name = (const char *)call->text.data + at;
+        const char *text = name + strlen(name) + 1;
+        const size_t len = strlen(text);
+        struct ddl ddl;
+        int err =
+            len > BATCH_BYTES_MAX
+                ? tg_fail(msg, TG_TOO_LARGE, "its definition is too long; shorten its comments")
+                : ddl_parse(text, len, &ddl, msg);
+
+        if (err != 0)
+            return tg_wrap(msg, err, "a restore could not create table %s", name);
+        ddl_close(&ddl);
+        at += strlen(name) + len + 2;
+    }
     return 0;
 }
 
@@ -141,8 +152,8 @@ static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct j
     json_writer_array_end(out);
 }
 
-int query_print_backup(const struct query_call *call, struct json_writer *out,
-                       struct tg_errmsg *msg)
+/* Also leaves the statements to check in call->text. */
+static int print_backup(struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
     const struct txn_table *txns = &state->txns;
@@ -169,7 +180,7 @@ int query_print_backup(const struct query_call *call, struct json_writer *out,
     json_writer_array(out);
     for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {
         print_table(t, out);
-        err = check_restorable(t, msg);
+        append_statement(t, &call->text);
         if (out->out->len > QUERY_DATA_MAX)
             err = tg_fail(msg, TG_TOO_LARGE,
                           "the definitions of the tables and partitions of %s exceed %d bytes; "
@@ -179,6 +190,30 @@ int query_print_backup(const struct query_call *call, struct json_writer *out,
     json_writer_array_end(out);
     json_writer_object_end(out);
     return err;
+}
+
+static int respond_backup(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    query_respond(call, &call->draft.response);
+    return 0;
+}
+
+static int start_backup(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct json_writer out;
+
+    buf_clear(&call->text);
+    json_writer_init(&out, &call->draft.response, 0);
+    int err = print_backup(call, &out, msg);
+    if (err == 0 && (err = query_check_size(&out, msg)) == 0)
+        query_offload(call, check_restorable, respond_backup);
+    return err;
+}
+
+void query_backup(struct query_call *call)
+{
+    query_after_barrier(call, start_backup);
 }
 
 /* ---- _labels ---- */

@@ -18,6 +18,26 @@ uint64_t query_took_ms(const struct query_call *call)
     return query_now_ms(call) - call->started_ms;
 }
 
+int query_begin_growth(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct query_growth *growth = call->context.growth;
+
+    if (growth == NULL)
+        return 0;
+    if (growth->in_flight > 0 && growth->in_flight >= growth->allowed)
+        return tg_fail(msg, TG_BUSY, "too many definitions are being added; retry later");
+    growth->in_flight++;
+    call->is_growing = true;
+    return 0;
+}
+
+void query_end_growth(struct query_call *call)
+{
+    if (call->is_growing)
+        call->context.growth->in_flight--;
+    call->is_growing = false;
+}
+
 void query_propose(struct query_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
@@ -45,6 +65,9 @@ static void query_free(struct query_call *call)
 {
     if (call->has_ddl)
         ddl_close(&call->ddl);
+    query_end_growth(call);
+    record_close(load_job_record, &call->draft.job);
+    buf_close(&call->draft.response);
     buf_close(&call->text);
     free(call);
 }
@@ -119,6 +142,40 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
                        "result exceeds %d bytes; narrow it by name, label or limit",
                        QUERY_DATA_MAX);
     return 0;
+}
+
+/* ---- Workers ---- */
+
+static int run_work(void *data)
+{
+    struct query_call *call = data;
+
+    return call->work(call, &call->work_msg);
+}
+
+static void on_worked(void *data, int err)
+{
+    struct query_call *call = data;
+    struct tg_errmsg msg = call->work_msg;
+
+    if (err != 0 || (err = call->after_work(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}
+
+void query_offload(struct query_call *call, query_work *work, query_step *step)
+{
+    call->work = work;
+    call->after_work = step;
+    call->work_msg.text[0] = '\0';
+    if (call->context.workers == NULL) {
+        on_worked(call, run_work(call));
+        return;
+    }
+    const size_t bytes =
+        call->text.len + call->draft.response.len + schema_bytes(&call->ddl.schema);
+    int err = query_workers_submit(call->context.workers, bytes, run_work, on_worked, call);
+    if (err != 0)
+        query_fail(call, err, err == TG_BUSY ? "too many statements are waiting; retry later" : "");
 }
 
 /* ---- Reads ---- */

@@ -22,6 +22,8 @@ typedef int query_printer(const struct query_call *call, struct json_writer *out
 typedef bool query_condition(const struct query_call *call);
 /* Continues a call, which it may complete, and returns 0. After an error the caller fails the call. */
 typedef int query_step(struct query_call *call, struct tg_errmsg *msg);
+/* Runs on a worker. It may change the call, but must not complete it or use its context. */
+typedef int query_work(struct query_call *call, struct tg_errmsg *msg);
 
 /* The parameters of _compact, _cluster, _clean, _savepoint and _hold. */
 struct retention_query {
@@ -48,6 +50,17 @@ struct query_call {
     bool has_ddl;
     struct retention_query retention;
     query_step *after_barrier;
+    query_work *work; /* this and the next two: see query_offload */
+    query_step *after_work;
+    struct tg_errmsg work_msg;
+    /* Copies from the state for the worker, and what it makes of them. All owned. */
+    struct {
+        table_id table;
+        uint32_t distribution_count, distribution[DDL_DISTRIBUTION_MAX];
+        struct load_job job;
+        struct buf response;
+    } draft;
+    bool is_growing;      /* counted in context.growth */
     query_printer *print; /* NULL for a mutating statement */
     struct txn_query search;
     uint64_t labels_until_us;
@@ -82,6 +95,8 @@ void query_respond_ok(struct query_call *call);
 void query_finish(struct query_call *call);
 /* Runs the step once the state is current, or fails the call. */
 void query_after_barrier(struct query_call *call, query_step *step);
+/* Runs `work` on a worker and then `step` on the loop, or fails the call. */
+void query_offload(struct query_call *call, query_work *work, query_step *step);
 /* Waits for a barrier, then responds with the printer's output. */
 void query_read(struct query_call *call, query_printer *print);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
@@ -101,6 +116,9 @@ void query_set_time_zone(struct query_call *call);
 /* Adds to call->ddl the zones that the statement leaves to the cluster or to the table. */
 int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg);
 
+/* Counts the call in context.growth until it is applied. Returns 0 or TG_BUSY. */
+int query_begin_growth(struct query_call *call, struct tg_errmsg *msg);
+void query_end_growth(struct query_call *call);
 /* Proposes the command on behalf of the call's user. call->request.done gets the result. */
 void query_propose(struct query_call *call, struct command *command);
 
@@ -121,12 +139,14 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 void query_statement(struct query_call *call);
 void query_show_transactions(struct query_call *call);
 void query_change_jobs(struct query_call *call);
+bool query_owns_job(const struct query_call *call, const struct load_job *job);
 /* True if the statement selects the job, and the user has one of the privileges on its tables. */
 bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of);
 void query_change_user(struct query_call *call);
 void query_poll_users(struct query_call *call, const struct users_poll *poll);
 void query_load_state(struct query_call *call);
 void query_restore(struct query_call *call);
+void query_backup(struct query_call *call);
 void query_list_labels(struct query_call *call);
 void query_import_labels(struct query_call *call);
 /* Lists the instants that the query string in call->text selects. */
@@ -142,7 +162,6 @@ void query_retention(struct query_call *call, enum query_kind kind);
 const char **query_information_tables(size_t *count);
 
 query_printer query_print_schema;
-query_printer query_print_backup;
 query_printer query_print_count;
 query_printer query_print_grants;
 query_printer query_print_jobs;

@@ -9,7 +9,7 @@
 #include "coordinator/query/query_result.h"
 #include "coordinator/sql/ddl.h"
 
-enum { OPTIONS_MAX = 8, FIELDS_MAX = 12 };
+enum { OPTIONS_MAX = 8, FIELDS_MAX = 12, PARAMETERS_BYTES_MAX = 8192 };
 
 /* `KEYWORD [=] value` becomes a parameter. One that is given with its value is a flag. */
 struct option {
@@ -163,8 +163,12 @@ static int parse_command(struct sql_lexer *lexer, const struct query_command *co
     }
     ddl_parse_table_name(lexer, request->db, request->table);
     sql_lexer_take(lexer, "TO");
-    while (lexer->token.kind != SQL_END && !sql_lexer_is(lexer, ";") && lexer->err == 0)
+    while (lexer->token.kind != SQL_END && !sql_lexer_is(lexer, ";") && lexer->err == 0) {
         parse_option(lexer, command->options, &request->text);
+        if (request->text.len > PARAMETERS_BYTES_MAX) /* this runs on the event loop */
+            sql_lexer_fail_at(lexer, TG_INVALID, "the options are longer than %d bytes",
+                              PARAMETERS_BYTES_MAX);
+    }
     if (request->text.err != 0)
         sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     return ddl_parse_end(lexer);

@@ -62,7 +62,7 @@ static int build_alter(const struct query_call *call, const struct database *db,
         return fail_unknown(&call->ddl, msg);
     record_copy(load_job_record, old, job);
     /* Whoever can alter a job can send its credentials to another broker. */
-    return strcmp(old->owner, call->user) == 0 ? 0 : query_authorize(call, PRIV_ADMIN, "", "", msg);
+    return query_owns_job(call, old) ? 0 : query_authorize(call, PRIV_ADMIN, "", "", msg);
 }
 
 static int build_control(const struct query_call *call, struct command_job_control *control,
@@ -77,26 +77,6 @@ static int build_control(const struct query_call *call, struct command_job_contr
     return control->count == 0 && (named->kind == BROKER_LOAD || named->name[0] != '\0')
                ? fail_unknown(&call->ddl, msg)
                : 0;
-}
-
-static int build(const struct query_call *call, const struct database *db, struct command *command,
-                 struct tg_errmsg *msg)
-{
-    const bool creates = call->ddl.kind == DDL_CREATE_JOB;
-
-    if (call->ddl.kind == DDL_CONTROL_JOBS) {
-        *command =
-            (struct command){.type = COMMAND_LOAD_JOB_CONTROL,
-                             .job_control = {.key = call->key, .state = call->ddl.job.state}};
-        return build_control(call, &command->job_control, msg);
-    }
-    *command = (struct command){
-        .type = creates ? COMMAND_LOAD_JOB_CREATE : COMMAND_LOAD_JOB_ALTER,
-        .load_job = {.key = call->key, .label_free_until = call->label_free_until}};
-    struct load_job *job = &command->load_job.job;
-    int err = (creates ? build_create : build_alter)(call, db, job, msg);
-    memcpy(job->owner, call->user, sizeof job->owner);
-    return err != 0 ? err : job_settings_apply(&call->ddl, job, msg);
 }
 
 static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
@@ -131,23 +111,54 @@ static void on_applied(struct consensus_request *request, int err,
     }
 }
 
+static int apply_settings(struct query_call *call, struct tg_errmsg *msg)
+{
+    return job_settings_apply(&call->ddl, &call->draft.job, msg);
+}
+
+static int propose_job(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = call->ddl.kind == DDL_CREATE_JOB ? COMMAND_LOAD_JOB_CREATE
+                                                                       : COMMAND_LOAD_JOB_ALTER,
+                              .load_job = {.key = call->key,
+                                           .job = call->draft.job, /* borrowed */
+                                           .label_free_until = call->label_free_until}};
+
+    (void)msg;
+    query_propose(call, &command);
+    return 0;
+}
+
+static int propose_control(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
+                              .job_control = {.key = call->key, .state = call->ddl.job.state}};
+    int err = build_control(call, &command.job_control, msg);
+
+    if (err == 0)
+        query_propose(call, &command);
+    return err;
+}
+
 static int propose(struct query_call *call, struct tg_errmsg *msg)
 {
     const struct database *db = NULL;
-    struct command command = {0};
+    struct load_job *job = &call->draft.job;
 
     /* A retried STOP would no longer find its job. */
     if (statements_find(&query_state(call)->statements, &call->key) != NULL) {
         query_respond_ok(call);
         return 0;
     }
-    int err = query_find_db(call, &db, msg);
-    if (err == 0)
-        err = build(call, db, &command, msg);
     call->request.done = on_applied;
+    int err = query_find_db(call, &db, msg);
+    if (err != 0 || call->ddl.kind == DDL_CONTROL_JOBS)
+        return err != 0 ? err : propose_control(call, msg);
+    record_close(load_job_record, job); /* of an attempt that needed the archive */
+    err = (call->ddl.kind == DDL_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
+    memcpy(job->owner, call->user, sizeof job->owner);
     if (err == 0)
-        query_propose(call, &command);
-    command_close(&command);
+        query_offload(call, apply_settings, propose_job);
     return err;
 }
 

@@ -42,6 +42,11 @@ static const char *selected_db(const struct query_call *call)
     return call->db[0] == '\0' || ddl_is_information_schema(call->db) ? NULL : call->db;
 }
 
+bool query_owns_job(const struct query_call *call, const struct load_job *job)
+{
+    return users_is_owner(&query_state(call)->users, call->user, job->owner, job->created_us);
+}
+
 bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of)
 {
     const struct ddl *ddl = &call->ddl;
@@ -54,7 +59,7 @@ bool query_selects_job(const struct query_call *call, const struct load_job *job
            (ddl->filter != DDL_FILTER_LIKE || ddl_like(ddl->pattern, job->name)) &&
            (ddl->job_state[0] == '\0' || strcasecmp(ddl->job_state, state_name(call, job)) == 0) &&
            (load_job_allows(query_state(call), job, call->user, any_of) ||
-            (any_of == PRIV_ALL && strcmp(job->owner, call->user) == 0));
+            (any_of == PRIV_ALL && query_owns_job(call, job)));
 }
 
 /* ---- Cells ---- */
@@ -351,7 +356,7 @@ static struct row row_of(const struct query_call *call, const struct load_job *j
                         .state = state_name(call, job),
                         .db = catalog_database_by_id(&state->catalog, job->db)->name,
                         .table = table != NULL ? table->name : job->targets[0].name,
-                        .shows_errors = strcmp(job->owner, call->user) == 0 ||
+                        .shows_errors = query_owns_job(call, job) ||
                                         load_job_allows(state, job, call->user, PRIV_SELECT)};
 }
 

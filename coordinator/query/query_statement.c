@@ -100,70 +100,113 @@ static void build_name(const struct query_call *call, struct command *command)
     command->name.force = call->ddl.force;
 }
 
+/* Copies what a worker needs of the statement's table. The commands name the table by its id, and
+ * are checked again when they are applied. */
+static int copy_table(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct table *table = NULL;
+    int err = query_find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    call->draft.table = table->id;
+    if (call->ddl.kind == DDL_ADD_PARTITIONS) {
+        TG_CHECK(table->distribution_count <= DDL_DISTRIBUTION_MAX);
+        call->draft.distribution_count = table->distribution_count;
+        memcpy(call->draft.distribution, table->distribution,
+               table->distribution_count * sizeof *table->distribution);
+        call->ddl.partitions = partition_map_like(&table->partitions);
+    }
+    return call->ddl.kind == DDL_ADD_PARTITIONS || call->ddl.indexes.count > 0
+               ? schema_copy(&table->schema, &call->ddl.schema)
+               : 0;
+}
+
+/* Returns TG_BUSY if the command has to wait for others that grow the state. */
+static int propose(struct query_call *call, struct command *command, struct tg_errmsg *msg)
+{
+    const bool grows = command->type == COMMAND_CREATE_TABLE ||
+                       command->type == COMMAND_ALTER_COLUMNS ||
+                       command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
+    int err = grows ? query_begin_growth(call, msg) : 0;
+
+    call->request.done = query_applied;
+    if (err == 0)
+        query_propose(call, command);
+    return err;
+}
+
+static int resolve_indexes(struct query_call *call, struct tg_errmsg *msg)
+{
+    return ddl_index_resolve(&call->ddl, msg);
+}
+
 static int propose_indexes(struct query_call *call, struct tg_errmsg *msg)
 {
     static const enum index_change changes[] = {[DDL_CREATE_INDEX] = INDEX_CREATE,
                                                 [DDL_DROP_INDEX] = INDEX_DROP,
                                                 [DDL_BUILD_INDEX] = INDEX_BUILD,
                                                 [DDL_SET_BLOOM_FILTERS] = INDEX_SET_BLOOM_FILTERS};
-    struct ddl *ddl = &call->ddl;
-    const struct table *table = NULL;
-    int err = query_find_table(call, &table, msg);
-
-    if (err == 0)
-        err = ddl_index_resolve(&ddl->indexes, &table->schema, msg);
-    if (err != 0)
-        return err;
+    const struct ddl *ddl = &call->ddl;
     struct command command = {.type = COMMAND_INDEX_CHANGE,
-                              .index = {.table = table->id,
+                              .index = {.table = call->draft.table,
                                         .key = call->key,
                                         .change = changes[ddl->kind],
                                         .if_exists = ddl->if_exists,
                                         .added = ddl->indexes}};
+
     memcpy(command.index.name, ddl->index, sizeof ddl->index);
-    call->request.done = query_applied;
-    query_propose(call, &command);
-    return 0;
+    return propose(call, &command, msg);
 }
 
-static int parse_added(struct query_call *call, const struct table *table, struct tg_errmsg *msg)
+static int change_indexes(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = copy_table(call, msg);
+
+    if (err == 0)
+        query_offload(call, resolve_indexes, propose_indexes);
+    return err;
+}
+
+static int parse_added(struct query_call *call, struct tg_errmsg *msg)
 {
     struct ddl *ddl = &call->ddl;
-    int err = ddl_parse_added((const char *)call->text.data, call->text.len, &table->schema,
-                              &table->partitions, ddl, msg);
+    int err = ddl_parse_added((const char *)call->text.data, call->text.len, ddl, msg);
 
     if (err == 0 && ddl->bucket_count > 0 &&
-        (ddl->distribution_count != table->distribution_count ||
-         memcmp(ddl->distribution, table->distribution,
+        (ddl->distribution_count != call->draft.distribution_count ||
+         memcmp(ddl->distribution, call->draft.distribution,
                 ddl->distribution_count * sizeof *ddl->distribution) != 0))
         return tg_fail(msg, TG_INVALID,
                        "a partition must be distributed like table %s; only BUCKETS may differ",
-                       table->name);
+                       call->table);
     return err;
 }
 
 static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
 {
     const struct ddl *ddl = &call->ddl;
-    const struct table *table = NULL;
-    int err = query_find_table(call, &table, msg);
-
-    if (err == 0 && ddl->kind == DDL_ADD_PARTITIONS)
-        err = parse_added(call, table, msg);
-    if (err != 0)
-        return err;
     struct command command = {.type = ddl->kind == DDL_ADD_PARTITIONS ? COMMAND_PARTITION_ADD
                                       : ddl->kind == DDL_DROP_PARTITIONS
                                           ? COMMAND_PARTITION_DROP
                                           : COMMAND_PARTITION_TRUNCATE,
-                              .partitions = {.table = table->id,
+                              .partitions = {.table = call->draft.table,
                                              .key = call->key,
                                              .partitions = ddl->partitions,
                                              .if_exists = ddl->if_exists,
                                              .force = ddl->force}};
+
     command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
-    call->request.done = query_applied;
-    query_propose(call, &command);
+    return propose(call, &command, msg);
+}
+
+static int change_partitions(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = copy_table(call, msg);
+
+    if (err != 0 || call->ddl.kind != DDL_ADD_PARTITIONS)
+        return err != 0 ? err : propose_partitions(call, msg);
+    query_offload(call, parse_added, propose_partitions);
     return 0;
 }
 
@@ -187,14 +230,14 @@ static const struct statement_handler {
     [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
     [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_name},
     [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
-    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = propose_partitions},
-    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = propose_partitions},
-    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = propose_partitions},
+    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
+    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = change_partitions},
     [DDL_SHOW_PARTITIONS] = {NEED_ANY, .print = query_print_partitions},
-    [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
-    [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
-    [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = propose_indexes},
-    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = propose_indexes},
+    [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_SHOW_INDEX] = {NEED_ANY, .print = query_print_indexes},
     [DDL_SHOW_DATABASES] = {NEED_LOGIN, .print = query_print_databases},
     [DDL_SHOW_TABLES] = {NEED_ANY, .print = query_print_tables},
@@ -232,38 +275,45 @@ static int authorize_rename(const struct query_call *call, struct tg_errmsg *msg
                                  call->db, call->ddl.table, msg);
 }
 
-static int authorize(const struct query_call *call, uint32_t need, struct tg_errmsg *msg)
+/* Takes the names from the statement, and checks the user's privileges on them. */
+static int authorize(struct query_call *call, struct tg_errmsg *msg)
 {
-    const struct ddl *ddl = &call->ddl;
+    struct ddl *ddl = &call->ddl;
+
+    TG_CHECK(ddl->kind < sizeof handlers / sizeof handlers[0]);
+    if (ddl->db[0] != '\0')
+        memcpy(call->db, ddl->db, sizeof call->db);
+    memcpy(call->table, ddl->table, sizeof call->table);
+    if (ddl->user.name[0] == '\0')
+        memcpy(ddl->user.name, call->user, sizeof call->user);
     const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
                                 !ddl->full && strcmp(ddl->user.name, call->user) == 0;
-    int err = query_authorize(call, is_own_account ? NEED_LOGIN : need, call->db, ddl->table, msg);
+    int err = query_authorize(call, is_own_account ? NEED_LOGIN : handlers[ddl->kind].need,
+                              call->db, ddl->table, msg);
 
     return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, msg) : err;
 }
 
-void query_statement(struct query_call *call)
+static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct tg_errmsg msg = {{0}};
-    int err = ddl_parse((const char *)call->text.data, call->text.len, &call->ddl, &msg);
+    ddl_close(&call->ddl);
+    int err = ddl_parse((const char *)call->text.data, call->text.len, &call->ddl, msg);
 
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
-    call->has_ddl = true;
-    TG_CHECK(call->ddl.kind < sizeof handlers / sizeof handlers[0]);
+    call->has_ddl = err == 0;
+    return err;
+}
+
+static int execute(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = authorize(call, msg);
+
+    if (err != 0)
+        return err;
     const struct statement_handler *handler = &handlers[call->ddl.kind];
-    if (call->ddl.db[0] != '\0')
-        memcpy(call->db, call->ddl.db, sizeof call->db);
-    memcpy(call->table, call->ddl.table, sizeof call->table);
-    if (call->ddl.user.name[0] == '\0')
-        memcpy(call->ddl.user.name, call->user, sizeof call->user);
-    err = authorize(call, handler->need, &msg);
-    if (err == 0)
-        err = query_record_time_zone(call, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
+    if (!call->ddl.is_partial && (err = query_record_time_zone(call, msg)) != 0)
+        return err;
+    if (call->ddl.is_partial) {
+        query_offload(call, parse_whole, execute);
     } else if (handler->run != NULL) {
         handler->run(call);
     } else if (handler->after_barrier != NULL) {
@@ -273,9 +323,19 @@ void query_statement(struct query_call *call)
     } else {
         struct command command = {.type = handler->command};
         handler->build(call, &command);
-        call->request.done = query_applied;
-        query_propose(call, &command);
+        err = propose(call, &command, msg);
         if (command.type == COMMAND_CREATE_TABLE)
             partition_map_close(&command.create_table.window);
     }
+    return err;
+}
+
+void query_statement(struct query_call *call)
+{
+    struct tg_errmsg msg = {{0}};
+    int err = ddl_parse_target((const char *)call->text.data, call->text.len, &call->ddl, &msg);
+
+    call->has_ddl = err == 0;
+    if (err != 0 || (err = execute(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
 }

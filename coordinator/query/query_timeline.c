@@ -288,7 +288,8 @@ static bool seek_version(struct listing *listing, const struct instant *instant)
 
 static bool is_own(const struct listing *listing, const struct instant *instant)
 {
-    return strcmp(instant->user, listing->call->user) == 0;
+    return users_is_owner(&query_state(listing->call)->users, listing->call->user, instant->user,
+                          instant->requested_us);
 }
 
 /* Bit i is set if the user has any of the privileges on the instant's i-th table. */

@@ -60,6 +60,7 @@ void query_applied(struct consensus_request *request, int err, const struct appl
 {
     struct query_call *call = request->data;
 
+    query_end_growth(call);
     if (err == TG_TOO_LARGE)
         query_fail(call, err,
                    "the definitions do not fit in one log entry; "

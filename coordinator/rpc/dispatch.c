@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/query/query.h"
 #include "coordinator/rpc/dispatch_request.h"
 
 const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, uint64_t id)
@@ -77,6 +76,8 @@ static void handle_query(struct dispatch_request *request)
                                     .clock = dispatch->clock,
                                     .archive = dispatch->archive,
                                     .waits = dispatch->waits,
+                                    .workers = dispatch->workers,
+                                    .growth = dispatch->growth,
                                     .jobs = &dispatch->jobs,
                                     .peers = dispatch->peer_status,
                                     .self = dispatch->self,

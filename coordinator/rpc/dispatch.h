@@ -16,7 +16,7 @@
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/job/job_daemon.h"
 #include "coordinator/membership/members_call.h"
-#include "coordinator/query/query_waits.h"
+#include "coordinator/query/query.h"
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/txn_manager.h"
@@ -36,6 +36,8 @@ struct dispatch {
     struct clock *clock;
     struct archive_store *archive;
     struct query_waits *waits;
+    struct query_workers *workers; /* this and the next may be NULL; see struct query_context */
+    struct query_growth *growth;
     struct publish_daemon *publisher;
     struct job_daemon *jobs;       /* may be NULL */
     struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */

@@ -2,6 +2,7 @@
 /* Recursive-descent parser for statements. */
 #include "coordinator/sql/ddl.h"
 
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +24,8 @@ void ddl_close(struct ddl *ddl)
     free(ddl->comment);
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
+    tdestroy(ddl->no_effect_set, free);
+    ddl->no_effect_set = NULL;
     record_close(index_list_record, &ddl->indexes);
     record_close(load_job_record, &ddl->job);
     record_close(properties_record, &ddl->job_properties);
@@ -63,6 +66,7 @@ static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind k
     ddl_index_parse_name(lexer, ddl);
     if (ddl->table[0] == '\0' && sql_lexer_expect(lexer, "ON") == 0)
         parse_table_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
     return kind == DDL_CREATE_INDEX ? ddl_index_parse_definition(lexer, ddl) : lexer->err;
 }
 
@@ -90,6 +94,7 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
         ddl->kind = DDL_CREATE_DATABASE;
         ddl->if_exists = ddl_take_if_exists(lexer, true);
         parse_new_database(lexer, ddl->db);
+        ddl_end_target(lexer, ddl);
         ddl_tuning_list_properties(lexer, ddl);
         return lexer->err;
     }
@@ -102,7 +107,7 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->kind = DDL_CREATE_TABLE;
     ddl->if_exists = ddl_take_if_exists(lexer, true);
     parse_table_name(lexer, ddl);
-    return lexer->err != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
+    return ddl_end_target(lexer, ddl) != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
 }
 
 static bool take_partition_keyword(struct sql_lexer *lexer)
@@ -150,6 +155,8 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->kind = DDL_ALTER_TABLE;
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
+    if (ddl_end_target(lexer, ddl) != 0)
+        return lexer->err;
     if (sql_lexer_is(lexer, "ADD") || sql_lexer_is(lexer, "DROP"))
         return parse_add_or_drop(lexer, ddl);
     if (sql_lexer_take(lexer, "MODIFY"))
@@ -393,6 +400,7 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         if (!take_partition_keyword(lexer))
             return lexer->err;
         ddl->kind = DDL_TRUNCATE_PARTITIONS;
+        ddl_end_target(lexer, ddl);
         return ddl_partition_parse_names(lexer, ddl);
     }
     if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is in query_command.c */
@@ -416,12 +424,14 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
                            : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
 }
 
-int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+static int parse(const char *text, size_t len, bool stops_at_target, struct ddl *ddl,
+                 struct tg_errmsg *msg)
 {
     struct sql_lexer lexer;
     int err;
 
     memset(ddl, 0, sizeof *ddl);
+    ddl->stops_at_target = stops_at_target;
     schema_init(&ddl->schema);
     ddl->schema.key_model = 0; /* not specified yet */
     err = sql_lexer_open(&lexer, text, len, msg);
@@ -430,24 +440,31 @@ int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *m
     ddl_parse_end(&lexer);
     if (ddl->no_effect.err != 0)
         sql_lexer_fail_at(&lexer, TG_NOMEM, "out of memory");
-    err = err != 0 ? err : lexer.err;
+    if (err == 0 && !ddl->is_partial)
+        err = lexer.err;
     sql_lexer_close(&lexer);
     if (err != 0)
         ddl_close(ddl);
     return err;
 }
 
-int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
-                    const struct partition_map *partitions, struct ddl *ddl, struct tg_errmsg *msg)
+int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    return parse(text, len, false, ddl, msg);
+}
+
+int ddl_parse_target(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    return parse(text, len, true, ddl, msg);
+}
+
+int ddl_parse_added(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
 {
     struct sql_lexer lexer;
 
-    if (partitions->kind == PARTITION_NONE)
+    if (ddl->partitions.kind == PARTITION_NONE)
         return tg_fail(msg, TG_INVALID, "table %s is not partitioned", ddl->table);
-    ddl->partitions = partition_map_like(partitions);
     int err = sql_lexer_open(&lexer, text, len, msg);
-    if (err == 0)
-        err = schema_copy(schema, &ddl->schema);
     if (err == 0) {
         lexer.next = ddl->definitions_at;
         sql_lexer_step(&lexer);

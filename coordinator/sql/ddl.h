@@ -73,6 +73,8 @@ struct ddl {
     bool force;          /* DROP … FORCE */
     char db[NAME_BYTES]; /* "" = the database of the request */
     char table[NAME_BYTES];
+    bool stops_at_target; /* this and the next: see ddl_parse_target */
+    bool is_partial;
     /* CREATE TABLE */
     struct schema schema; /* owned */
     uint32_t distribution_count;
@@ -96,8 +98,11 @@ struct ddl {
     uint64_t clustering_loads;   /* 0 = auto, UINT64_MAX = off */
     uint64_t retention_versions; /* 0 = not given */
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
+    void *no_effect_set;         /* the same, as a tree of <search.h>; owned */
+    uint32_t ignored_columns;    /* that those clauses have named */
     /* CREATE TABLE and statements on indexes */
     char index[NAME_BYTES];
+    uint32_t bloom_columns;    /* that properties have named */
     struct index_list indexes; /* to add; owned; see ddl_index_resolve */
 
     char time_zone[TIME_ZONE_RECORDED_BYTES]; /* SET GLOBAL */
@@ -123,10 +128,14 @@ struct ddl {
  * TG_UNSUPPORTED (valid in Doris only), TG_INVALID (such as a STRING key). Call ddl_close only
  * after success. */
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
+/* Like ddl_parse, but in time linear in the text, with a bounded number of tokens. If the statement
+ * may go on at length, this stops after the name of its object and sets is_partial. Then only db and
+ * table are valid, and kind is one that needs the same privilege. */
+int ddl_parse_target(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 /* Partition values have the types of their columns, so ddl_parse stops after ADD PARTITION. This
- * parses the rest of the same text for the given table. The caller still closes ddl. */
-int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
-                    const struct partition_map *partitions, struct ddl *ddl, struct tg_errmsg *msg);
+ * parses the rest of the same text. The caller first gives ddl the table's schema and an empty map
+ * like its partitions, and still closes it. */
+int ddl_parse_added(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 void ddl_close(struct ddl *ddl);
 
 /* Parts of statements, for other parsers. They return lexer->err. */
@@ -138,6 +147,8 @@ int ddl_parse_from(struct sql_lexer *lexer, struct ddl *ddl);
 /* A string literal that fits in `size` bytes with its NUL. */
 int ddl_parse_string(struct sql_lexer *lexer, char *out, size_t size);
 int ddl_parse_end(struct sql_lexer *lexer);
+/* Marks the place at which ddl_parse_target stops. */
+int ddl_end_target(struct sql_lexer *lexer, struct ddl *ddl);
 
 /* Consumes IF EXISTS, or IF NOT EXISTS if `negated`. Returns false if IF does not follow. */
 bool ddl_take_if_exists(struct sql_lexer *lexer, bool negated);

@@ -101,6 +101,11 @@ static void add_bloom_filter(struct sql_lexer *lexer, struct ddl *ddl, const cha
     size_t kept =
         len < NAME_BYTES - sizeof INDEX_BLOOM_PREFIX ? len : NAME_BYTES - sizeof INDEX_BLOOM_PREFIX;
 
+    if (++ddl->bloom_columns > 2 * COLUMNS_MAX) {
+        sql_lexer_fail_at(lexer, TG_LIMIT, DDL_BLOOM_PROPERTY " names more than %d columns",
+                          2 * COLUMNS_MAX);
+        return;
+    }
     if (ddl->kind == DDL_CREATE_TABLE && schema_find(&ddl->schema, column, len) < 0) {
         ddl_no_effect(ddl, DDL_BLOOM_PROPERTY " %.*s", (int)len, column);
         return;
@@ -198,25 +203,45 @@ static int bind_terms(struct index_def *index, struct schema_program *p, struct 
     return 0;
 }
 
-int ddl_index_resolve(struct index_list *indexes, const struct schema *schema,
-                      struct tg_errmsg *msg)
+static int resolve(struct index_def *index, const struct schema *schema, uint64_t *pattern_cost,
+                   struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; i < indexes->count; i++) {
-        struct index_def *index = &indexes->list[i];
-        struct schema_program program = {0};
-        struct buf terms = BUF_INIT;
-        int err = rename_terms(index->terms, name_to_id,
-                               &(struct renaming){.schema = schema, .msg = msg}, &terms);
+    struct schema_program program = {0};
+    struct buf terms = BUF_INIT;
+    int err = rename_terms(index->terms, name_to_id,
+                           &(struct renaming){.schema = schema, .msg = msg}, &terms);
 
-        free(index->terms);
-        index->terms = (char *)terms.data;
-        if (err == 0 && terms.len > INDEX_TEXT_MAX)
-            err = tg_fail(msg, TG_INVALID, "its definition is too long");
-        if (err == 0 && (err = schema_program_open(&program, schema, &(struct expr_env){0})) == 0)
-            err = bind_terms(index, &program, msg);
-        schema_program_close(&program);
-        if (err != 0)
+    free(index->terms);
+    index->terms = (char *)terms.data;
+    if (err == 0 && terms.len > INDEX_TEXT_MAX)
+        err = tg_fail(msg, TG_INVALID, "its definition is too long");
+    if (err == 0 && (err = schema_program_open(&program, schema, &(struct expr_env){0})) == 0) {
+        expr_program_share_pattern_cost(program.program, pattern_cost);
+        err = bind_terms(index, &program, msg);
+    }
+    schema_program_close(&program);
+    return err;
+}
+
+int ddl_index_resolve(struct ddl *ddl, struct tg_errmsg *msg)
+{
+    struct index_list *indexes = &ddl->indexes;
+    uint64_t pattern_cost = 0;
+
+    for (uint32_t i = 0; i < indexes->count;) {
+        struct index_def *index = &indexes->list[i];
+        int err = resolve(index, &ddl->schema, &pattern_cost, msg);
+
+        if (err == 0) {
+            i++;
+        } else if (err == TG_TOO_LARGE && ddl->kind == DDL_CREATE_TABLE) {
+            /* As in add_index. A backup from before the limit must still restore. */
+            ddl_no_effect(ddl, "INDEX %s", index->name);
+            record_close(index_def_record, index);
+            memmove(index, index + 1, (--indexes->count - i) * sizeof *index);
+        } else {
             return tg_wrap(msg, err, "could not create index '%s'", index->name);
+        }
     }
     return 0;
 }

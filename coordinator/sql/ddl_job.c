@@ -283,6 +283,7 @@ int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->kind = DDL_CREATE_JOB;
     sql_lexer_expect(lexer, "LOAD");
     parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
     if (!sql_lexer_take(lexer, "ON"))
         sql_lexer_fail(lexer, "ON (a job for several tables is not supported)");
     sql_lexer_name(lexer, "a table name", target->name, sizeof target->name);
@@ -297,6 +298,7 @@ int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->kind = DDL_ALTER_JOB;
     expect_words(lexer, "LOAD FOR");
     parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
     parse_clauses(lexer, false, &add_target(&ddl->job)->headers);
     return parse_tail(lexer, ddl);
 }
@@ -364,6 +366,7 @@ int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_reject(lexer, "LOAD", (const char *const[]){"DATA", NULL});
     sql_lexer_expect(lexer, "LABEL");
     parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
     lexer->has_secret = true; /* URLs may be signed */
     sql_lexer_expect(lexer, "(");
     do {

@@ -48,6 +48,14 @@ int ddl_parse_end(struct sql_lexer *lexer)
     return lexer->err;
 }
 
+int ddl_end_target(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!ddl->stops_at_target || lexer->err != 0)
+        return lexer->err;
+    ddl->is_partial = true;
+    return sql_lexer_fail_at(lexer, TG_CANCELED, "the rest was not parsed");
+}
+
 bool ddl_take_if_exists(struct sql_lexer *lexer, bool negated)
 {
     if (!sql_lexer_take(lexer, "IF"))

@@ -337,7 +337,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
         return lexer->err;
     if (schema_validate(schema, &reason) != 0 ||
         row_ttl_apply(&ddl->change.ttl, schema, &reason) != 0 ||
-        ddl_index_resolve(&ddl->indexes, schema, &reason) != 0)
+        ddl_index_resolve(ddl, &reason) != 0)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
         default_distribution(ddl);

@@ -2,16 +2,22 @@
 /* Parses the clauses that have no effect. */
 #include "coordinator/sql/ddl_tuning.h"
 
+#include <search.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-enum { ENTRY_BYTES = 128, LIST_BYTES_MAX = 32 * 1024 };
+enum { ENTRY_BYTES = 128, LIST_BYTES_MAX = 32 * 1024, IGNORED_COLUMNS_MAX = 16 * COLUMNS_MAX };
+
+static int compare_entries(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
 
 void ddl_no_effect(struct ddl *ddl, const char *format, ...)
 {
     struct buf *list = &ddl->no_effect;
-    const char *entries = (const char *)list->data;
     char entry[ENTRY_BYTES];
     va_list args;
 
@@ -20,9 +26,13 @@ void ddl_no_effect(struct ddl *ddl, const char *format, ...)
     va_start(args, format);
     vsnprintf(entry, sizeof entry, format, args);
     va_end(args);
-    for (size_t at = 0; at < list->len; at += strlen(entries + at) + 1)
-        if (strcmp(entries + at, entry) == 0)
-            return;
+    if (tfind(entry, &ddl->no_effect_set, compare_entries) != NULL)
+        return;
+    char *copy = strdup(entry);
+    if (copy == NULL || tsearch(copy, &ddl->no_effect_set, compare_entries) == NULL) {
+        free(copy);
+        list->err = TG_NOMEM;
+    }
     buf_append(list, entry, strlen(entry) + 1);
 }
 
@@ -107,7 +117,7 @@ void ddl_tuning_list_properties(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, ")");
 }
 
-static void skip_columns(struct sql_lexer *lexer, const struct schema *schema)
+static void skip_columns(struct sql_lexer *lexer, struct ddl *ddl)
 {
     const struct sql_token *token = &lexer->token;
 
@@ -115,7 +125,11 @@ static void skip_columns(struct sql_lexer *lexer, const struct schema *schema)
     do {
         if (token->kind != SQL_WORD && token->kind != SQL_QUOTED_NAME)
             sql_lexer_fail(lexer, "a column name");
-        else if (schema_find(schema, token->text, token->len) < 0)
+        else if (++ddl->ignored_columns > IGNORED_COLUMNS_MAX)
+            sql_lexer_fail_at(lexer, TG_LIMIT,
+                              "clauses without effect name more than %d columns; remove them",
+                              IGNORED_COLUMNS_MAX);
+        else if (schema_find(&ddl->schema, token->text, token->len) < 0)
             sql_lexer_fail_at(lexer, TG_INVALID, "unknown column '%.64s'", token->text);
         sql_lexer_step(lexer);
     } while (sql_lexer_take(lexer, ","));
@@ -129,7 +143,7 @@ static void skip_definition(struct sql_lexer *lexer, struct ddl *ddl, const char
 
     if (sql_lexer_name(lexer, "a name", name, sizeof name) == 0)
         ddl_no_effect(ddl, "%s %s", kind, name);
-    skip_columns(lexer, &ddl->schema);
+    skip_columns(lexer, ddl);
 }
 
 bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
@@ -139,7 +153,7 @@ bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
     if (cluster || sql_lexer_take(lexer, "ORDER")) {
         ddl_no_effect(ddl, "%s BY", cluster ? "CLUSTER" : "ORDER");
         sql_lexer_expect(lexer, "BY");
-        skip_columns(lexer, &ddl->schema);
+        skip_columns(lexer, ddl);
         return true;
     }
     if (!sql_lexer_take(lexer, "ROLLUP"))
@@ -148,7 +162,7 @@ bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
     do {
         skip_definition(lexer, ddl, "ROLLUP");
         if (sql_lexer_take(lexer, "DUPLICATE") && sql_lexer_expect(lexer, "KEY") == 0)
-            skip_columns(lexer, &ddl->schema);
+            skip_columns(lexer, ddl);
         ddl_tuning_list_properties(lexer, NULL);
     } while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");

@@ -94,7 +94,7 @@ int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl 
     ddl->kind = action == USER_SET_PASSWORD ? DDL_SET_PASSWORD : DDL_CHANGE_USER;
     change->action = action;
     if (action == USER_GRANT || action == USER_REVOKE)
-        return parse_grant(lexer, change);
+        return ddl_end_target(lexer, ddl) != 0 ? lexer->err : parse_grant(lexer, change);
     lexer->has_secret = true;
     change->if_exists = ddl_take_if_exists(lexer, action == USER_CREATE);
     if (parse_user(lexer, change->name) != 0 || action == USER_DROP)

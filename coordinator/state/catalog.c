@@ -90,6 +90,7 @@ void catalog_add_database(struct catalog *catalog, struct database *database)
 /* A dropped table is indexed by id only, so that its name can be reused. */
 void catalog_add_table(struct catalog *catalog, struct table *table)
 {
+    table_measure_definition(table);
     HASH_ADD(hh, catalog->tables, id, sizeof table->id, table);
     struct database *database = catalog_database_by_id(catalog, table->db);
     TG_CHECK(table->dropped || (database != NULL && catalog_table(database, table->name) == NULL));
@@ -116,6 +117,7 @@ void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
     HASH_ADD(hh, catalog->tablets, id, sizeof tablet->id, tablet);
+    tablet->table->has_losses |= tablet->loss_count > 0;
     catalog->lagging_count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
     catalog_update_lagging(catalog, tablet);
 }
@@ -169,24 +171,31 @@ static void unindex_tablet(struct catalog *catalog, struct tablet *tablet)
     HASH_DELETE(hh, catalog->tablets, tablet);
 }
 
-void catalog_remove_partition(struct catalog *catalog, struct table *table, uint32_t index)
+void catalog_remove_partitions(struct catalog *catalog, struct table *table, const bool *removed)
 {
     struct partition_map *map = &table->partitions;
-    uint32_t first = map->list[index].first_tablet;
-    uint32_t count = map->list[index].bucket_count;
+    uint32_t kept = 0;
 
-    for (uint32_t i = first; i < first + count; i++) {
-        unindex_tablet(catalog, table->tablets[i]);
-        tablet_free(table->tablets[i]);
+    table->tablet_count = 0;
+    for (uint32_t i = 0; i < map->count; i++) {
+        struct partition partition = map->list[i];
+        struct tablet **tablets = table->tablets + partition.first_tablet;
+
+        partition.first_tablet = table->tablet_count;
+        for (uint32_t bucket = 0; bucket < partition.bucket_count; bucket++) {
+            if (removed[i]) {
+                unindex_tablet(catalog, tablets[bucket]);
+                tablet_free(tablets[bucket]);
+            } else {
+                table->tablets[table->tablet_count++] = tablets[bucket];
+            }
+        }
+        if (removed[i])
+            record_close(partition_record, &partition);
+        else
+            map->list[kept++] = partition;
     }
-    table->tablet_count -= count;
-    memmove(table->tablets + first, table->tablets + first + count,
-            (table->tablet_count - first) * sizeof(struct tablet *));
-    record_close(partition_record, &map->list[index]);
-    for (map->count--; index < map->count; index++) {
-        map->list[index] = map->list[index + 1];
-        map->list[index].first_tablet -= count;
-    }
+    map->count = kept;
 }
 
 static void remove_table(struct catalog *catalog, struct table *table)
@@ -265,27 +274,26 @@ RECORD_DEFINE(schema_history, SCHEMA_HISTORY_FIELDS, );
 uint64_t schema_history_bytes(const struct schema_history *history)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < history->count; i++) {
-        const struct schema *schema = &history->list[i].schema;
-        for (uint32_t j = 0; j < schema->column_count; j++) {
-            const struct schema_column *column = &schema->columns[j];
-            bytes += (1 + column->tree_size) * 2 * NAME_BYTES + column->initial.len +
-                     (column->comment != NULL ? strlen(column->comment) : 0) +
-                     (column->default_text != NULL ? strlen(column->default_text) : 0);
-        }
-    }
+    for (uint32_t i = 0; i < history->count; i++)
+        bytes += schema_bytes(&history->list[i].schema);
     return bytes;
+}
+
+void table_measure_definition(struct table *table)
+{
+    table->definition_bytes = schema_bytes(&table->schema) + schema_history_bytes(&table->history) +
+                              index_list_bytes(&table->indexes) +
+                              (table->comment != NULL ? strlen(table->comment) : 0);
 }
 
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
-    uint64_t bytes = 0;
+    uint64_t bytes = HASH_CNT(hh, catalog->databases) * sizeof(struct database);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
-        bytes += index_list_bytes(&table->indexes);
-        bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
+        bytes += sizeof *table + table->definition_bytes +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
-                 schema_history_bytes(&table->history);
+                 table->auto_range_count * sizeof *table->auto_ranges;
         for (uint32_t i = 0; i < table->tablet_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
                      table->tablets[i]->loss_count * sizeof(struct lost_versions);
@@ -426,6 +434,7 @@ void tablet_add_loss(struct tablet *tablet, struct lost_versions loss)
     if (tablet->loss_count > TABLET_LOSSES_MAX)
         memmove(list, list + 1, --tablet->loss_count * sizeof *list);
     tablet->losses = list;
+    tablet->table->has_losses = true;
 }
 
 const struct lost_versions *tablet_find_loss(const struct tablet *tablet, version_t version)
@@ -439,7 +448,7 @@ const struct lost_versions *tablet_find_loss(const struct tablet *tablet, versio
 
 bool table_version_is_lost(const struct table *table, version_t version)
 {
-    for (uint32_t i = 0; i < table->tablet_count; i++) {
+    for (uint32_t i = 0; table->has_losses && i < table->tablet_count; i++) {
         if (tablet_find_loss(table->tablets[i], version) != NULL)
             return true;
     }

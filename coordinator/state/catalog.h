@@ -146,8 +146,11 @@ struct table {
     uint64_t row_estimate;          /* rows loaded and visible since the last TRUNCATE */
     struct auto_range *auto_ranges; /* disjoint; owned */
     uint32_t auto_range_count;
-    UT_hash_handle hh;      /* catalog.tables by id */
-    UT_hash_handle hh_name; /* database.tables by name */
+    /* These two are derived, and not in snapshots. */
+    uint64_t definition_bytes; /* see table_measure_definition */
+    bool has_losses;           /* false if none of its tablets has any */
+    UT_hash_handle hh;         /* catalog.tables by id */
+    UT_hash_handle hh_name;    /* database.tables by name */
 };
 
 /* The id of SYSTEM_DB, beyond the reach of the id counter. */
@@ -191,7 +194,7 @@ int catalog_check_user_db(const char *name, struct tg_errmsg *msg);
 int catalog_find_any_db(const struct catalog *catalog, const char *name, struct database **found,
                         struct tg_errmsg *msg);
 
-/* Memory of the tables, tablets and versions, excluding current schemas. Visits every tablet. */
+/* Estimated memory of the catalog. Visits every tablet, but no column. */
 uint64_t catalog_bytes(const struct catalog *catalog);
 uint64_t schema_history_bytes(const struct schema_history *history);
 uint64_t partitions_bytes(const struct partition_map *map);
@@ -258,8 +261,10 @@ void catalog_add_table(struct catalog *catalog, struct table *table);
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
 void catalog_rename_table(struct catalog *catalog, struct table *table,
                           const char name[NAME_BYTES]);
-/* Frees a partition and its tablets. Later ones move down in both lists. */
-void catalog_remove_partition(struct catalog *catalog, struct table *table, uint32_t index);
+/* Frees each partition i with removed[i], and its tablets. Later ones move down in both lists. */
+void catalog_remove_partitions(struct catalog *catalog, struct table *table, const bool *removed);
+/* Counts the memory of the schemas, the indexes and the comment. Call it after changing them. */
+void table_measure_definition(struct table *table);
 void catalog_close(struct catalog *catalog);
 /* References from unfinished transactions. Releasing the last one frees a dropped table. */
 void catalog_table_ref(struct table *table);

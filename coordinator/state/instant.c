@@ -81,18 +81,19 @@ static uint32_t add_published(const struct catalog *catalog, const struct txn *t
                                       .change = txn->publish[at].replace ? PARTITION_REPLACED
                                                                          : PARTITION_WRITTEN};
 
-    for (; at < txn->publish_count && txn->publish[at].tablet - first < partition->bucket_count;
-         at++)
-        for (uint32_t i = 0; is_listed && i < txn->load_count; i++) {
-            const struct txn_load_tablet *part =
-                txn_load_part(&txn->loads[i], txn->publish[at].tablet);
+    while (at < txn->publish_count && txn->publish[at].tablet - first < partition->bucket_count)
+        at++;
+    for (uint32_t i = 0; is_listed && i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
 
-            if (part == NULL)
-                continue;
+        for (uint32_t j = txn_load_seek(load, first);
+             j < load->tablet_count && load->tablets[j].tablet - first < partition->bucket_count;
+             j++) {
             entry.rowsets++;
-            entry.rows += part->rows;
-            entry.bytes += part->bytes;
+            entry.rows += load->tablets[j].rows;
+            entry.bytes += load->tablets[j].bytes;
         }
+    }
     if (is_listed)
         add_partition(instant, partition, entry);
     return at;

@@ -25,6 +25,37 @@ struct load_job *load_jobs_named(const struct load_jobs *jobs, enum load_job_kin
     return NULL;
 }
 
+static uint64_t properties_bytes(const struct properties *properties)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < properties->count; i++)
+        bytes += sizeof *properties->list + strlen(properties->list[i].value);
+    return bytes;
+}
+
+static uint64_t job_bytes(const struct load_job *job)
+{
+    uint64_t bytes =
+        sizeof *job + properties_bytes(&job->source) + job->cursor_count * sizeof *job->cursors;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct job_target *target = &job->targets[i];
+        bytes += sizeof *target + properties_bytes(&target->headers);
+        for (uint32_t j = 0; j < target->path_count; j++)
+            bytes += sizeof *target->paths + strlen(target->paths[j].url);
+    }
+    return bytes;
+}
+
+uint64_t load_jobs_bytes(const struct load_jobs *jobs)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < jobs->count; i++)
+        bytes += job_bytes(&jobs->list[i]);
+    for (uint32_t i = 0; i < jobs->ended_count; i++)
+        bytes += job_bytes(&jobs->ended[i]);
+    return bytes;
+}
+
 struct load_job *load_jobs_add(struct load_jobs *jobs, const struct load_job *job)
 {
     TG_CHECK(jobs->count < LOAD_JOBS_MAX);

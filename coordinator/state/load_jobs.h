@@ -18,6 +18,9 @@ struct load_job *load_jobs_find(const struct load_jobs *jobs, uint64_t id);
 struct load_job *load_jobs_named(const struct load_jobs *jobs, enum load_job_kind kind, db_id db,
                                  const char *name);
 
+/* Estimated memory. */
+uint64_t load_jobs_bytes(const struct load_jobs *jobs);
+
 /* Adds a copy. There must be room. */
 struct load_job *load_jobs_add(struct load_jobs *jobs, const struct load_job *job);
 /* Moves a job to the ended ones, without its secrets, paths and headers. */

@@ -2,13 +2,14 @@
 /* The end of a partition's life. */
 #include "coordinator/state/partitions.h"
 
+#include "common/base/check.h"
+
 /* A partition's tablets have consecutive ids. */
 static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t count)
 {
-    for (uint32_t i = 0; i < count; i++)
-        if (txn_load_part(load, first + i) != NULL)
-            return true;
-    return false;
+    uint32_t at = txn_load_seek(load, first);
+
+    return at < load->tablet_count && load->tablets[at].tablet - first < count;
 }
 
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
@@ -25,6 +26,32 @@ const struct txn *partition_open_txn(const struct state *state, const struct tab
                 return txn;
     }
     return NULL;
+}
+
+static void note_partitions(const struct state *state, const struct txn *txn,
+                            const struct txn_load *load, const struct txn *txns[PARTITIONS_MAX])
+{
+    for (uint32_t at = 0; at < load->tablet_count;) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[at].tablet);
+
+        TG_CHECK(tablet != NULL);
+        const struct partition *partition = tablet_partition(tablet);
+        const struct txn **first = &txns[partition - tablet->table->partitions.list];
+        *first = *first != NULL ? *first : txn;
+        at = txn_load_seek(load, tablet->id - tablet->bucket + partition->bucket_count);
+    }
+}
+
+void partitions_open_txns(const struct state *state, const struct table *table,
+                          bool precommitted_only, const struct txn *txns[PARTITIONS_MAX])
+{
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
+        if (precommitted_only && txn->state != TXN_PRECOMMITTED)
+            continue;
+        for (uint32_t i = 0; i < txn->load_count; i++)
+            if (txn->loads[i].table == table->id)
+                note_partitions(state, txn, &txn->loads[i], txns);
+    }
 }
 
 static void forget_gaps(struct partition *partition, const struct retention *stored)
@@ -54,13 +81,22 @@ static bool is_stored(const struct partition *partition, const struct retention 
 /* No transaction can still be publishing to one: the horizon stays below unconfirmed versions. */
 void partitions_remove_unused(struct state *state, struct table *table)
 {
-    for (uint32_t i = table->partitions.count; i-- > 0;) {
+    bool unused[PARTITIONS_MAX] = {0};
+    bool any = false;
+
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
 
         forget_gaps(partition, &table->retention.issued);
-        if (partition->dropped != 0 && partition->dropped != PARTITION_STAGED &&
-            !is_stored(partition, &table->retention.issued) &&
-            partition_open_txn(state, table, partition, false) == NULL)
-            catalog_remove_partition(&state->catalog, table, i);
+        unused[i] = partition->dropped != 0 && partition->dropped != PARTITION_STAGED &&
+                    !is_stored(partition, &table->retention.issued);
+        any = any || unused[i];
     }
+    if (!any)
+        return;
+    const struct txn *open[PARTITIONS_MAX] = {0};
+    partitions_open_txns(state, table, false, open);
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        unused[i] = unused[i] && open[i] == NULL;
+    catalog_remove_partitions(&state->catalog, table, unused);
 }

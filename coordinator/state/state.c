@@ -4,6 +4,7 @@
 
 #include "common/model/row_ttl.h"
 
+#include <malloc.h>
 #include <string.h>
 
 #include "common/base/log.h"
@@ -46,10 +47,37 @@ uint64_t state_take_time(struct state *state)
     return time;
 }
 
+_Static_assert(TABLE_TABLETS_MAX * sizeof(struct tablet) < STATE_GROWTH_MAX / 3 * 2,
+               "the rest is for columns, partitions and indexes");
+
+static uint64_t unfinished_bytes(const struct txn_list *list)
+{
+    uint64_t bytes = 0;
+    for (const struct txn *txn = list->first; txn != NULL; txn = txn->next) {
+        bytes += sizeof *txn + strlen(txn->label) + txn->table_count * sizeof *txn->tables +
+                 txn->publish_count * sizeof *txn->publish;
+        for (const struct txn_load *load = txn->loads;
+             load != NULL && load < txn->loads + txn->load_count; load++)
+            bytes += sizeof *load + load->tablet_count * sizeof *load->tablets +
+                     malloc_usable_size(load->intent.partitions); /* without reading it */
+    }
+    return bytes;
+}
+
+static uint64_t users_bytes(const struct users *users)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < users->count; i++)
+        bytes += sizeof(struct user) + users->list[i].grant_count * sizeof(struct grant);
+    return bytes;
+}
+
 uint64_t state_bytes(const struct state *state)
 {
     return catalog_bytes(&state->catalog) + state->timeline.bytes + state->txns.finished_bytes +
-           label_filter_bytes(&state->txns.evicted_labels);
+           label_filter_bytes(&state->txns.evicted_labels) + unfinished_bytes(&state->txns.open) +
+           unfinished_bytes(&state->txns.publishing) + users_bytes(&state->users) +
+           load_jobs_bytes(&state->load_jobs);
 }
 
 bool state_txn_is_evicted(const struct state *state, txn_id id)

@@ -57,12 +57,18 @@ struct state {
     struct load_jobs load_jobs;
     char time_zone[NAME_BYTES];   /* "" in an upgraded cluster, until it is set */
     char acting_user[NAME_BYTES]; /* of the command being applied; not in snapshots */
+    /* Counts the commands that may have grown the state by much, each by at most STATE_GROWTH_MAX.
+     * Local to this process; not in snapshots. */
+    uint64_t growth_steps;
 };
+
+enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */
 
 int state_init(struct state *state); /* 0 or TG_NOMEM */
 void state_close(struct state *state);
 
-/* Estimated memory of the state. Visits every tablet, and may differ between coordinators. */
+/* Estimated memory of the state. Visits every tablet and unfinished load, and may differ between
+ * coordinators. */
 uint64_t state_bytes(const struct state *state);
 struct table_zones state_table_zones(const struct state *state, const struct table *table);
 /* True if the transaction has finished and is no longer in memory. */

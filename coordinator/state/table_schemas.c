@@ -31,10 +31,18 @@ const struct schema *table_schema_at(const struct table *table, version_t versio
     return schema_of(table, position_of(table, version));
 }
 
-static int widen_to_fit(struct schema_column *column, const struct past_schema *past,
+/* Sets places[id] to the index of the column plus one, or 0 if the schema lacks it. */
+static void locate_columns(const struct schema *schema, uint16_t places[COLUMN_IDS_MAX])
+{
+    memset(places, 0, COLUMN_IDS_MAX * sizeof *places);
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        places[schema->columns[i].id] = (uint16_t)(i + 1);
+}
+
+/* `at` is the column's index in the past schema, or -1. */
+static int widen_to_fit(struct schema_column *column, const struct past_schema *past, int at,
                         struct tg_errmsg *msg)
 {
-    int at = schema_find_id(&past->schema, column->id);
     struct column_type joined;
 
     column->nullable |= at >= 0 ? past->schema.columns[at].nullable : !column->has_initial;
@@ -48,32 +56,46 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
                    column->name, past->until);
 }
 
-/* The rows of such a schema's versions still have the column's values. */
-static bool has_dropped(const struct schema *schema, uint32_t id)
+static int widen_between(const struct past_schema *list, uint32_t begin, uint32_t end,
+                         struct schema *copy, struct tg_errmsg *msg)
 {
-    return id < schema->next_column_id && schema_find_id(schema, id) < 0;
+    uint16_t places[COLUMN_IDS_MAX];
+    /* The rows of a schema that has dropped the column still have its values, in the type of a
+     * schema before the range. */
+    bool dropped[COLUMNS_MAX] = {0};
+    bool any_dropped = false;
+    int err = 0;
+
+    for (uint32_t i = begin; i < end; i++) {
+        locate_columns(&list[i].schema, places);
+        for (uint32_t j = 0; j < copy->column_count; j++) {
+            const uint32_t id = copy->columns[j].id;
+
+            dropped[j] |= id < list[i].schema.next_column_id && places[id] == 0;
+            any_dropped |= dropped[j];
+        }
+    }
+    for (uint32_t i = any_dropped ? 0 : begin; err == 0 && i < end; i++) {
+        locate_columns(&list[i].schema, places);
+        for (uint32_t j = 0; err == 0 && j < copy->column_count; j++)
+            if (i >= begin || dropped[j])
+                err =
+                    widen_to_fit(&copy->columns[j], &list[i], places[copy->columns[j].id] - 1, msg);
+    }
+    return err;
 }
 
 int table_schema_between(const struct table *table, version_t first, version_t last,
                          struct schema *copy, struct tg_errmsg *msg)
 {
-    const struct past_schema *list = table->history.list;
     const uint32_t begin = position_of(table, first);
     const uint32_t at = position_of(table, last);
     /* Only a restore makes a type narrower. */
     const uint32_t end = MIN(at, position_of(table, table->history.narrowed));
     int err = schema_copy(schema_of(table, at), copy);
 
-    for (uint32_t j = 0; err == 0 && begin < end && j < copy->column_count; j++) {
-        uint32_t from = begin;
-
-        for (uint32_t i = begin; i < end && from > 0; i++)
-            if (has_dropped(&list[i].schema, copy->columns[j].id))
-                from = 0; /* the values have the type of a schema before the range */
-        for (uint32_t i = from; err == 0 && i < end; i++)
-            err = widen_to_fit(&copy->columns[j], &list[i], msg);
-    }
-    return err;
+    return err != 0 || begin >= end ? err
+                                    : widen_between(table->history.list, begin, end, copy, msg);
 }
 
 void table_map_columns(const struct table *table, const struct schema *schema, uint32_t *indexes,
@@ -170,6 +192,7 @@ void table_set_schema(struct table *table, const struct schema *draft)
     history->list = state_realloc(history->list, history->count + 1, sizeof *history->list);
     history->list[history->count++] = (struct past_schema){table->committed, table->schema};
     table->schema = *draft;
+    table_measure_definition(table);
 }
 
 int table_check_schema_restore(const struct table *table, version_t version, struct tg_errmsg *msg)
@@ -271,6 +294,7 @@ void table_expire_schemas(struct table *table)
             schema_close(&past.schema);
     }
     history->count = kept;
+    table_measure_definition(table);
     buf_clear(expired);
     for (uint32_t id = 1; id < table->schema.next_column_id; id++) {
         if (uses[id].stored)

@@ -3,6 +3,7 @@
 #include "coordinator/state/txn.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/codec/msgpack.h"
 
@@ -30,18 +31,25 @@ struct txn_load *txn_find_request_load(const struct txn *txn, const struct reque
     return NULL;
 }
 
-static int compare_tablet(const void *key, const void *element)
+uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet)
 {
-    tablet_id tablet = *(const tablet_id *)key;
-    tablet_id other = ((const struct txn_load_tablet *)element)->tablet;
-    return (tablet > other) - (tablet < other);
+    uint32_t low = 0;
+    uint32_t high = load->tablet_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (load->tablets[middle].tablet < tablet)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
 }
 
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet)
 {
-    return load->tablet_count == 0 ? NULL
-                                   : bsearch(&tablet, load->tablets, load->tablet_count,
-                                             sizeof *load->tablets, compare_tablet);
+    uint32_t at = txn_load_seek(load, tablet);
+    return at < load->tablet_count && load->tablets[at].tablet == tablet ? &load->tablets[at]
+                                                                         : NULL;
 }
 
 static int compare_publish(const void *a, const void *b)
@@ -85,6 +93,20 @@ enum overwrite txn_overwrites(const struct txn *txn, table_id table)
             extent = load->intent.partitions != NULL ? OVERWRITE_PARTITIONS : OVERWRITE_TABLE;
     }
     return extent;
+}
+
+const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id table,
+                               const struct load_intent *intent)
+{
+    if (!intent->overwrite || intent->partitions == NULL)
+        return NULL;
+    while (count-- > 0) {
+        const struct txn_load *load = &txn->loads[count];
+        if (load->table == table && load->intent.overwrite && load->intent.partitions != NULL)
+            return strcmp(load->intent.partitions, intent->partitions) != 0 ? intent->partitions
+                                                                            : NULL;
+    }
+    return intent->partitions;
 }
 
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms)

@@ -97,6 +97,8 @@ struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
 struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key);
 /* The load's rows in the tablet, or NULL if it wrote none. */
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
+/* The index of the load's first tablet with this id or a higher one; tablet_count if there is none. */
+uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet);
 /* The tablet's entry in the publish list, or NULL. */
 const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_id table,
                                                   tablet_id tablet);
@@ -105,6 +107,10 @@ bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
 /* How much of a table the loads of an unfinished transaction replace. */
 enum overwrite { OVERWRITE_NONE, OVERWRITE_PARTITIONS, OVERWRITE_TABLE };
 enum overwrite txn_overwrites(const struct txn *txn, table_id table);
+/* The names of the partitions that the intent overwrites. NULL if it names none, or the same as the
+ * last that did among the transaction's first `count` loads of the table. */
+const char *txn_new_overwrites(const struct txn *txn, uint32_t count, table_id table,
+                               const struct load_intent *intent);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */

@@ -25,7 +25,11 @@ bool state_allows(const struct state *state, const char *user, uint32_t any_of, 
 bool txn_is_controlled_by(const struct state *state, const struct txn *txn, const char *user,
                           uint32_t any_of)
 {
-    return strcmp(txn->user, user) == 0 || state_allows(state, user, any_of, txn->db, 0);
+    /* Commands use this, and those before level 2 went by the name alone. */
+    const uint64_t begin_us = state->feature_level >= 2 ? txn->begin_us : UINT64_MAX;
+
+    return users_is_owner(&state->users, user, txn->user, begin_us) ||
+           state_allows(state, user, any_of, txn->db, 0);
 }
 
 bool txn_allows(const struct state *state, const struct txn *txn, const char *user, uint32_t any_of)
@@ -43,7 +47,8 @@ bool txn_allows(const struct state *state, const struct txn *txn, const char *us
 
 bool txn_shows_reason(const struct state *state, const struct txn *txn, const char *user)
 {
-    return strcmp(txn->user, user) == 0 || txn_allows(state, txn, user, PRIV_SELECT);
+    return users_is_owner(&state->users, user, txn->user, txn->begin_us) ||
+           txn_allows(state, txn, user, PRIV_SELECT);
 }
 
 bool load_job_allows(const struct state *state, const struct load_job *job, const char *user,

@@ -28,7 +28,7 @@ static void add_rowsets(const struct txn *txn, uint32_t count, struct publish_bi
 {
     bind->rowsets = calloc(count + (size_t)1, sizeof *bind->rowsets);
     TG_CHECK_MEMORY(bind->rowsets != NULL);
-    for (uint32_t i = 0; i < txn->load_count; i++) { /* loads are in order of their rowset ids */
+    for (uint32_t i = 0; bind->rowset_count < count; i++) { /* in order of their rowset ids */
         const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], bind->tablet);
 
         if (part != NULL)

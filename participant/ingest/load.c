@@ -250,6 +250,7 @@ static void accept_plan(struct load *load)
     struct load_run *run = &load->run;
 
     load->result.txn = run->plan.txn;
+    load->result.table = run->plan.table;
     copy_text(load->result.label, sizeof load->result.label, run->plan.label);
     run->report = (struct msg_load_done){.node = run->node,
                                          .epoch = run->epoch,

@@ -40,6 +40,7 @@ static void add_error(struct load_history *history, node_id node, uint64_t now_u
     *error = (struct load_error){.node = node,
                                  .time_us = history->last_error_us,
                                  .txn = result->txn,
+                                 .loaded_table = result->table,
                                  .total_rows = result->total_rows,
                                  .filtered_rows = result->filtered_rows};
     COPY_TEXT(error->db, request->db);

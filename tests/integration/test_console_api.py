@@ -68,3 +68,40 @@ def test_lists_follow_the_grants(cluster):
     assert listed("_tables?db=d&table=secret", "tables", "table") == []
     assert listed("_transactions", "transactions", "label") == ["loaded", "read"]
     assert listed("_load_errors", "loads", "label") == ["own", "bad-read"]
+
+
+def test_access_follows_the_table_and_the_user_not_their_names(cluster):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL")
+    ann = tide.basic_auth("ann", "pw")
+
+    def create_ann(grant):
+        c.sql("DROP USER IF EXISTS ann")
+        c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+        c.sql(f"GRANT {grant} TO ann")
+
+    def visible():
+        loads = tide.request(c.address(), "GET", "/api/_load_errors", auth=ann).json()["data"]
+        return len(loads["loads"])
+
+    def sees_reason(path, body=None):
+        method = "POST" if body else "GET"
+        return "filtered" in tide.request(c.address(), method, path, body, auth=ann).text()
+
+    create_ann("LOAD_PRIV ON d.t")
+    tide.request(c.address(), "PUT", "/api/d/t/_stream_load", "secret\n", auth=ann)
+    show = ("/api/query/default_cluster/d", '{"stmt": "SHOW TRANSACTION"}')
+    for is_same_user in True, False:
+        assert visible() == sees_reason("/api/d/t/_timeline") == sees_reason(*show) == is_same_user
+        create_ann("LOAD_PRIV ON d.t")
+
+    c.sql("ALTER TABLE d.t RENAME private")
+    c.create_table("t", "k INT NOT NULL")
+    for grant, count in ("d.t", 0), ("d.private", 1):
+        create_ann(f"SELECT_PRIV ON {grant}")
+        assert visible() == count
+    c.sql("DROP TABLE d.private")
+    for grant, count in ("d.private", 0), ("d.t", 0), ("d.*", 1):
+        create_ann(f"SELECT_PRIV ON {grant}")
+        assert visible() == count

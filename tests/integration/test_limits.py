@@ -89,6 +89,35 @@ def test_state_size_limit(cluster):
     tide.wait_until("an accepted load", lambda: c.load("t", b"1\n")["Status"] == "Success")
 
 
+def test_state_size_limit_counts_definitions_at_once(cluster):
+    limit = 2 << 20
+    c = cluster(1, 1, coordinator=[f"state_memory_max={limit}"])
+    c.sql("CREATE DATABASE d")
+    columns = ",".join(f"c{i} INT COMMENT '{'x' * 4000}'" for i in range(60))
+
+    def create(number):
+        body = json.dumps({"stmt": f"CREATE TABLE d.t{number} ({columns})"})
+        response = request(c.address(), "POST", "/api/query/default_cluster", body)
+        assert response.json()["code"] == 0 or "state_memory_max" in response.text()
+        return response.json()["code"] == 0
+
+    with ThreadPoolExecutor(8) as pool:
+        created = [i for i, done in enumerate(pool.map(create, range(24))) if done]
+    assert len(created) == limit // 250_000 + 1
+    assert limit <= c.coordinators[0].metric("tidegate_state_bytes") < limit + 300_000
+    table = f"d.t{created[0]}"
+    for statement in (
+        "CREATE DATABASE e",
+        "CREATE USER ann IDENTIFIED BY 'pw'",
+        f"CREATE SAVEPOINT s ON {table}",
+        f"ALTER TABLE {table} ADD COLUMN n INT",
+    ):
+        assert "state_memory_max" in c.sql(statement, fails=True)
+    c.sql(f"CREATE TABLE IF NOT EXISTS {table} (k INT)")
+    c.sql(f"DROP TABLE {table}")
+    assert create(created[0])
+
+
 def test_body_size_limit(cluster):
     c = cluster(1, 1, participant=["streaming_load_max_mb=2", "streaming_load_json_max_mb=1"])
     c.sql("CREATE DATABASE d")

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -119,6 +120,72 @@ static void test_largest_instant_fits_a_page(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
+static txn_id begin_explicit(void)
+{
+    char label[LABEL_BYTES];
+    snprintf(label, sizeof label, "l%lu", b.state.next_txn);
+    b.intent = (struct load_intent){0};
+    assert_int_equal(state_builder_begin(&b, 0, "d", "", label, true), 0);
+    return b.last.txn;
+}
+
+static int add_empty_load(txn_id txn, struct load_intent intent)
+{
+    b.intent = intent;
+    int err = state_builder_load_start(&b, 1, txn, "d", "t");
+    return err != 0 ? err : state_builder_done(&b, txn, b.last.rowset, 0, 7);
+}
+
+/* The CPU time to commit and publish an overwrite of table t. Each load has another condition. */
+static clock_t overwrite_cost(version_t loads)
+{
+    txn_id txn = begin_explicit();
+    version_t version = state_builder_find(&b, "d", "t")->committed;
+    for (version_t i = 0; i < loads; i++) {
+        struct load_intent intent = {.overwrite = true,
+                                     .partitions = (char[]){"a,b,c"},
+                                     .condition = {.has_since = true, .since = version - i}};
+        assert_int_equal(add_empty_load(txn, intent), 0);
+    }
+    clock_t start = clock();
+    assert_int_equal(commit(txn), 0);
+    assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 7), 0);
+    return clock() - start;
+}
+
+static void test_commit_cost_does_not_multiply_loads_by_tablets(void **state)
+{
+    struct state_builder_table table = {
+        .db = "d", .table = "t", .buckets = 1024, .replication = 3, .partitions = "abc"};
+    (void)state;
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    for (int i = 0; i < LOADS_PER_TXN_MAX; i++) { /* versions that change no partition */
+        txn_id txn = begin_explicit();
+        assert_int_equal(add_empty_load(txn, (struct load_intent){0}), 0);
+        assert_int_equal(commit(txn), 0);
+        assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 7), 0);
+    }
+    clock_t many = overwrite_cost(LOADS_PER_TXN_MAX);
+    assert_in_range(many, 0, 10 * overwrite_cost(1));
+}
+
+static void test_names_to_overwrite_are_limited(void **state)
+{
+    static char names[INTENT_PARTITIONS_BYTES_MAX];
+    const struct load_intent intent = {.overwrite = true, .partitions = names};
+    (void)state;
+    create("t", false);
+    txn_id txn = begin_explicit();
+    memset(names, ',', sizeof names - 1);
+    for (int i = 0; i < 5; i++, names[0] ^= 1) /* as before feature level 2 */
+        assert_int_equal(add_empty_load(txn, intent), 0);
+    b.state.feature_level = 2;
+    assert_int_equal(add_empty_load(txn, intent), TG_LIMIT);
+    names[0] ^= 1; /* the same as the last */
+    assert_int_equal(add_empty_load(txn, intent), 0);
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -126,6 +193,8 @@ int main(void)
         TEST(test_conditions_count_unpublished_versions),
         TEST(test_occ_protects_overwritten_tablets),
         TEST(test_largest_instant_fits_a_page),
+        TEST(test_commit_cost_does_not_multiply_loads_by_tablets),
+        cmocka_unit_test_setup(test_names_to_overwrite_are_limited, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,148 @@
+# SPDX-License-Identifier: Apache-2.0
+"""No request keeps a coordinator's event loop busy, or runs on after its client has left. Work is
+measured in CPU time."""
+
+import itertools
+import json
+import os
+import socket
+import string
+import struct
+from pathlib import Path
+
+import pytest
+
+import tide
+
+# Far below the election timeout, with room for a build without optimization.
+LOOP_SECONDS_MAX = 0.2
+
+
+def cpu_seconds(node, loop_only=True):
+    task = f"/task/{node.pid}" if loop_only else ""
+    fields = Path(f"/proc/{node.pid}{task}/stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def slow_pattern(ranges):
+    """PCRE2 needs milliseconds to compile each range."""
+    return "(?i)[" + "\U00020000-\U0010ffff" * ranges + "]"
+
+
+def query(statement):
+    return json.dumps({"stmt": statement}, ensure_ascii=False).encode()
+
+
+def run(c, statement, auth=tide.AUTH):
+    """Returns the response as text, and the CPU time that the loop spent meanwhile."""
+    before = cpu_seconds(c.coordinators[0])
+    path = "/api/query/default_cluster/d"
+    text = tide.request(c.address(), "POST", path, query(statement), auth=auth).text()
+    return text, cpu_seconds(c.coordinators[0]) - before
+
+
+@pytest.mark.unsanitized
+def test_statements_leave_the_loop_free(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE USER nobody IDENTIFIED BY 'pw'")
+    c.create_table("t", "k INT, s STRING")
+    names = ["".join(n) for n in itertools.product(string.ascii_lowercase, repeat=3)][:8000]
+    properties = ",".join(f"'{name}'=''" for name in names + names[-1:] * 100_000)
+    indexes = ",".join(f"INDEX i{i} (s REGEXP '{slow_pattern(25)}')" for i in range(16))
+    nested = "[" + ",".join(["1"] * 30_000) + "]"
+    arrays = ",".join(f"a{i} ARRAY<INT> DEFAULT '{nested}'" for i in range(3))
+    values = ",".join(
+        f"PARTITION p{p} VALUES IN ({','.join(str(v) for v in range(p + 3000, p, -1))})"
+        for p in range(12_000, -1, -3000)
+    )
+    one_bucket = "DISTRIBUTED BY HASH(k) BUCKETS 1"
+    success = '"code":0'
+    cases = [
+        (f"CREATE DATABASE x PROPERTIES ({properties})", success),
+        (f"CREATE TABLE a (k INT, s STRING, {indexes})", '"no_effect":["INDEX i2","INDEX i3"'),
+        (f"CREATE INDEX i ON t (s REGEXP '{slow_pattern(55)}')", success),
+        (f"CREATE INDEX j ON t (s REGEXP '{slow_pattern(440)}')", "too long to compile"),
+        (f"CREATE TABLE b (k INT, {arrays}) {one_bucket}", success),
+        (f"ALTER TABLE b ADD COLUMN ({','.join(f'c{i} INT' for i in range(500))})", success),
+        (f"CREATE TABLE c (k SMALLINT) PARTITION BY LIST(k) ({values}) {one_bucket}", success),
+    ]
+    problems = []
+    for statement, expected in cases:
+        for auth, wanted in (
+            (tide.basic_auth("nobody", "pw"), "Access denied"),
+            (tide.AUTH, expected),
+        ):
+            text, seconds = run(c, statement, auth)
+            if wanted not in text or seconds > LOOP_SECONDS_MAX:
+                problems.append((statement[:40], wanted, text[:200], seconds))
+    assert not problems
+
+    # Nothing after the name is looked at without the privilege.
+    assert "Access denied" in run(c, "CREATE TABLE e (((", tide.basic_auth("nobody", "pw"))[0]
+
+
+@pytest.mark.unsanitized
+def test_commit_of_many_named_partitions(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.sql(
+        "CREATE TABLE d.t (k INT) PARTITION BY RANGE(k) (FROM (0) TO (4000) INTERVAL 1) "
+        "DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    c.load_ok("t", "1\n2\n")
+    headers = {"txn_operation": "begin", "label": "all"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", headers).json()["txn_id"]
+    headers = {"txn_id": str(txn), "two_phase_commit": "true", "overwrite": "true"}
+    headers["partitions"] = ",".join(["p_1_2"] * 5000)
+    for _ in range(10):
+        c.load_ok("t", b"", headers)
+    before = cpu_seconds(c.coordinators[0])
+    c.commit(txn)
+    assert cpu_seconds(c.coordinators[0]) - before < LOOP_SECONDS_MAX
+    assert len(c.scan("t")) == 1
+
+
+@pytest.mark.unsanitized
+def test_statement_ends_when_its_client_leaves(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    c.load_ok("t", "".join(f"{k}\t{'a' * 500_000}\n" for k in range(20)))
+    coordinator, participant = c.coordinators[0], c.participants[0]
+
+    def send(statement):
+        sock, body = tide.connect(coordinator.http), query(statement)
+        path = "/api/query/default_cluster/d"
+        sock.sendall(tide.request_header("POST", path, {"Content-Length": len(body)}) + body)
+        return sock
+
+    for _ in range(4):
+        with send(f"SELECT 'a' REGEXP '{slow_pattern(100_000)}'") as sock:
+            sock.settimeout(10)
+            assert b"regular expression is longer" in sock.recv(4096)
+
+    start = cpu_seconds(participant, loop_only=False)
+    with send("SELECT count(*) FROM t WHERE s REGEXP '^(a|aa)*?(a?){20}[bc]'") as sock:
+        # A reset is noticed at once, whereas a closed connection might be only half-closed.
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        tide.wait_until("it runs", lambda: cpu_seconds(participant, loop_only=False) > start + 0.2)
+    left = cpu_seconds(participant, loop_only=False)
+
+    def has_ended():
+        assert cpu_seconds(participant, loop_only=False) < left + 1
+        return participant.metric("tidegate_sql_statements") == 0
+
+    tide.wait_until("it has ended", has_ended)
+
+
+def test_health_does_not_write_to_the_log(cluster):
+    c = cluster(1, 1)
+
+    def entries(requests):
+        before = c.coordinators[0].metric("tidegate_raft_applied_index")
+        for _ in range(requests):
+            assert tide.request(c.address(), "GET", "/api/health", auth=None).json()["code"] == 0
+        return c.coordinators[0].metric("tidegate_raft_applied_index") - before
+
+    assert entries(50) < 25  # the daemons write a few
