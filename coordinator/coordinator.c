@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/address.h"
@@ -16,7 +17,26 @@
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
 
+enum { MEMORY_BYTES_MIN = 64 << 20, SQL_MEMORY_BYTES = 64 << 20 };
+
 /* ---- components ---- */
+
+/* The node's budget holds the buffers of connections, SELECTs that run here, and the text of all
+ * statements. The replicated state has its own limit. */
+static void init_memory(struct coordinator *c)
+{
+    const uint64_t option = c->options->memory_bytes;
+    const uint64_t limit = MAX(option > 0 ? option : memory_budget_default(), MEMORY_BYTES_MIN);
+    const char *const raise = "retry later or raise memory_bytes";
+
+    c->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};
+    c->client_memory.budget = (struct memory_budget){
+        .parent = &c->memory, .limit = limit / 2, .holders = "connections", .advice = raise};
+    c->sql_memory = (struct memory_budget){.parent = &c->memory,
+                                           .limit = SQL_MEMORY_BYTES,
+                                           .holders = "statements",
+                                           .advice = "select less"};
+}
 
 static int open_tls(struct coordinator *c, struct tg_errmsg *msg)
 {
@@ -145,6 +165,8 @@ static int open_api(struct coordinator *c, struct tg_errmsg *msg)
     struct api_options options = {
         .login = {c->guard, c->options->trusted_proxies, c->options->allowed_hosts,
                   c->options->host},
+        .memory = &c->memory,
+        .sql_memory = &c->sql_memory,
         .strict_expect = c->options->strict_expect,
         .call_timeout_ms = 10000,
         .txn_timeout_ms = 30000,
@@ -165,6 +187,7 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
         .host = c->options->host,
         .port = port_of(c->own->http),
         .plain_port = (uint16_t)c->options->plain_http_port,
+        .memory = &c->client_memory,
         .connections_max = c->connections.http,
         .head_timeout_ms = 10000,
         .idle_timeout_ms = 60000,
@@ -185,7 +208,8 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
                                            .connections_max = c->connections.mysql,
                                            .allow_plain = c->options->allow_plain_mysql,
                                            .login_timeout_ms = 10000,
-                                           .guard = c->guard};
+                                           .guard = c->guard,
+                                           .memory = &c->client_memory};
     int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->api, &options, &c->mysql, msg)
                                  : tg_fail(msg, TG_INVALID, "%" PRIu64 " is not a port", port);
 
@@ -328,6 +352,7 @@ int coordinator_run(const struct coordinator_options *options)
 
     c.options = options;
     c.lock = -1;
+    init_memory(&c);
     c.connections =
         fd_limit_apply((struct connection_limits){.http = (unsigned)options->http_connections_max,
                                                   .rpc = (unsigned)options->rpc_connections_max,

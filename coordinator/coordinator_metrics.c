@@ -120,6 +120,14 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
     }
 }
 
+static void set_memory_metrics(const struct coordinator *c)
+{
+    metrics_set_gauge("tidegate_memory_limit_bytes", "the memory budget", c->memory.limit);
+    metrics_set_gauge("tidegate_memory_bytes", "memory used by all requests",
+                      atomic_load(&c->memory.used));
+    inbound_memory_refresh_metrics(&c->client_memory);
+}
+
 void coordinator_metrics_refresh(void *data)
 {
     struct coordinator *c = data;
@@ -132,6 +140,8 @@ void coordinator_metrics_refresh(void *data)
                1);
     metrics_set_gauge("tidegate_feature_level", "feature level of the cluster",
                       state->feature_level);
+    loop_refresh_metrics(c->loop);
+    set_memory_metrics(c);
     set_raft_metrics(&raft);
     set_transaction_metrics(c, state);
     metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));

@@ -42,6 +42,8 @@ struct coordinator {
     uint32_t address_count;
     const struct coordinator_address *own;
     struct connection_limits connections;
+    struct memory_budget memory, sql_memory; /* see init_memory */
+    struct inbound_memory client_memory;
     struct loop *loop;
     struct tls *tls;
     int lock; /* file descriptor of the data directory's lock, -1 if none */

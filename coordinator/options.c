@@ -17,6 +17,10 @@ const struct config_option coordinator_option_table[] = {
            "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
     PATH(data_dir, "Data directory; created if its parent exists. Required."),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
+    BYTES(memory_bytes, 0, 1024 * GIB, "0",
+          "Memory limit for all requests, statements and unsent results together. 0 means half of "
+          "the cgroup's limit or of physical memory.",
+          NULL),
 
     TEXT(host, "127.0.0.1",
          "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),

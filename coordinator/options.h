@@ -15,6 +15,7 @@ struct coordinator_options {
     uint64_t coordinator_id;
     char data_dir[OPTION_PATH_BYTES];
     char log_level[16];
+    uint64_t memory_bytes;
 
     char host[OPTION_TEXT_BYTES];
     uint64_t http_port;

@@ -38,6 +38,14 @@ groups:
           summary: Over 1% of Raft commits take more than 500 ms.
           runbook: docs/monitoring.md#tidegateslowraftcommits
 
+      - alert: TidegateEventLoopSlow
+        expr: tidegate_loop_longest_turn_seconds > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: This node keeps serving nobody for over 100 ms at a time.
+          runbook: docs/monitoring.md#tidegateeventloopslow
+
       - alert: TidegateTabletsWithoutQuorum
         expr: max by (cluster) (tidegate_tablets_without_quorum) > 0
         for: 1m

@@ -59,6 +59,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_loop_longest_turn_seconds{cluster="bad"}
+        values: 0.3+0x60
+      - series: tidegate_loop_longest_turn_seconds{cluster="good"}
+        values: 0.01+0x28 2 2 0.01+0x30
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateEventLoopSlow", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_tablets_without_quorum{cluster="bad"}
         values: 2+0x60
       - series: tidegate_tablets_without_quorum{cluster="good"}

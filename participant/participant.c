@@ -67,6 +67,7 @@ struct participant {
     struct memory_budget sql_memory;
     struct thrift_server *thrift; /* NULL if the port is off */
     struct read_pins pins;
+    struct inbound_memory client_memory;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
     struct http_server *http;
@@ -449,6 +450,8 @@ static void refresh_metrics(void *data)
 {
     struct participant *p = data;
 
+    loop_refresh_metrics(p->loop);
+    inbound_memory_refresh_metrics(&p->client_memory);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
                       http_server_connections(p->http));
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
@@ -501,7 +504,8 @@ static int open_thrift(struct participant *p, unsigned connections_max, struct t
     struct thrift_server_options options = {.host = p->options->host,
                                             .port = USUAL_THRIFT_PORT,
                                             .connections_max = connections_max,
-                                            .idle_ms = p->options->thrift_idle_s * 1000};
+                                            .idle_ms = p->options->thrift_idle_s * 1000,
+                                            .memory = &p->client_memory};
 
     /* Connectors cannot use TLS on this port, so a TLS cluster opens it only on request. */
     if (connections_max == 0 || (p->tls != NULL && p->options->thrift_port == 0))
@@ -540,6 +544,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .host = p->options->host,
         .port = (uint16_t)p->options->http_port,
         .plain_port = (uint16_t)p->options->plain_http_port,
+        .memory = &p->client_memory,
         .connections_max = limits.http,
     };
     struct http_server_handlers handlers = {.on_request = api_on_request, .ctx = &p->api};
@@ -560,6 +565,8 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .identity = &p->identity,
     };
     p->rebucketer.loads = p->handlers.loads;
+    p->client_memory.budget = (struct memory_budget){
+        .limit = memory_budget_default() / 4, .holders = "connections", .advice = "retry later"};
     p->api.refresh_metrics = refresh_metrics;
     p->api.refresh_data = p;
     int err = rpc_server_open(p->loop, &rpc, rpc_handlers_dispatch, &p->handlers, &p->rpc, msg);

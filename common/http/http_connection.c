@@ -63,6 +63,7 @@ static void http_connection_terminate(struct http_connection *connection, bool r
         return;
     connection->state = HTTP_CONNECTION_CLOSING;
     loop_turn_hook_remove(connection->server->loop, &connection->hook);
+    inbound_close(&connection->client);
     struct http_exchange *exchange = connection->exchange;
     connection->exchange = NULL;
     if (exchange != NULL) {
@@ -126,6 +127,7 @@ static void http_connection_on_written(void *data, int status)
     struct http_connection *connection = data;
     buf_close(&connection->writing);
     buf_close(&connection->writing_taken);
+    inbound_progress(&connection->client);
     if (status != 0)
         http_connection_close(connection);
     else
@@ -157,6 +159,8 @@ static void http_connection_flush(struct http_connection *connection)
                        {.base = (char *)taken->data, .len = taken->len},
                        {.base = (char *)out->data + split, .len = out->len - split}};
     connection->probed = false;
+    if (connection->exchange != NULL)
+        connection->exchange->response_sent = connection->exchange->responded;
     int rc = http_connection_write(connection, bufs, taken->len > 0 ? 3 : 1);
     if (rc < 0) {
         http_connection_close(connection);
@@ -198,6 +202,7 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
     request->secure = connection->stream.tls != NULL;
     request->on_plain_port = connection->on_plain_port;
     exchange->connection = connection;
+    exchange->own_bytes = sizeof *exchange + http_head_text_bytes(len);
     exchange->head_only = strcmp(request->method, "HEAD") == 0;
     bool chunked = request->framing == HTTP_BODY_CHUNKED;
     http_body_init(&exchange->body, chunked ? HTTP_BODY_BY_CHUNKS : HTTP_BODY_BY_LENGTH,
@@ -265,6 +270,12 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
             http_connection_now(connection) + connection->server->options.head_timeout_ms;
     size_t end = 0;
     int err = http_head_scan(&connection->scan, bytes, len, &end);
+    struct tg_errmsg msg;
+    if ((err == 0 ? end : len) > INBOUND_FREE_BYTES &&
+        !inbound_has_room(&connection->client, 3 * (size_t)HTTP_HEAD_BYTES_MAX, true, &msg)) {
+        http_connection_reject(connection, 503, msg.text);
+        return skipped + len;
+    }
     if (err == TG_INCOMPLETE)
         return skipped;
     if (err != 0) {
@@ -314,6 +325,7 @@ static void http_connection_handle_buffered(struct http_connection *connection)
 static void http_connection_on_bytes(struct http_connection *connection, const uint8_t *bytes,
                                      size_t len)
 {
+    const bool has_turn = inbound_take_turn(&connection->client);
     if (connection->state == HTTP_CONNECTION_LINGER) {
         if (len >= connection->drain_left)
             http_connection_close(connection);
@@ -321,7 +333,9 @@ static void http_connection_on_bytes(struct http_connection *connection, const u
             connection->drain_left -= len;
         return;
     }
-    if (connection->in.len == 0) {
+    if (!has_turn) {
+        buf_append(&connection->in, bytes, len);
+    } else if (connection->in.len == 0) {
         size_t used = http_connection_handle(connection, bytes, len);
         buf_append(&connection->in, bytes + used, len - used);
     } else {
@@ -336,7 +350,8 @@ static void http_connection_on_bytes(struct http_connection *connection, const u
 static void http_connection_on_end(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
-    if (!connection->peer_ended || connection->state == HTTP_CONNECTION_FINISHING)
+    if (!connection->peer_ended || connection->state == HTTP_CONNECTION_FINISHING ||
+        connection->client.waiter.waiting)
         return;
     if (connection->state != HTTP_CONNECTION_EXCHANGE) {
         http_connection_close(connection);
@@ -380,6 +395,14 @@ static bool http_connection_detect(struct http_connection *connection, struct sl
     return !uses_tls;
 }
 
+static uint8_t *http_connection_space(void *data, size_t *len)
+{
+    struct http_connection *connection = data;
+    return connection->state == HTTP_CONNECTION_LINGER
+               ? NULL
+               : inbound_read_space(&connection->client, len);
+}
+
 static void http_connection_on_read(void *data, const uint8_t *bytes, size_t len)
 {
     struct http_connection *connection = data;
@@ -399,11 +422,13 @@ static void http_connection_on_stream_end(void *data, int status)
 }
 
 /* Reads at most one buffer ahead of what can be processed. That detects disconnects, while TCP flow
- * control slows down a client that pipelines or outruns a paused sink. */
+ * control slows down a client that pipelines or outruns a paused sink. Runs after every event. */
 static void http_connection_update_reading(struct http_connection *connection)
 {
     bool wanted = false;
-    if (!connection->peer_ended) {
+    http_connection_account(connection);
+    if (!connection->peer_ended && !connection->client.waiter.waiting &&
+        !connection->client.closed) {
         if (connection->state == HTTP_CONNECTION_HEAD ||
             connection->state == HTTP_CONNECTION_LINGER)
             wanted = true;
@@ -450,7 +475,13 @@ static bool http_connection_step(struct http_connection *connection)
         http_connection_terminate(connection, exchange->reset_requested);
         return false;
     }
-    if (connection->in.len > 0 || (exchange != NULL && http_exchange_wants_body(exchange)))
+    if (connection->client.closed) { /* evicted */
+        http_connection_terminate(connection, true);
+        return false;
+    }
+    const bool wants_body = exchange != NULL && http_exchange_wants_body(exchange);
+    const bool has_input = connection->in.len > 0 && (exchange == NULL || wants_body);
+    if (has_input ? inbound_take_turn(&connection->client) : wants_body)
         http_connection_handle_buffered(connection);
     if (connection->state != HTTP_CONNECTION_CLOSING)
         http_connection_on_end(connection);
@@ -470,19 +501,30 @@ static bool http_connection_step(struct http_connection *connection)
         http_connection_linger(connection);
         return false;
     }
-    if (exchange == NULL || !exchange->response_done)
+    /* Input that waits for its turn may be the end of this request's body. */
+    if (exchange == NULL || !exchange->response_done || connection->client.waiter.waiting)
         return false;
     bool reuse = http_connection_finish_exchange(connection);
     return connection->state == HTTP_CONNECTION_FINISHING || (reuse && connection->in.len > 0);
 }
 
-static void http_connection_turn(struct loop_turn_hook *hook)
+static void http_connection_advance(void *data)
 {
-    struct http_connection *connection = hook->data;
+    struct http_connection *connection = data;
     while (http_connection_step(connection))
         continue;
     if (connection->state != HTTP_CONNECTION_CLOSING)
         http_connection_update_reading(connection);
+}
+
+static void http_connection_turn(struct loop_turn_hook *hook)
+{
+    http_connection_advance(hook->data);
+}
+
+static void http_connection_on_evicted(void *data)
+{
+    http_connection_wake(data);
 }
 
 /* ---- timeouts ---- */
@@ -523,6 +565,8 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
     if (connection->stream.writing) {
         size_t waiting = stream_unsent(&connection->stream);
         if (waiting != connection->last_unsent) {
+            if (connection->last_unsent != 0)
+                inbound_progress(&connection->client);
             connection->last_unsent = waiting;
             connection->progress_ms = now_ms;
         } else if (now_ms - connection->progress_ms > connection->server->options.idle_timeout_ms) {
@@ -530,7 +574,13 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
             return;
         }
     }
+    if (connection->client.waiter.waiting) /* the delay is ours */
+        return;
     if (connection->state == HTTP_CONNECTION_EXCHANGE) {
+        struct http_exchange *exchange = connection->exchange;
+        if (http_exchange_awaits_body(exchange) && now_ms >= exchange->body_deadline_ms)
+            http_exchange_fail_body(exchange, TG_TIMEOUT, "timed out reading the request body",
+                                    408);
         int tcp_state =
             connection->stream.reading ? TCP_ESTABLISHED : http_connection_tcp_state(connection);
         if (tcp_state == TCP_CLOSE_WAIT)
@@ -549,11 +599,16 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
 
 /* ---- accepting ---- */
 
-/* Every connection over the limit receives a 503. To bound the descriptors in use, each displaces
- * the oldest rejected connection that is still lingering. */
-static void http_connection_reject_excess(struct http_connection *connection)
+/* For every connection over the limit, the oldest anonymous one receives a 503, unless it is within a
+ * request. To bound the descriptors in use, it displaces the oldest rejected connection that is still
+ * lingering. */
+static void http_connection_reject_excess(struct http_server *server)
 {
-    struct http_server *server = connection->server;
+    struct http_connection *connection = inbound_displace(&server->clients);
+    if (connection->state != HTTP_CONNECTION_HEAD) {
+        http_connection_close(connection);
+        return;
+    }
     struct http_connection **slot = &server->rejected[server->rejected_total++ % HTTP_REFUSALS_MAX];
     if (*slot != NULL)
         http_connection_close(*slot);
@@ -563,14 +618,15 @@ static void http_connection_reject_excess(struct http_connection *connection)
     if (log_throttle_allow("http limit", "", http_connection_now(connection)))
         log_warn("http", "too many connections http_connections_max=%u rejected_total=%zu",
                  server->options.connections_max, server->rejected_total);
-    connection->detected = true;
-    if (http_connection_needs_tls(connection))
+    if (!connection->detected && http_connection_needs_tls(connection))
         stream_accept_tls(&connection->stream, TLS_ACCEPT_CLIENT, slice_of(NULL, 0));
+    connection->detected = true;
     http_connection_reject(connection, 503, "too many connections");
     http_connection_flush(connection); /* now: it may be displaced within this turn */
 }
 
 static const struct stream_handlers http_connection_handlers = {
+    .space = http_connection_space,
     .on_read = http_connection_on_read,
     .on_end = http_connection_on_stream_end,
     .on_written = http_connection_on_written,
@@ -584,6 +640,8 @@ void http_connection_accept(struct http_listener *listener)
     if (connection == NULL)
         return;
     stream_init(&connection->stream, server->loop, &http_connection_handlers, connection);
+    inbound_open(&connection->client, &server->clients, http_connection_advance,
+                 http_connection_on_evicted, connection);
     connection->server = server;
     connection->on_plain_port = listener != &server->listeners[0];
     connection->hook = (struct loop_turn_hook){.run = http_connection_turn, .data = connection};
@@ -601,7 +659,6 @@ void http_connection_accept(struct http_listener *listener)
     tcp_prepare(&connection->stream.tcp);
     tcp_peer(&connection->stream.tcp, connection->peer, sizeof connection->peer);
     if (server->connection_count > server->options.connections_max)
-        http_connection_reject_excess(connection);
-    else
-        http_connection_update_reading(connection);
+        http_connection_reject_excess(server);
+    http_connection_update_reading(connection);
 }

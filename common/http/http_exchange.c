@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/json.h"
 #include "common/base/metrics.h"
 #include "common/http/http_internal.h"
 #include "common/http/http_response.h"
@@ -80,7 +81,9 @@ void http_exchange_read_body(struct http_exchange *exchange, const struct http_b
         http_connection_wake(connection);
         return;
     }
+    const struct http_server *server = connection->server;
     const struct http_request *request = &exchange->head.request;
+    exchange->body_deadline_ms = loop_now_ms(server->loop) + server->options.idle_timeout_ms;
     if (request->framing == HTTP_BODY_BOTH) /* chunked takes precedence; no keep-alive */
         http_body_init(&exchange->body, HTTP_BODY_BY_CHUNKS, 0);
     bool body_started = connection->handling ? connection->rest.len > 0 : connection->in.len > 0;
@@ -88,6 +91,11 @@ void http_exchange_read_body(struct http_exchange *exchange, const struct http_b
         buf_append_str(&connection->out, "HTTP/1.1 100 Continue\r\n\r\n");
     http_exchange_defer_end(exchange);
     http_connection_wake(connection);
+}
+
+void http_exchange_allow_slow_body(struct http_exchange *exchange)
+{
+    exchange->slow_body = true;
 }
 
 void http_exchange_pause(struct http_exchange *exchange)
@@ -137,6 +145,7 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
 {
     struct http_connection *connection = exchange->connection;
     exchange->responded = true;
+    exchange->response_at = connection->out.len;
     exchange->keep_alive = exchange->head.request.keep_alive && !connection->server->closing &&
                            !connection->peer_ended && http_exchange_body_received(exchange);
     /* Responding discards the unread part of the body. */
@@ -156,15 +165,75 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
     http_connection_wake(connection);
 }
 
+static void http_exchange_send(struct http_exchange *exchange, int status, const char *content_type,
+                               const char *headers, const void *body, size_t len)
+{
+    http_exchange_send_head(exchange, status, content_type, headers, HTTP_RESPONSE_LENGTH, len);
+    if (!exchange->head_only)
+        buf_append(&exchange->connection->out, body, len);
+    exchange->response_done = true;
+    http_connection_account(exchange->connection);
+}
+
+/* Replaces the response, of which nothing has been sent. The envelope is that of the API's errors. */
+static void http_exchange_refuse(struct http_exchange *exchange, const char *reason)
+{
+    struct http_connection *connection = exchange->connection;
+    struct buf body = BUF_INIT;
+
+    if (exchange->responded)
+        connection->out.len = exchange->response_at;
+    buf_close(&connection->taken);
+    buf_close(&exchange->buffered.body);
+    exchange->buffering = false;
+    buf_append_str(&body, "{\"msg\":\"Error\",\"code\":503,\"data\":");
+    json_append_cstr(&body, reason);
+    buf_append_str(&body, ",\"count\":0}");
+    http_exchange_send(exchange, 503, "application/json;charset=utf-8", NULL, body.data, body.len);
+    buf_close(&body);
+}
+
+bool http_exchange_reserve(struct http_exchange *exchange, size_t bytes)
+{
+    struct http_connection *connection = exchange->connection;
+    const size_t held = http_connection_unsent(connection) + exchange->buffered.body.len;
+    struct tg_errmsg msg;
+
+    if (exchange->response_done || exchange->abort_requested || exchange->reset_requested)
+        return false;
+    if (held + bytes <= INBOUND_SMALL_BYTES ||
+        inbound_has_room(&connection->client, bytes, exchange->response_sent, &msg))
+        return true;
+    if (exchange->response_sent)
+        exchange->reset_requested = true;
+    else
+        http_exchange_refuse(exchange, msg.text);
+    http_connection_wake(connection);
+    return false;
+}
+
+void http_exchange_hold(struct http_exchange *exchange, size_t bytes)
+{
+    exchange->handler_bytes = bytes;
+    http_connection_account(exchange->connection);
+}
+
+void http_exchange_keep_body(struct http_exchange *exchange, struct buf *body, const uint8_t *bytes,
+                             size_t len)
+{
+    if (body->len + len > body->capacity && !http_exchange_reserve(exchange, body->len + len))
+        return;
+    buf_append(body, bytes, len);
+    http_exchange_hold(exchange, body->capacity);
+}
+
 void http_exchange_respond(struct http_exchange *exchange, int status, const char *content_type,
                            const char *headers, const void *body, size_t len)
 {
     if (exchange->responded || exchange->abort_requested)
         return;
-    http_exchange_send_head(exchange, status, content_type, headers, HTTP_RESPONSE_LENGTH, len);
-    if (!exchange->head_only)
-        buf_append(&exchange->connection->out, body, len);
-    exchange->response_done = true;
+    if (len <= INBOUND_SMALL_BYTES || http_exchange_reserve(exchange, len))
+        http_exchange_send(exchange, status, content_type, headers, body, len);
 }
 
 void http_exchange_abort(struct http_exchange *exchange)
@@ -208,13 +277,14 @@ static void http_exchange_fail_buffered(struct http_exchange *exchange, int stat
 
 static void http_exchange_buffer(struct http_exchange *exchange, const void *bytes, size_t len)
 {
-    if (len <= HTTP_BUFFERED_BYTES_MAX - exchange->buffered.body.len)
-        buf_append(&exchange->buffered.body, bytes, len);
-    else
+    if (len > HTTP_BUFFERED_BYTES_MAX - exchange->buffered.body.len)
         http_exchange_fail_buffered(
             exchange, 505,
             "response is too large for HTTP/1.0, which cannot signal truncation; use HTTP/1.1 "
             "(in nginx, set \"proxy_http_version 1.1\")\n");
+    else if (http_exchange_reserve(exchange, len))
+        buf_append(&exchange->buffered.body, bytes, len);
+    http_connection_account(exchange->connection);
 }
 
 static void http_exchange_send_buffered(struct http_exchange *exchange)
@@ -240,7 +310,8 @@ static void http_exchange_write_chunk(struct http_exchange *exchange, const void
         http_exchange_buffer(exchange, bytes, len);
         return;
     }
-    if (!http_exchange_is_streaming(exchange) || len == 0 || exchange->head_only)
+    if (!http_exchange_is_streaming(exchange) || len == 0 || exchange->head_only ||
+        !http_exchange_reserve(exchange, len))
         return;
     http_response_write_chunk_size(out, len);
     if (owner != NULL && connection->taken.len == 0) {
@@ -255,7 +326,8 @@ static void http_exchange_write_chunk(struct http_exchange *exchange, const void
         exchange->was_full = true;
     if (out->len > HTTP_OUT_BYTES_MAX)
         exchange->reset_requested = true;
-    http_connection_wake(exchange->connection);
+    http_connection_account(connection);
+    http_connection_wake(connection);
 }
 
 void http_exchange_stream_write(struct http_exchange *exchange, const void *bytes, size_t len)

@@ -49,8 +49,14 @@ struct http_exchange {
     bool body_done;   /* complete */
     bool body_failed; /* will never be complete */
     uint64_t dropped;
+    bool slow_body;            /* it has no deadline */
+    uint64_t body_deadline_ms; /* set with the sink */
+    size_t own_bytes;          /* of this allocation */
+    size_t handler_bytes;      /* see http_exchange_hold */
 
     bool responded;     /* the response head is queued */
+    size_t response_at; /* its offset in `out`, until response_sent */
+    bool response_sent; /* some of it has left `out` */
     bool response_done; /* the whole response is queued */
     bool keep_alive;    /* as announced in the response */
     bool head_only;
@@ -78,6 +84,7 @@ struct http_connection {
     struct http_server *server;
     struct http_connection *previous, *next;
     struct stream stream;
+    struct inbound client;
     struct loop_turn_hook hook;
     enum http_connection_state state;
     struct http_exchange *exchange;
@@ -111,6 +118,7 @@ struct http_server {
     struct loop *loop;
     struct http_server_handlers handlers;
     struct http_server_options options;
+    struct inbound_port clients;
     struct http_listener listeners[2]; /* port, then any plain_port */
     unsigned listener_count;           /* not yet closed */
     bool closing;
@@ -140,6 +148,29 @@ static inline void http_connection_wake(struct http_connection *connection)
 static inline size_t http_connection_unsent(const struct http_connection *connection)
 {
     return connection->out.len + connection->taken.len + stream_unsent(&connection->stream);
+}
+
+/* True while the handler waits for the rest of a body that has a deadline. */
+static inline bool http_exchange_awaits_body(const struct http_exchange *exchange)
+{
+    return exchange->has_sink && !exchange->slow_body && !exchange->body_done &&
+           !exchange->body_failed && !exchange->dropping;
+}
+
+/* Updates the connection's charge after its buffers have changed. */
+static inline void http_connection_account(struct http_connection *connection)
+{
+    const struct http_exchange *exchange = connection->exchange;
+    size_t bytes = connection->in.capacity + connection->out.capacity + connection->taken.capacity +
+                   connection->writing.capacity + connection->writing_taken.capacity +
+                   stream_buffered(&connection->stream);
+    bool awaits_peer = connection->stream.writing;
+
+    if (exchange != NULL) {
+        bytes += exchange->own_bytes + exchange->handler_bytes + exchange->buffered.body.capacity;
+        awaits_peer |= http_exchange_awaits_body(exchange);
+    }
+    inbound_hold(&connection->client, bytes, awaits_peer);
 }
 
 /* The data pointer is never NULL, so pointer arithmetic on it is defined. */

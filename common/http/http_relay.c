@@ -54,6 +54,12 @@ static void wake(void *data)
     loop_turn_hook_arm(relay->loop, &relay->hook);
 }
 
+static void account(const struct relay *relay)
+{
+    http_exchange_hold(relay->exchange,
+                       relay->out.capacity + relay->writing.capacity + relay->body.capacity);
+}
+
 /* ---- closing ---- */
 
 static void free_if_unused(struct relay *relay)
@@ -193,8 +199,13 @@ static int on_response_body(llhttp_t *parser, const char *at, size_t len)
     struct relay *relay = parser->data;
     struct buf *body = &relay->body;
 
-    if (body->len == 0)
-        buf_reserve(body, len + MIN(parser->content_length, HTTP_WRITE_HIGH));
+    if (body->len == 0) {
+        const size_t bytes = len + MIN(parser->content_length, HTTP_WRITE_HIGH);
+
+        if (!http_exchange_reserve(relay->exchange, bytes))
+            return HPE_PAUSED;
+        buf_reserve(body, bytes);
+    }
     if (body->len > 0 && (const uint8_t *)at == body->data + body->len)
         body->len += len;
     else
@@ -242,6 +253,7 @@ static void on_read(void *data, const uint8_t *bytes, size_t len)
     relay->dead_checks = 0;
     stream_set_reading(&relay->stream, false);
     llhttp_errno_t rc = llhttp_execute(&relay->parser, (const char *)bytes, len);
+    account(relay);
     if (rc == HPE_OK)
         wake(relay);
     else if (rc == HPE_PAUSED)
@@ -264,6 +276,7 @@ static void queue_body(void *data, const uint8_t *bytes, size_t len)
     buf_append(&relay->out, bytes, len);
     if (chunked)
         buf_append_str(&relay->out, "\r\n");
+    account(relay);
     if (relay->out.len >= LOOP_SCRATCH_BYTES)
         http_exchange_pause(relay->exchange);
     wake(relay);
@@ -400,5 +413,6 @@ void http_relay_start(struct loop *loop, struct http_exchange *exchange,
     TG_CHECK_MEMORY(relay->check != NULL);
     loop_timer_start(relay->check, CHECK_INTERVAL_MS, CHECK_INTERVAL_MS);
     http_exchange_on_close(exchange, on_exchange_closed, relay);
+    http_exchange_allow_slow_body(exchange); /* the server decides */
     connect_server(relay);
 }

@@ -76,13 +76,12 @@ static void allow_method(struct buf *allow, const char *method)
         buf_printf(allow, "%s%s", allow->len > 0 ? ", " : "", method);
 }
 
-/* RFC 9110 section 15.5.6. The usual mistake is a load sent with curl --data, which implies POST. */
+/* RFC 9110 section 15.5.6. */
 static void reject_method(struct http_exchange *exchange, const char *allowed)
 {
     const struct http_request *request = http_exchange_request(exchange);
     char header[128], text[512];
-    const char *hint =
-        strcmp(allowed, "PUT") == 0 ? " (curl -X PUT, or curl -T FILE to load a file)" : "";
+    const char *hint = strcmp(allowed, "PUT") == 0 ? " (curl -X PUT)" : "";
     snprintf(header, sizeof header, "Allow: %.100s\r\n", allowed);
     snprintf(text, sizeof text, "Method Not Allowed: %.256s accepts %.100s%s, not %.32s\n",
              request->path, allowed, hint, request->method);
@@ -135,6 +134,16 @@ static void start_timing(struct http_exchange *exchange, const char *pattern, si
     exchange->routed_us = clock_monotonic_us(clock_system());
 }
 
+static bool pass_gate(http_gate *gate, void *ctx, struct http_exchange *exchange,
+                      const struct http_route *route, struct http_params *params)
+{
+    const bool admitted = gate == NULL || gate(ctx, exchange, route, params);
+
+    if (gate == NULL || params->user[0] != '\0')
+        inbound_authenticate(&exchange->connection->client);
+    return admitted;
+}
+
 void http_router_dispatch(const struct http_route *routes, size_t count, http_gate *gate, void *ctx,
                           struct http_exchange *exchange)
 {
@@ -161,7 +170,7 @@ void http_router_dispatch(const struct http_route *routes, size_t count, http_ga
             respond_text(exchange, 400, NULL, "Bad percent escape in the path\n");
         else if (match == HTTP_MATCH_TOO_LONG)
             respond_text(exchange, 414, NULL, "Path segment is too long\n");
-        else if (gate == NULL || gate(ctx, exchange, route, &params))
+        else if (pass_gate(gate, ctx, exchange, route, &params))
             route->handle(ctx, exchange, &params);
         return;
     }

@@ -10,6 +10,9 @@
  *      body has not fully arrived, it is discarded and the connection closes after the response.
  *   4. on_close is called exactly once, and the exchange is freed.
  *
+ * Connections take turns and are charged for their buffers; see common/net/inbound.h. A large
+ * response that does not fit is replaced by a 503, or aborted if part of it has been sent.
+ *
  * All functions and callbacks run on the loop thread. A handler that finishes asynchronously must
  * use on_close to learn that the exchange is gone. */
 #ifndef TG_COMMON_HTTP_HTTP_SERVER_H
@@ -21,7 +24,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/net/loop.h"
+#include "common/net/inbound.h"
 
 enum {
     HTTP_HEAD_BYTES_MAX = 32 * 1024,
@@ -99,7 +102,7 @@ struct http_body_sink {
     void (*on_body)(void *data, const uint8_t *bytes, size_t len);
     /* The body is complete and correctly framed. */
     void (*on_end)(void *data);
-    /* The client disconnected or sent invalid framing. Only on_close follows. */
+    /* The client disconnected, timed out or sent invalid framing. Only on_close follows. */
     void (*on_abort)(void *data, int err, const char *reason);
     void *data;
 };
@@ -110,13 +113,14 @@ struct http_server_handlers {
 };
 
 struct http_server_options {
-    const char *host;    /* name or IP address to listen on */
-    uint16_t port;       /* 0: any free port. It requires TLS if the loop has it. */
-    uint16_t plain_port; /* a second port, without TLS; 0: none */
+    const char *host;              /* name or IP address to listen on */
+    uint16_t port;                 /* 0: any free port. It requires TLS if the loop has it. */
+    uint16_t plain_port;           /* a second port, without TLS; 0: none */
+    struct inbound_memory *memory; /* borrowed; NULL for no limit */
     /* For the following, 0 selects the default shown. */
-    unsigned connections_max;  /* 1024; further connections receive a 503 */
+    unsigned connections_max;  /* 1024; then the oldest anonymous one receives a 503 */
     uint64_t head_timeout_ms;  /* 10000: receiving the request head */
-    uint64_t idle_timeout_ms;  /* 60000: idle keep-alive, or a stalled response */
+    uint64_t idle_timeout_ms;  /* 60000: idle keep-alive, a stalled response, a whole body */
     uint64_t drain_timeout_ms; /* 5000: lingering after an early response */
 };
 
@@ -139,11 +143,22 @@ void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(voi
                             void *data);
 /* Starts or resumes delivering the body to sink, which is copied. */
 void http_exchange_read_body(struct http_exchange *exchange, const struct http_body_sink *sink);
+/* Exempts the body from idle_timeout_ms. For a handler that streams it and has its own deadline. */
+void http_exchange_allow_slow_body(struct http_exchange *exchange);
 /* Backpressure: on_body is not called while paused. At most 64 KiB of input is buffered. */
 void http_exchange_pause(struct http_exchange *exchange);
 void http_exchange_resume(struct http_exchange *exchange);
 /* Stops on_body permanently. The rest of the body is discarded, up to the drain limits. */
 void http_exchange_drop_body(struct http_exchange *exchange);
+
+/* Call before the handler allocates `bytes` more. If they do not fit, fails the exchange and returns
+ * false. */
+bool http_exchange_reserve(struct http_exchange *exchange, size_t bytes);
+/* Charges the connection for the handler's own memory, until the next call or the exchange's end. */
+void http_exchange_hold(struct http_exchange *exchange, size_t bytes);
+/* For on_body: does both, and appends to a body that the handler keeps, unless it does not fit. */
+void http_exchange_keep_body(struct http_exchange *exchange, struct buf *body, const uint8_t *bytes,
+                             size_t len);
 
 /* Sends a complete response, copying body. headers holds extra "Name: value\r\n" lines or is NULL.
  * Content-Length, Connection, Date and (unless NULL) Content-Type are added. The body is omitted

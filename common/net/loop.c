@@ -7,15 +7,20 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
+#include <utlist.h>
 #include <uv.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/metrics.h"
 
 enum {
-    /* Keeps hooks that re-arm each other from starving I/O. */
-    LOOP_HOOKS_PER_TURN_MAX = 64 * 1024,
+    /* Far below a Raft heartbeat in sum, and long enough that ordinary load never reaches them. */
+    LOOP_SLICE_US = 10 * 1000,
+    LOOP_ANONYMOUS_SLICE_US = 4 * 1000,
+    LOOP_TURN_WINDOW_MS = 60 * 1000,
     LOOP_CLOSE_MS_MAX = 10 * 1000 /* how long loop_close waits for open handles */
 };
 
@@ -24,7 +29,7 @@ struct loop {
     uv_async_t wake;
     uv_prepare_t before_poll;
     uv_check_t after_poll;
-    uv_idle_t idle; /* active while a hook is armed, so that poll does not block */
+    uv_idle_t idle; /* active while a hook or a waiter is due, so that poll does not block */
     uv_timer_t close_timer;
     uv_signal_t signals[2];
     uv_work_t pool_start;
@@ -46,9 +51,33 @@ struct loop {
     _Atomic pthread_t thread;
     bool running;
 
+    struct loop_call *ready; /* taken from `calls`, but not run yet */
     struct loop_turn_hook *armed, **armed_end;
+    struct {
+        struct loop_waiter *waiters;
+        uint64_t end_us; /* of its slice; 0 until it is first used */
+    } queues[LOOP_QUEUE_COUNT];
+    const struct loop_waiter *admitted; /* whose `run` is running and has not used its turn */
+
+    uint64_t turn_began_us; /* UINT64_MAX until it is known */
+    uint64_t window;        /* the time in units of LOOP_TURN_WINDOW_MS */
+    uint64_t longest_us[2]; /* in that window and the one before */
     uint8_t scratch[LOOP_SCRATCH_BYTES];
 };
+
+static uint64_t loop_clock_us(void)
+{
+    return uv_hrtime() / 1000;
+}
+
+/* Returns when a slice that begins now ends. */
+static uint64_t loop_begin_slice(struct loop *loop, uint64_t length_us)
+{
+    const uint64_t now_us = loop_clock_us();
+
+    loop->turn_began_us = MIN(loop->turn_began_us, now_us);
+    return now_us + length_us;
+}
 
 /* ---- posted calls ---- */
 
@@ -62,24 +91,38 @@ static struct loop_call *loop_take_calls(struct loop *loop)
     return call;
 }
 
-/* Runs the calls queued so far. Calls that they post run in the next turn. */
-static bool loop_run_calls(struct loop *loop)
+/* Runs the calls queued so far, until end_us. Calls that they post run in a later turn. */
+static void loop_run_ready(struct loop *loop, uint64_t end_us)
 {
-    struct loop_call *call = loop_take_calls(loop);
-    bool any = call != NULL;
-    while (call != NULL) {
-        struct loop_call *next = call->next;
+    while (loop->ready != NULL) {
+        struct loop_call *call = loop->ready;
+        loop->ready = call->next;
         call->next = NULL;
         call->run(call);
-        call = next;
+        if (loop->ready != NULL && loop_clock_us() >= end_us)
+            return;
     }
+}
+
+static bool loop_run_calls(struct loop *loop, uint64_t end_us)
+{
+    bool any = loop->ready != NULL;
+
+    loop_run_ready(loop, end_us);
+    if (loop->ready == NULL) {
+        loop->ready = loop_take_calls(loop);
+        any |= loop->ready != NULL;
+        loop_run_ready(loop, end_us);
+    }
+    if (loop->ready != NULL)
+        uv_async_send(&loop->wake);
     return any;
 }
 
 static void loop_on_wake(uv_async_t *wake)
 {
     struct loop *loop = wake->data;
-    loop_run_calls(loop);
+    loop_run_calls(loop, loop_begin_slice(loop, LOOP_SLICE_US));
     if (atomic_load(&loop->stopping))
         uv_stop(&loop->uv);
 }
@@ -97,11 +140,112 @@ void loop_post(struct loop *loop, struct loop_call *call)
     pthread_mutex_unlock(&loop->lock);
 }
 
+/* ---- requests that take turns ---- */
+
+static void loop_on_idle(uv_idle_t *handle)
+{
+    (void)handle;
+}
+
+static bool loop_queue_has_time(struct loop *loop, enum loop_queue queue)
+{
+    uint64_t *end_us = &loop->queues[queue].end_us;
+
+    if (*end_us != 0)
+        return loop_clock_us() < *end_us;
+    *end_us =
+        loop_begin_slice(loop, queue == LOOP_ANONYMOUS ? LOOP_ANONYMOUS_SLICE_US : LOOP_SLICE_US);
+    return true;
+}
+
+bool loop_admit(struct loop *loop, enum loop_queue queue, struct loop_waiter *waiter)
+{
+    if (loop->admitted == waiter) {
+        loop->admitted = NULL;
+        return true;
+    }
+    if (waiter->waiting)
+        return false;
+    if (loop->queues[queue].waiters == NULL && loop_queue_has_time(loop, queue))
+        return true;
+    waiter->waiting = true;
+    waiter->queue = queue;
+    DL_APPEND(loop->queues[queue].waiters, waiter);
+    uv_idle_start(&loop->idle, loop_on_idle);
+    return false;
+}
+
+void loop_waiter_remove(struct loop *loop, struct loop_waiter *waiter)
+{
+    if (waiter->waiting)
+        DL_DELETE(loop->queues[waiter->queue].waiters, waiter);
+    waiter->waiting = false;
+}
+
+static void loop_reset_slices(struct loop *loop)
+{
+    for (enum loop_queue queue = 0; queue < LOOP_QUEUE_COUNT; queue++)
+        loop->queues[queue].end_us = 0;
+}
+
+static void loop_run_waiters(struct loop *loop)
+{
+    loop_reset_slices(loop);
+    for (enum loop_queue queue = 0; queue < LOOP_QUEUE_COUNT; queue++) {
+        while (loop->queues[queue].waiters != NULL && loop_queue_has_time(loop, queue)) {
+            struct loop_waiter *waiter = loop->queues[queue].waiters;
+
+            loop_waiter_remove(loop, waiter);
+            loop->admitted = waiter;
+            waiter->run(waiter->data);
+            loop->admitted = NULL;
+        }
+    }
+}
+
+static bool loop_has_waiters(const struct loop *loop)
+{
+    for (enum loop_queue queue = 0; queue < LOOP_QUEUE_COUNT; queue++)
+        if (loop->queues[queue].waiters != NULL)
+            return true;
+    return false;
+}
+
+/* ---- the length of turns ---- */
+
+static void loop_record_turn(struct loop *loop)
+{
+    const uint64_t window = uv_now(&loop->uv) / LOOP_TURN_WINDOW_MS, now_us = loop_clock_us();
+
+    if (window != loop->window) {
+        loop->longest_us[1] = window == loop->window + 1 ? loop->longest_us[0] : 0;
+        loop->longest_us[0] = 0;
+        loop->window = window;
+    }
+    if (now_us > loop->turn_began_us)
+        loop->longest_us[0] = MAX(loop->longest_us[0], now_us - loop->turn_began_us);
+    loop->turn_began_us = UINT64_MAX;
+}
+
+uint64_t loop_longest_turn_us(const struct loop *loop)
+{
+    return MAX(loop->longest_us[0], loop->longest_us[1]);
+}
+
+void loop_refresh_metrics(const struct loop *loop)
+{
+    metric_set(metric_duration("tidegate_loop_longest_turn_seconds",
+                               "longest turn of the event loop in the last one to two minutes"),
+               (int64_t)loop_longest_turn_us(loop));
+}
+
 /* ---- hooks at the end of a turn ---- */
 
 static void loop_run_hooks(struct loop *loop)
 {
-    for (unsigned i = 0; loop->armed != NULL && i < LOOP_HOOKS_PER_TURN_MAX; i++) {
+    const uint64_t end_us = loop->armed != NULL ? loop_begin_slice(loop, LOOP_SLICE_US) : 0;
+
+    while (loop->armed != NULL) {
         struct loop_turn_hook *hook = loop->armed;
         loop->armed = hook->next;
         if (loop->armed == NULL)
@@ -109,24 +253,30 @@ static void loop_run_hooks(struct loop *loop)
         hook->next = NULL;
         hook->armed = false;
         hook->run(hook);
+        if (loop->armed != NULL && loop_clock_us() >= end_us)
+            break;
     }
-    if (loop->armed == NULL)
+    if (loop->armed == NULL && !loop_has_waiters(loop))
         uv_idle_stop(&loop->idle);
 }
 
 static void loop_before_poll(uv_prepare_t *handle)
 {
-    loop_run_hooks(handle->data);
+    struct loop *loop = handle->data;
+
+    loop_run_waiters(loop);
+    loop_run_hooks(loop);
+    loop_reset_slices(loop); /* the poll may block */
+    loop_record_turn(loop);
 }
 
 static void loop_after_poll(uv_check_t *handle)
 {
-    loop_run_hooks(handle->data);
-}
+    struct loop *loop = handle->data;
 
-static void loop_on_idle(uv_idle_t *handle)
-{
-    (void)handle;
+    /* libuv read the clock when its wait ended, but a callback may have had it read again. */
+    loop->turn_began_us = MIN(loop->turn_began_us, uv_now(&loop->uv) * 1000);
+    loop_run_hooks(loop);
 }
 
 void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook)
@@ -247,6 +397,7 @@ int loop_open(struct loop **out, struct tg_errmsg *msg)
                        uv_strerror(rc));
     }
     signal(SIGPIPE, SIG_IGN);
+    loop->turn_began_us = UINT64_MAX;
     loop->calls_end = &loop->calls;
     loop->armed_end = &loop->armed;
     pthread_mutex_init(&loop->lock, NULL);
@@ -288,8 +439,11 @@ void loop_run(struct loop *loop)
     pthread_mutex_unlock(&loop->lock);
     atomic_store(&loop->thread, pthread_self());
     loop->running = true;
+    loop->turn_began_us = UINT64_MAX;
     while (!atomic_load(&loop->stopping))
         uv_run(&loop->uv, UV_RUN_DEFAULT);
+    if (loop->ready != NULL) /* finish what was posted before the stop */
+        loop_run_calls(loop, UINT64_MAX);
     loop_run_hooks(loop);
     loop->running = false;
     atomic_store(&loop->stopping, false);
@@ -330,7 +484,7 @@ void loop_close(struct loop *loop)
     uv_unref((uv_handle_t *)&loop->close_timer);
     do
         uv_run(&loop->uv, UV_RUN_DEFAULT);
-    while (loop_run_calls(loop));
+    while (loop_run_calls(loop, UINT64_MAX));
 
     uv_handle_t *own[] = {(uv_handle_t *)&loop->wake, (uv_handle_t *)&loop->before_poll,
                           (uv_handle_t *)&loop->after_poll, (uv_handle_t *)&loop->idle,

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An event loop on libuv: calls posted from other threads, thread pool work, timers, signals, and
  * hooks that run at the end of a turn (one loop iteration), which are used to coalesce writes.
- * Functions must be called on the loop thread unless marked thread-safe. */
+ * Functions must be called on the loop thread unless marked thread-safe.
+ *
+ * Posted calls, hooks and each loop_queue get a slice of a few milliseconds per turn. What does not
+ * fit runs in the next turn, in order, so a turn stays short however much work is waiting. */
 #ifndef TG_COMMON_NET_LOOP_H
 #define TG_COMMON_NET_LOOP_H
 
@@ -29,6 +32,9 @@ struct uv_loop_s *loop_uv(struct loop *loop);
 bool loop_is_current_thread(const struct loop *loop);
 /* Cached monotonic time of this turn, in milliseconds. */
 uint64_t loop_now_ms(const struct loop *loop);
+/* The longest time that one turn took in the last one to two minutes, without waiting for events. */
+uint64_t loop_longest_turn_us(const struct loop *loop);
+void loop_refresh_metrics(const struct loop *loop);
 
 /* A callback to run on the loop. Owned by the caller; it must stay valid until it has run, and may
  * then be posted again. */
@@ -70,6 +76,22 @@ struct loop_turn_hook {
 void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_remove(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_arm(struct loop *loop, struct loop_turn_hook *hook);
+
+/* Whose requests share a slice. */
+enum loop_queue { LOOP_ANONYMOUS, LOOP_USERS, LOOP_NODES, LOOP_QUEUE_COUNT };
+
+/* The owner sets `run` and `data`, zeroes the rest, and may read `waiting`. */
+struct loop_waiter {
+    void (*run)(void *data);
+    void *data;
+    bool waiting;
+    enum loop_queue queue;
+    struct loop_waiter *prev, *next;
+};
+/* Returns true if one request may be handled now. Otherwise the slice is used up or others are
+ * waiting, and `run` is called in a later turn; within it, the first call for this waiter succeeds. */
+bool loop_admit(struct loop *loop, enum loop_queue queue, struct loop_waiter *waiter);
+void loop_waiter_remove(struct loop *loop, struct loop_waiter *waiter);
 
 /* A read buffer shared by all connections of the loop, so that idle connections need none. Its
  * contents are valid until the read callback returns. */

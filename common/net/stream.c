@@ -208,6 +208,13 @@ size_t stream_unsent(const struct stream *stream)
            (stream->tls != NULL ? stream->tls->unencrypted : 0);
 }
 
+size_t stream_buffered(const struct stream *stream)
+{
+    const struct stream_tls *tls = stream->tls;
+
+    return tls != NULL ? tls->session.in.len + tls->session.out.len + tls->sending.len : 0;
+}
+
 void stream_shutdown(struct stream *stream)
 {
     TG_CHECK(!stream->writing);

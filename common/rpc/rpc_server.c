@@ -27,6 +27,7 @@ struct rpc_request {
     struct rpc_request *previous, *next;
     struct rpc_frame frame;
     uint8_t *body;
+    struct loop_waiter waiter;
 };
 
 struct rpc_server {
@@ -201,6 +202,17 @@ static void rpc_connection_on_up(void *data)
     (void)data;
 }
 
+static void rpc_request_handle(void *data)
+{
+    struct rpc_request *request = data;
+    struct rpc_connection *connection = request->connection;
+    if (connection == NULL)
+        rpc_request_drop(request);
+    else
+        connection->server->handler(connection->server->ctx, request);
+}
+
+/* One link carries the requests of all clients of another node, so its requests take turns too. */
 static void rpc_connection_on_frame(void *data, const struct rpc_frame *frame, uint8_t *body)
 {
     struct rpc_connection *connection = data;
@@ -209,6 +221,7 @@ static void rpc_connection_on_frame(void *data, const struct rpc_frame *frame, u
     request->connection = connection;
     request->frame = *frame;
     request->body = body;
+    request->waiter = (struct loop_waiter){.run = rpc_request_handle, .data = request};
     request->next = connection->requests;
     if (request->next != NULL)
         request->next->previous = request;
@@ -218,8 +231,8 @@ static void rpc_connection_on_frame(void *data, const struct rpc_frame *frame, u
     rpc_connection_update_reading(connection);
     if ((frame->flags & RPC_FRAME_REPLY) != 0)
         rpc_request_fail(request, TG_INVALID, "expected a request, received a response");
-    else
-        connection->server->handler(connection->server->ctx, request);
+    else if (loop_admit(connection->server->loop, LOOP_NODES, &request->waiter))
+        rpc_request_handle(request);
 }
 
 static void rpc_connection_on_written(void *data)

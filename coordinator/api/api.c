@@ -21,7 +21,7 @@
 #include "coordinator/console/console.h"
 #include "coordinator/snapshot/snapshot.h"
 
-enum { SQL_MEMORY_BYTES = 64 << 20, PARTICIPANT_DOWN_MS = 500 };
+enum { PARTICIPANT_DOWN_MS = 500 };
 
 static const struct thread_pool_options SQL_WORKERS = {
     .threads_max = 4, .queue_max = 1024, .stack_bytes = 2 << 20};
@@ -37,9 +37,6 @@ int api_open(struct leader_link *link, const struct api_options *options,
         return TG_NOMEM;
     }
     a->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
-    a->sql_memory.limit = SQL_MEMORY_BYTES;
-    a->sql_memory.holders = "statements";
-    a->sql_memory.advice = "select less";
     a->link = link;
     a->options = *options;
     a->random = random;

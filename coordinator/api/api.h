@@ -14,6 +14,9 @@
 
 struct api_options {
     struct http_login login;
+    /* For statements that wait, and for SELECTs that run here; NULL for no limit. Canceled statements
+     * use them after api_close(). */
+    struct memory_budget *memory, *sql_memory;
     bool strict_expect;              /* reject _stream_load without an Expect header */
     uint64_t call_timeout_ms;        /* deadline for a request to the leader */
     uint64_t txn_timeout_ms;         /* the same for _stream_load_2pc */

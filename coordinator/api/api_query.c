@@ -65,14 +65,19 @@ static bool on_rows(void *data, struct slice rows)
     const size_t comma = s->has_rows ? 0 : 1;
 
     s->has_rows = true;
+    if (!http_exchange_reserve(exchange, s->unsent.len + rows.len))
+        return false; /* on_close follows */
     buf_append(&s->unsent, rows.data + comma, rows.len - comma);
-    if (s->unsent.err != 0 || (!s->is_streaming && s->unsent.len < RESULT_CHUNK_BYTES))
+    if (s->unsent.err != 0 || (!s->is_streaming && s->unsent.len < RESULT_CHUNK_BYTES)) {
+        http_exchange_hold(exchange, s->request->body.capacity + s->unsent.capacity);
         return true;
+    }
     if (!s->is_streaming)
         http_exchange_stream_begin(exchange, 200, API_JSON, NULL, on_drain, s);
     s->is_streaming = true;
-    http_exchange_stream_write(exchange, s->unsent.data, s->unsent.len);
-    buf_clear(&s->unsent);
+    http_exchange_hold(exchange, s->request->body.capacity);
+    http_exchange_stream_take(exchange, &s->unsent);
+    buf_close(&s->unsent);
     return !http_exchange_stream_full(exchange);
 }
 

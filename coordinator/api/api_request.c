@@ -147,7 +147,7 @@ static void on_body(void *data, const uint8_t *bytes, size_t len)
         api_respond_error(request, 403, "request body is too large");
         return;
     }
-    buf_append(&request->body, bytes, len);
+    http_exchange_keep_body(request->exchange, &request->body, bytes, len);
 }
 
 static void on_end(void *data)
@@ -244,7 +244,7 @@ void api_respond_call_error(struct api_request *request, int err, const char *er
 {
     struct tg_errmsg text;
 
-    if (tg_err_retry_at_leader(err) || err == TG_QUORUM || err == TG_STALE) {
+    if (tg_err_retry_at_leader(err) || err == TG_QUORUM || err == TG_STALE || err == TG_NOMEM) {
         respond_error(request, 503, 500, error);
     } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);

@@ -22,7 +22,6 @@ struct api {
     /* For sql_call. */
     struct rpc_pool participants;
     struct thread_pool *sql_workers;
-    struct memory_budget sql_memory;
 };
 
 #define API_JSON "application/json;charset=utf-8"

@@ -23,6 +23,8 @@ struct sql_call {
     atomic_bool canceled;
     struct loop_call post;
     struct dml_context ctx; /* its error is the call's */
+    struct memory_budget *memory;
+    size_t held; /* for its text and result sets */
 
     /* On a participant. */
     struct backend backend;
@@ -54,7 +56,20 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     dml_statement_close(&call->statement);
     dml_context_close(&call->ctx);
     msg_sql_open_close(&call->open);
+    memory_budget_release(call->memory, call->held);
     free(call);
+}
+
+/* Small amounts are never refused, so that ordinary statements run while memory is short. */
+static bool hold(struct sql_call *call, size_t bytes)
+{
+    struct tg_errmsg msg;
+
+    if (bytes <= INBOUND_FREE_BYTES ||
+        memory_budget_resize(call->memory, &call->held, call->held + bytes))
+        return true;
+    const int err = memory_budget_fail(call->memory, bytes, &msg);
+    return dml_fail(&call->ctx, err, "%s", msg.text);
 }
 
 /* Frees the call and returns true if it has failed or was canceled. */
@@ -306,7 +321,8 @@ static void on_result_set(void *data, const struct rpc_reply *response)
 {
     struct sql_call *call = data;
 
-    call->result_sets[call->result_set_count++] = leader_json(call, response);
+    if (hold(call, response->header.len))
+        call->result_sets[call->result_set_count++] = leader_json(call, response);
     if (!finish_if_stopped(call))
         post(call, continue_select);
 }
@@ -359,10 +375,11 @@ struct sql_call *sql_call_start(struct api *api, const struct sql_session *sessi
 
     call->wait.chosen = on_backend;
     call->api = api;
+    call->memory = api->options.memory;
     call->receiver = *receiver;
     call->ctx = (struct dml_context){.session = &call->open.session,
                                      .env.now_us = clock_wall_us(clock_system()),
-                                     .memory = &api->sql_memory,
+                                     .memory = api->options.sql_memory,
                                      .stop = &call->canceled};
     call->encoder.ctx = &call->ctx;
     record_encode(sql_session_record, session, &copy);
@@ -374,7 +391,7 @@ struct sql_call *sql_call_start(struct api *api, const struct sql_session *sessi
         dml_fail(&call->ctx, TG_TOO_LARGE,
                  "the statement is longer than %d bytes; split it, or use Stream Load",
                  QUERY_TEXT_MAX);
-    else
+    else if (hold(call, 3 * text.len)) /* it is copied into a message, and that for each attempt */
         buf_append(&call->open.text, text.data, text.len);
     dml_check(&call->ctx, call->open.text.err);
     post(call, on_started);

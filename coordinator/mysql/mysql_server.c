@@ -16,18 +16,22 @@
 enum {
     SWEEP_INTERVAL_MS = 500,
     KEEPALIVE_S = 60,
+    PACKET_TIMEOUT_MS = 60000,
     /* Closing a socket with unread input resets it, and the client would not see the last error. */
     LINGER_MS = 5000
 };
 
 struct connection {
     struct stream stream;
+    struct inbound client;
     struct mysql_server *server;
     struct mysql_session session;
     struct sql_call *call;
+    bool has_rows;      /* of the call have been sent */
     struct buf sending; /* empty unless a write is in flight */
     uint64_t since_ms;  /* when the last write started or ended */
     uint64_t accepted_ms;
+    uint64_t packet_ms; /* since when a packet has been incomplete, or 0 */
     char peer[HOST_BYTES];
     struct connection *prev, *next;
 };
@@ -37,6 +41,7 @@ struct mysql_server {
     struct loop *loop;
     struct api *api;
     struct mysql_server_options options;
+    struct inbound_port clients;
     struct loop_timer *sweep;
     struct connection *connections;
     unsigned connection_count;
@@ -90,8 +95,11 @@ static bool is_closing(const struct connection *c)
 }
 
 /* The connection stays valid until the end of the loop's turn. */
-static void disconnect(struct connection *c)
+static void disconnect(void *data)
 {
+    struct connection *c = data;
+
+    inbound_close(&c->client);
     stream_close(&c->stream);
 }
 
@@ -107,13 +115,34 @@ static void send_output(struct connection *c)
         disconnect(c);
 }
 
-/* Runs after every event. */
-static void advance(struct connection *c)
+static void handle_input(struct connection *c)
 {
+    struct mysql_session *s = &c->session;
+
+    while (s->in.len > 0 && !c->server->closing && inbound_take_turn(&c->client) &&
+           mysql_session_advance(s))
+        c->packet_ms = 0;
+    if (s->phase == MYSQL_AUTHENTICATED || s->phase == MYSQL_READY)
+        inbound_authenticate(&c->client);
+    if (s->in.len == 0 || s->running || c->sending.len > 0 || c->client.waiter.waiting)
+        c->packet_ms = 0;
+    else if (c->packet_ms == 0)
+        c->packet_ms = loop_now_ms(c->server->loop);
+    if (s->in.err != 0 || stream_set_reading(&c->stream, !c->client.waiter.waiting) != 0)
+        disconnect(c);
+}
+
+/* Runs after every event. */
+static void advance(void *data)
+{
+    struct connection *c = data;
     const struct buf *output = &c->session.out.bytes;
 
-    if (!is_closing(c) && !c->server->closing)
-        mysql_session_advance(&c->session);
+    handle_input(c);
+    inbound_hold(&c->client,
+                 c->session.in.capacity + output->capacity + c->sending.capacity +
+                     stream_buffered(&c->stream),
+                 output->len > 0 || c->sending.len > 0 || c->packet_ms != 0);
     if (is_closing(c) || c->sending.len > 0)
         return;
     if (output->len > 0 || output->err != 0)
@@ -129,6 +158,7 @@ static void on_written(void *data, int status)
     struct connection *c = data;
 
     buf_close(&c->sending);
+    inbound_progress(&c->client);
     c->since_ms = loop_now_ms(c->server->loop);
     if (status != 0) {
         disconnect(c);
@@ -148,11 +178,25 @@ static void on_end(void *data, int status)
 static void on_read(void *data, const uint8_t *bytes, size_t len)
 {
     struct connection *c = data;
+    struct buf *in = &c->session.in;
+    const size_t total = in->len + len;
+    struct tg_errmsg msg;
 
-    if (!c->server->closing) {
-        buf_append(&c->session.in, bytes, len);
-        advance(c);
-    }
+    if (c->server->closing)
+        return;
+    if (total > INBOUND_SMALL_BYTES && total > in->capacity && c->session.phase != MYSQL_ENDED &&
+        !inbound_has_room(&c->client, total, false, &msg))
+        mysql_session_refuse(&c->session, msg.text);
+    else
+        buf_append(in, bytes, len);
+    advance(c);
+}
+
+static uint8_t *read_space(void *data, size_t *len)
+{
+    struct connection *c = data;
+
+    return inbound_read_space(&c->client, len);
 }
 
 static void start_tls(void *data, struct slice received)
@@ -162,8 +206,11 @@ static void start_tls(void *data, struct slice received)
     stream_accept_tls(&c->stream, TLS_ACCEPT_CLIENT, received);
 }
 
-static const struct stream_handlers stream_handlers = {
-    .on_read = on_read, .on_end = on_end, .on_written = on_written, .on_closed = on_socket_closed};
+static const struct stream_handlers stream_handlers = {.space = read_space,
+                                                       .on_read = on_read,
+                                                       .on_end = on_end,
+                                                       .on_written = on_written,
+                                                       .on_closed = on_socket_closed};
 
 /* ---- Statements ---- */
 
@@ -174,11 +221,30 @@ static void on_columns(void *data, const struct sql_column *columns, uint32_t co
     mysql_session_columns(&c->session, columns, count);
 }
 
+static bool has_room(struct connection *c, size_t bytes, struct tg_errmsg *msg)
+{
+    return c->session.out.bytes.len + bytes <= INBOUND_SMALL_BYTES ||
+           inbound_has_room(&c->client, bytes, c->has_rows, msg);
+}
+
+static void cancel(struct connection *c, int err, const char *message)
+{
+    sql_call_cancel(c->call);
+    forget_call(c);
+    mysql_session_done(&c->session, &(struct sql_outcome){.err = err, .message = message});
+}
+
 static bool on_rows(void *data, struct slice rows)
 {
     struct connection *c = data;
+    struct tg_errmsg msg;
 
-    mysql_session_rows(&c->session, rows);
+    if (has_room(c, rows.len, &msg)) {
+        c->has_rows = true;
+        mysql_session_rows(&c->session, rows);
+    } else {
+        cancel(c, TG_NOMEM, msg.text);
+    }
     advance(c);
     return c->session.out.bytes.len < MYSQL_OUTPUT_PAUSE;
 }
@@ -186,9 +252,13 @@ static bool on_rows(void *data, struct slice rows)
 static void on_done(void *data, const struct sql_outcome *outcome)
 {
     struct connection *c = data;
+    struct tg_errmsg msg;
+    const struct sql_outcome refusal = {.err = TG_NOMEM, .message = msg.text};
+    const bool fits =
+        outcome->json.len <= INBOUND_SMALL_BYTES || has_room(c, outcome->json.len, &msg);
 
     forget_call(c);
-    mysql_session_done(&c->session, outcome);
+    mysql_session_done(&c->session, fits ? outcome : &refusal);
     advance(c);
 }
 
@@ -207,17 +277,14 @@ static void start_statement(void *data, const struct sql_session *session, struc
 
     metric_add(c->server->started, 1);
     metric_gauge_add(c->server->running, 1);
+    c->has_rows = false;
     c->call = sql_call_start(c->server->api, session, text, &receiver);
 }
 
 /* Leaves the connection's next command to on_written, so that KILLs cannot nest. */
 static void interrupt(struct connection *c)
 {
-    sql_call_cancel(c->call);
-    forget_call(c);
-    mysql_session_done(
-        &c->session,
-        &(struct sql_outcome){.err = TG_CANCELED, .message = "Query execution was interrupted"});
+    cancel(c, TG_CANCELED, "Query execution was interrupted");
     if (c->sending.len == 0 && c->session.out.bytes.len > 0 && !is_closing(c))
         send_output(c);
 }
@@ -243,6 +310,17 @@ static bool kill_connection(void *data, uint64_t id, bool query_only)
 
 /* ---- The listener ---- */
 
+static void refuse(struct connection *c)
+{
+    metric_add(c->server->refused, 1);
+    if (c->session.id == 0) { /* not greeted yet */
+        mysql_write_error(&c->session.out, ER_CON_COUNT_ERROR,
+                          "Too many connections; close some or raise mysql_connections_max");
+        send_output(c); /* a new socket takes it at once */
+    }
+    disconnect(c);
+}
+
 static void on_connection(uv_stream_t *listener, int status)
 {
     struct mysql_server *server = listener->data;
@@ -256,6 +334,7 @@ static void on_connection(uv_stream_t *listener, int status)
     c->server = server;
     c->accepted_ms = loop_now_ms(server->loop);
     stream_init(&c->stream, server->loop, &stream_handlers, c);
+    inbound_open(&c->client, &server->clients, advance, disconnect, c);
     DL_APPEND(server->connections, c);
     metric_set(server->connected, ++server->connection_count);
     if (uv_accept(listener, (uv_stream_t *)&c->stream.tcp) != 0 ||
@@ -264,12 +343,9 @@ static void on_connection(uv_stream_t *listener, int status)
         return;
     }
     if (server->connection_count > server->options.connections_max) {
-        metric_add(server->refused, 1);
-        mysql_write_error(&c->session.out, ER_CON_COUNT_ERROR,
-                          "Too many connections; close some or raise mysql_connections_max");
-        send_output(c); /* a new socket takes it at once */
-        disconnect(c);
-        return;
+        refuse(inbound_displace(&server->clients));
+        if (is_closing(c))
+            return;
     }
     tcp_prepare(&c->stream.tcp);
     uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
@@ -298,6 +374,8 @@ static bool has_timed_out(const struct connection *c, uint64_t now_ms)
         return waited_ms >= LINGER_MS;
     if (c->sending.len > 0)
         return waited_ms / 1000 >= variables_number(&session->sql, "net_write_timeout");
+    if (c->packet_ms != 0 && now_ms - c->packet_ms >= PACKET_TIMEOUT_MS)
+        return true;
     return !session->running && waited_ms / 1000 >= variables_number(&session->sql, "wait_timeout");
 }
 
@@ -330,6 +408,7 @@ int mysql_server_open(struct loop *loop, struct api *api,
     server->loop = loop;
     server->api = api;
     server->options = *options;
+    server->clients = (struct inbound_port){.loop = loop, .memory = options->memory};
     /* A KILL that a load balancer sends to the wrong coordinator should match no connection. */
     server->last_id = (uint32_t)random_below(random_system(), INT32_MAX);
     server->connected =

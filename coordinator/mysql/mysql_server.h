@@ -13,6 +13,7 @@ struct mysql_server_options {
     uint64_t login_timeout_ms;
     bool allow_plain; /* although the loop has TLS */
     struct guard *guard;
+    struct inbound_memory *memory; /* borrowed; NULL for no limit */
 };
 
 struct mysql_server;

@@ -573,18 +573,20 @@ static bool handle_packet(struct mysql_session *s, struct slice *input)
     return true;
 }
 
-void mysql_session_advance(struct mysql_session *s)
+bool mysql_session_advance(struct mysql_session *s)
 {
+    bool handled = false;
+
     /* Reading cannot pause instead, because it is what detects that the client has left. */
     if (s->in.err != 0 || s->in.len - s->in_used > MYSQL_INPUT_MAX)
         s->phase = MYSQL_ENDED;
-    while (s->in_used < s->in.len && s->phase != MYSQL_ENDED && !s->running &&
-           s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
+    if (s->in_used < s->in.len && s->phase != MYSQL_ENDED && !s->running &&
+        s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
         struct slice input = slice_of(s->in.data + s->in_used, s->in.len - s->in_used);
 
-        if (!handle_packet(s, &input))
-            break;
-        s->in_used = s->in.len - input.len;
+        handled = handle_packet(s, &input);
+        if (handled)
+            s->in_used = s->in.len - input.len;
     }
     if (s->in_used == s->in.len || s->phase == MYSQL_ENDED) {
         buf_close(&s->in);
@@ -592,6 +594,18 @@ void mysql_session_advance(struct mysql_session *s)
     } else if (s->in_used > s->in.len / 2) {
         buf_consume(&s->in, s->in_used);
         s->in_used = 0;
+    }
+    return handled;
+}
+
+void mysql_session_refuse(struct mysql_session *s, const char *message)
+{
+    if (s->phase == MYSQL_ENDED)
+        return;
+    s->phase = MYSQL_ENDED;
+    if (!s->running) {
+        s->out.sequence = 1;
+        respond_error(s, ER_OUT_OF_RESOURCES, "%s", message);
     }
 }
 

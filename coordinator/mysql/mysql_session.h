@@ -68,8 +68,11 @@ struct mysql_session {
 void mysql_session_init(struct mysql_session *session, uint32_t id, const struct mysql_host *host,
                         struct random_source *random);
 void mysql_session_close(struct mysql_session *session);
-/* Handles the commands in `in` until one is running or the output is full. */
-void mysql_session_advance(struct mysql_session *session);
+/* Handles the next packet in `in`. Returns false if there is none, a statement is running or the output is
+ * full. */
+bool mysql_session_advance(struct mysql_session *session);
+/* Ends the session because its input does not fit into memory. */
+void mysql_session_refuse(struct mysql_session *session, const char *message);
 
 /* The result of the running statement; see struct sql_receiver. */
 void mysql_session_columns(struct mysql_session *session, const struct sql_column *columns,

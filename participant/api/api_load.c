@@ -291,8 +291,10 @@ static void receive_body(void *data)
         .on_body = on_body, .on_end = on_body_end, .on_abort = on_body_abort, .data = upload};
 
     upload->receiving = true;
-    if (upload->exchange != NULL)
-        http_exchange_read_body(upload->exchange, &sink);
+    if (upload->exchange == NULL)
+        return;
+    http_exchange_allow_slow_body(upload->exchange); /* Flink keeps one open between checkpoints */
+    http_exchange_read_body(upload->exchange, &sink);
 }
 
 static void on_accept(struct loop_call *call)

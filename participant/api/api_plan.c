@@ -102,7 +102,7 @@ static void on_body(void *data, const uint8_t *bytes, size_t len)
     struct plan_request *r = data;
 
     if (r->body.len <= QUERY_TEXT_MAX)
-        buf_append(&r->body, bytes, len);
+        http_exchange_keep_body(r->exchange, &r->body, bytes, len);
 }
 
 static void on_end(void *data)

@@ -19,8 +19,7 @@ enum {
     SWEEP_INTERVAL_MS = 500,
     KEEPALIVE_S = 60,
     /* For a connection that has not logged in, and a scanner whose connection is gone. */
-    ABANDONED_MS = 30000,
-    INPUT_BYTES_MAX = 32 * THRIFT_REQUEST_BYTES_MAX /* over all connections */
+    ABANDONED_MS = 30000
 };
 
 struct scanner {
@@ -37,14 +36,15 @@ struct scanner {
 
 struct connection {
     uv_tcp_t socket;
+    struct inbound client;
     struct thrift_server *server;
     struct buf in;
     struct thrift_call call;
     struct scanner *awaited; /* whose next output is the response */
     uv_write_t write;
     struct buf sending; /* empty unless a write is in flight */
-    bool is_authenticated;
-    uint64_t used_ms; /* of the last authenticated response, or when it was accepted */
+    bool is_paused;     /* not reading */
+    uint64_t used_ms;   /* of the last authenticated response, or when it was accepted */
     struct connection *prev, *next;
 };
 
@@ -56,7 +56,7 @@ struct thrift_server {
     struct connection *connections;
     struct scanner *scanners;
     unsigned connection_count, scanner_count;
-    size_t input_bytes;
+    struct inbound_port clients;
     struct metric *connected, *refused, *open, *rows, *errors;
     bool listener_closed;
 };
@@ -90,7 +90,6 @@ static void on_socket_closed(uv_handle_t *handle)
     struct connection *c = handle->data;
     struct thrift_server *server = c->server;
 
-    server->input_bytes -= c->in.len;
     buf_close(&c->in);
     buf_close(&c->sending);
     DL_DELETE(server->connections, c);
@@ -109,6 +108,7 @@ static void disconnect(struct connection *c)
 {
     if (is_closing(c))
         return;
+    inbound_close(&c->client);
     uv_close((uv_handle_t *)&c->socket, on_socket_closed);
     c->awaited = NULL;
     for (struct scanner *s = c->server->scanners; s != NULL; s = s->next) {
@@ -123,11 +123,17 @@ static void disconnect(struct connection *c)
 
 static void on_written(uv_write_t *write, int status);
 
+static void account(struct connection *c)
+{
+    inbound_hold(&c->client, c->in.capacity + c->sending.capacity,
+                 c->awaited == NULL && !c->client.waiter.waiting);
+}
+
 static void respond(struct connection *c, const struct thrift_response *response)
 {
     TG_CHECK(c->sending.len == 0);
     c->awaited = NULL;
-    if (c->is_authenticated)
+    if (c->client.authenticated)
         c->used_ms = now_ms(c->server);
     metric_add(c->server->errors, response->error != NULL);
     thrift_write_response(&c->call, response, &c->sending);
@@ -135,6 +141,7 @@ static void respond(struct connection *c, const struct thrift_response *response
     if (c->sending.err != 0 ||
         uv_write(&c->write, (uv_stream_t *)&c->socket, &bytes, 1, on_written) != 0)
         disconnect(c);
+    account(c);
 }
 
 static void fail(struct connection *c, const char *message)
@@ -224,7 +231,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         fail(c, msg.text);
         return;
     }
-    c->is_authenticated = true;
+    inbound_authenticate(&c->client);
     if (!make_room(server)) {
         fail(c,
              "too many scanners are open; lower the parallelism or raise thrift_connections_max");
@@ -257,7 +264,7 @@ static struct scanner *claim_scanner(struct connection *c, struct slice id)
         fail(s->owner, "another connection has taken over the scanner");
     s->owner = c;
     s->used_ms = now_ms(c->server);
-    c->is_authenticated = true;
+    inbound_authenticate(&c->client);
     return s;
 }
 
@@ -304,23 +311,25 @@ static void handle(struct connection *c, const struct thrift_request *request)
 
 /* ---- Sockets ---- */
 
-static void refuse(struct connection *c)
+static void refuse(void *data)
 {
+    struct connection *c = data;
+
     metric_add(c->server->refused, 1);
     disconnect(c);
 }
 
-static void advance(struct connection *c)
+static void handle_input(struct connection *c)
 {
     struct thrift_request request;
     size_t used;
 
-    if (is_closing(c) || c->awaited != NULL || c->sending.len > 0 || c->in.len == 0)
+    if (c->awaited != NULL || c->sending.len > 0 || c->in.len == 0 ||
+        !inbound_take_turn(&c->client))
         return;
     const int err = thrift_read_request(buf_slice(&c->in), &request, &used);
     if (err == 0) {
         handle(c, &request);
-        c->server->input_bytes -= used;
         buf_consume(&c->in, used);
         if (c->in.len == 0)
             buf_close(&c->in);
@@ -329,39 +338,60 @@ static void advance(struct connection *c)
     }
 }
 
+static void on_allocate(uv_handle_t *socket, size_t suggested, uv_buf_t *bytes)
+{
+    struct connection *c = socket->data;
+    size_t len = LOOP_SCRATCH_BYTES;
+
+    (void)suggested;
+    inbound_read_space(&c->client, &len);
+    *bytes = uv_buf_init((char *)loop_scratch(c->server->node->sql.loop), (unsigned)len);
+}
+
+static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes);
+
+/* Runs after every event. */
+static void advance(void *data)
+{
+    struct connection *c = data;
+    uv_stream_t *socket = (uv_stream_t *)&c->socket;
+
+    handle_input(c);
+    account(c);
+    if (is_closing(c) || c->is_paused == c->client.waiter.waiting)
+        return;
+    c->is_paused = !c->is_paused;
+    if ((c->is_paused ? uv_read_stop(socket) : uv_read_start(socket, on_allocate, on_read)) != 0)
+        disconnect(c);
+}
+
 static void on_written(uv_write_t *write, int status)
 {
     struct connection *c = write->handle->data;
 
     buf_close(&c->sending);
+    inbound_progress(&c->client);
     if (status != 0)
         disconnect(c);
     advance(c);
 }
 
-static void on_allocate(uv_handle_t *socket, size_t suggested, uv_buf_t *bytes)
-{
-    const struct connection *c = socket->data;
-
-    (void)suggested;
-    *bytes = uv_buf_init((char *)loop_scratch(c->server->node->sql.loop), LOOP_SCRATCH_BYTES);
-}
-
 static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes)
 {
     struct connection *c = stream->data;
-    const size_t before = c->in.len;
 
     if (len < 0) {
         disconnect(c);
         return;
     }
-    buf_append(&c->in, bytes->base, (size_t)len);
-    c->server->input_bytes += c->in.len - before;
-    /* Short requests are served even while others use up the memory. */
-    if (c->in.err != 0 || c->in.len > THRIFT_REQUEST_BYTES_MAX ||
-        (c->in.len > LOOP_SCRATCH_BYTES && c->server->input_bytes > INPUT_BYTES_MAX))
+    const size_t total = c->in.len + (size_t)len;
+    if (total > THRIFT_REQUEST_BYTES_MAX ||
+        (total > MAX(c->in.capacity, INBOUND_SMALL_BYTES) &&
+         !inbound_has_room(&c->client, total, false, NULL)) ||
+        buf_reserve(&c->in, (size_t)len) != 0)
         refuse(c);
+    else
+        buf_append(&c->in, bytes->base, (size_t)len);
     advance(c);
 }
 
@@ -379,16 +409,18 @@ static void on_connection(uv_stream_t *listener, int status)
     c->used_ms = now_ms(server);
     uv_tcp_init(listener->loop, &c->socket);
     c->socket.data = c;
+    inbound_open(&c->client, &server->clients, advance, refuse, c);
     DL_APPEND(server->connections, c);
     metric_set(server->connected, ++server->connection_count);
     if (uv_accept(listener, (uv_stream_t *)&c->socket) != 0 ||
-        server->connection_count > server->options.connections_max ||
         uv_read_start((uv_stream_t *)&c->socket, on_allocate, on_read) != 0) {
         refuse(c);
         return;
     }
     tcp_prepare(&c->socket);
     uv_tcp_keepalive(&c->socket, 1, KEEPALIVE_S);
+    if (server->connection_count > server->options.connections_max)
+        refuse(inbound_displace(&server->clients));
 }
 
 static bool has_expired(const struct thrift_server *server, uint64_t used_ms, bool has_client)
@@ -410,7 +442,7 @@ static void sweep(void *data)
         }
     }
     for (struct connection *c = server->connections; c != NULL; c = c->next)
-        if (c->awaited == NULL && has_expired(server, c->used_ms, c->is_authenticated))
+        if (c->awaited == NULL && has_expired(server, c->used_ms, c->client.authenticated))
             disconnect(c);
 }
 
@@ -430,6 +462,7 @@ int thrift_server_open(const struct connector_resources *node,
 
     server->node = node;
     server->options = *options;
+    server->clients = (struct inbound_port){.loop = node->sql.loop, .memory = options->memory};
     server->connected =
         metric_gauge("tidegate_thrift_connections", "open Thrift connections", NULL, 0);
     server->refused =

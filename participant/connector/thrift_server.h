@@ -6,6 +6,7 @@
 #ifndef TG_PARTICIPANT_CONNECTOR_THRIFT_SERVER_H
 #define TG_PARTICIPANT_CONNECTOR_THRIFT_SERVER_H
 
+#include "common/net/inbound.h"
 #include "participant/connector/query_plan.h"
 
 struct thrift_server;
@@ -15,6 +16,7 @@ struct thrift_server_options {
     uint16_t port;            /* 0 picks a free one */
     unsigned connections_max; /* also limits the scanners */
     uint64_t idle_ms;
+    struct inbound_memory *memory; /* borrowed; NULL for no limit */
 };
 
 /* Borrows `node` and the options' pointers. Fails as tcp_listen does. */

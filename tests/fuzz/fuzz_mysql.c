@@ -68,7 +68,8 @@ static struct buf converse(struct slice input, size_t step)
         do {
             buf_append(&output, session.out.bytes.data, session.out.bytes.len);
             buf_clear(&session.out.bytes);
-            mysql_session_advance(&session);
+            while (mysql_session_advance(&session))
+                continue;
             if (session.running)
                 finish(&session, buf_slice(&statement.text));
         } while (session.out.bytes.len > 0);

@@ -3,6 +3,7 @@
 """A request that exceeds a limit gets the right error, leaves nothing behind and does not affect
 other requests."""
 
+import contextlib
 import gzip
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -295,14 +296,9 @@ def test_connection_and_load_limits(cluster):
     response = c.load("t", b"1\n", {"label": "fifth"})
     assert_load_failed(response, "[INTERNAL_ERROR]too many loads are running on this node")
     assert c.load_state("fifth") == "UNKNOWN"
-    idle = []
-
-    def is_full():
-        idle.append(connect(node.http))
-        return node.get("/metrics").status == 503
-
-    wait_until("further connections get 503", is_full, every=0)
-    for sock in stalled + idle:
+    with contextlib.ExitStack() as idle:
+        wait_until("further ones get 503", lambda: not tide.hold_connection(idle, node), every=0)
+    for sock in stalled:
         sock.close()
     node.wait_ready()
     wait_until(

@@ -351,8 +351,7 @@ def test_open_file_limit(cluster, role, hard_limit, status):
     node.start(prefix=["prlimit", f"--nofile=256:{hard_limit}"])
     assert "connection limits reduced" in node.log()
     with contextlib.ExitStack() as idle:
-        for _ in range(300):
-            idle.enter_context(tide.connect(node.http))
+        assert all(tide.hold_connection(idle, node) for _ in range(300)) == (status == 200)
         assert node.get("/metrics").status == status
     assert ("too many connections" in node.log()) == (status == 503)
     node.wait_ready()

@@ -287,12 +287,7 @@ def test_the_connection_limit_is_reported_over_tls(cluster):
     c = cluster(participant=["http_connections_max=16"], tls=True)
     node = c.participants[0]
     with contextlib.ExitStack() as stack:
-
-        def refused():
-            stack.enter_context(tide.connect(node.http))
-            return node.get("/api/health").text() == "too many connections\n"
-
-        wait_until("a connection is refused", refused, every=0)
+        wait_until("one is refused", lambda: not tide.hold_connection(stack, node), every=0)
 
 
 def test_cert_command(tmp_path):

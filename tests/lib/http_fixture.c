@@ -69,7 +69,7 @@ static void job_on_end(void *data)
 static void job_on_abort(void *data, int err, const char *reason)
 {
     struct job *job = data;
-    assert_true(err == TG_CLOSED || err == TG_CORRUPT);
+    assert_true(err == TG_CLOSED || err == TG_CORRUPT || err == TG_TIMEOUT);
     assert_non_null(reason);
     job->fixture->aborts++;
 }
@@ -98,6 +98,7 @@ static void handle_slow(void *ctx, struct http_exchange *exchange, const struct 
     struct job *job = job_open(ctx, exchange);
     job->timer = loop_timer_open(job->fixture->loop, job_resume, job);
     job->slow = true;
+    http_exchange_allow_slow_body(exchange);
     job_read(job);
 }
 

@@ -24,7 +24,7 @@ enum {
 
 /* Routes:
  *   PUT POST GET /echo   echoes the complete body
- *   PUT /slow            the same, with a pause of 2 ms at each piece
+ *   PUT /slow            the same, with a pause of 2 ms at each piece and no deadline
  *   PUT /redirect        307 at once
  *   *   /late            "late" after 30 ms, without reading the body
  *   PUT /late_read       as /echo, but starts reading after 30 ms

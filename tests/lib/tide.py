@@ -259,6 +259,13 @@ def read_response(sock):
         return Response(response)
 
 
+def hold_connection(stack, node):
+    """Adds a connection that has logged in to an ExitStack. Returns False if the node is full."""
+    sock = stack.enter_context(connect(node.http))
+    sock.sendall(request_header("GET", "/api/missing/_timeline", {}))
+    return read_response(sock).body != b"too many connections\n"
+
+
 def assert_load_failed(response, message):
     assert response["Status"] == "Fail", response
     assert message in response["Message"]

@@ -189,7 +189,9 @@ static void test_header_and_idle_timeouts(void **state)
 {
     struct http_fixture *fixture = *state;
     int upload = http_fixture_dial(fixture);
-    http_fixture_put_text(upload, "PUT /echo " H "Content-Length: 2\r\n\r\na");
+    http_fixture_put_text(upload, "PUT /slow " H "Content-Length: 2\r\n\r\na");
+    int body = http_fixture_dial(fixture);
+    http_fixture_put_text(body, "PUT /echo " H "Content-Length: 2\r\n\r\na");
     int head = http_fixture_dial(fixture);
     http_fixture_put_text(head, "GET /echo HTTP/1.1\r\nHo");
     int silent = http_fixture_dial(fixture);
@@ -200,6 +202,8 @@ static void test_header_and_idle_timeouts(void **state)
     assert_true(http_fixture_is_closed(head));
     assert_true(http_fixture_is_closed(silent));
     assert_true(http_fixture_is_closed(idle));
+    http_fixture_expect_response(body, "HTTP/1.1 408", "timed out reading the request body");
+    close(body);
     http_fixture_put_text(upload, "b");
     http_fixture_expect_response(upload, "HTTP/1.1 200", "ab");
     close(upload);

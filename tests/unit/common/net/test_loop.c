@@ -260,6 +260,81 @@ static void test_second_signal_exits(void **state)
     assert_int_equal(WEXITSTATUS(status), 128 + SIGTERM);
 }
 
+/* Each piece takes at least PIECE_US, so a slice of 10 ms has room for at most 4. */
+enum { PIECES = 16, PIECE_US = 3000, PIECES_PER_SLICE = 4 };
+
+static struct {
+    struct loop *loop;
+    struct piece {
+        struct loop_call call;
+        struct loop_turn_hook hook;
+        struct loop_waiter waiter;
+    } pieces[PIECES];
+    unsigned done, since_timer, longest;
+} backlog;
+
+static void run_piece(void *data)
+{
+    assert_ptr_equal(data, &backlog.pieces[backlog.done]);
+    usleep(PIECE_US);
+    if (++backlog.since_timer > backlog.longest)
+        backlog.longest = backlog.since_timer;
+    if (++backlog.done == PIECES)
+        loop_stop(backlog.loop);
+}
+
+static void run_call_piece(struct loop_call *call)
+{
+    run_piece(call->data);
+}
+
+static void run_hook_piece(struct loop_turn_hook *hook)
+{
+    run_piece(hook->data);
+}
+
+static void run_request_piece(void *data)
+{
+    struct piece *piece = data;
+    if (loop_admit(backlog.loop, LOOP_USERS, &piece->waiter))
+        run_piece(piece);
+}
+
+static void on_backlog_timer(void *data)
+{
+    (void)data;
+    backlog.since_timer = 0;
+}
+
+static void test_a_backlog_leaves_time_for_timers(void **state)
+{
+    enum { CALLS, HOOKS, REQUESTS };
+    (void)state;
+    for (int kind = CALLS; kind <= REQUESTS; kind++) {
+        memset(&backlog, 0, sizeof backlog);
+        assert_int_equal(loop_open(&backlog.loop, NULL), 0);
+        struct loop_timer *timer = loop_timer_open(backlog.loop, on_backlog_timer, NULL);
+        loop_timer_start(timer, 1, 1);
+        for (struct piece *p = backlog.pieces; p < backlog.pieces + PIECES; p++) {
+            *p = (struct piece){.call = {.run = run_call_piece, .data = p},
+                                .hook = {.run = run_hook_piece, .data = p},
+                                .waiter = {.run = run_request_piece, .data = p}};
+            if (kind == CALLS)
+                loop_post(backlog.loop, &p->call);
+            else if (kind == HOOKS)
+                loop_turn_hook_arm(backlog.loop, &p->hook);
+            else
+                run_request_piece(p);
+        }
+        loop_run(backlog.loop);
+        /* Hooks run before and after the poll. */
+        assert_in_range(backlog.longest, 1, (kind == HOOKS ? 2 : 1) * PIECES_PER_SLICE);
+        assert_true(loop_longest_turn_us(backlog.loop) >= PIECE_US);
+        loop_timer_close(timer);
+        loop_close(backlog.loop);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -269,6 +344,7 @@ int main(void)
         cmocka_unit_test(test_hook_runs_once_per_turn),
         cmocka_unit_test(test_pool_work_completes_on_loop),
         cmocka_unit_test(test_repeating_timer),
+        cmocka_unit_test(test_a_backlog_leaves_time_for_timers),
         cmocka_unit_test(test_end_watch_and_late_posts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

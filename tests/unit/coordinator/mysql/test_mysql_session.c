@@ -23,7 +23,8 @@ static void receive(struct mysql_session *s, uint8_t sequence, struct slice payl
 {
     buf_append_u32le(&s->in, (uint32_t)payload.len | (uint32_t)sequence << 24);
     buf_append(&s->in, payload.data, payload.len);
-    mysql_session_advance(s);
+    while (mysql_session_advance(s))
+        continue;
 }
 
 /* Consumes the output; returns its error number, or 0. */

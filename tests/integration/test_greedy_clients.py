@@ -1,0 +1,149 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients that flood a port, or hold its memory and connections, do not keep others out."""
+
+import contextlib
+import json
+import signal
+import socket
+import struct
+
+import pymysql
+import pytest
+
+import tide
+from tide import connect, read_response, request_header, wait_until
+
+QUERY = "/api/query/internal"
+# 4 MB of values, which JSON escapes to 24 MB.
+LARGE = "SELECT " + ", ".join(["repeat('\1', 1000000)"] * 4)
+HELD = "tidegate_connections_memory_bytes"
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as sockets:
+        yield sockets
+
+
+def log_in(node):
+    host, port = tide.split_address(node.mysql)
+    return pymysql.connect(
+        host=host, port=port, user="root", read_timeout=tide.DEADLINE_S, ssl_disabled=True
+    )
+
+
+def mysql_query(text):
+    return struct.pack("<I", len(text) + 1) + b"\3" + text.encode()
+
+
+def count_before_a_probe(node, sockets, requests, metric):
+    """Has all sockets' requests arrive at once, and after them two for the metrics. Returns how far
+    the metric has risen by the second."""
+    before = node.metrics().get(metric, 0)
+    with connect(node.http) as probe:
+        node.signal(signal.SIGSTOP)
+        try:
+            for sock in sockets:
+                sock.sendall(requests)
+            probe.sendall(request_header("GET", "/metrics", {}, None))
+            probe.sendall(request_header("GET", "/metrics", {"Connection": "close"}, None))
+        finally:
+            node.signal(signal.SIGCONT)
+        text = b"".join(iter(lambda: probe.recv(65536), b"")).decode()
+    return int(text.rsplit(f"\n{metric} ", 1)[1].split()[0]) - before
+
+
+def test_connections_take_turns(cluster):
+    c = cluster(1, 1)
+    served = 'tidegate_http_request_duration_seconds_count{route="/"}'
+    for node in c.nodes():
+        with contextlib.ExitStack() as stack:
+            sockets = [stack.enter_context(connect(node.http)) for _ in range(100)]
+            requests = request_header("GET", "/", {}, None) * 1000
+            assert count_before_a_probe(node, sockets, requests, served) < 30_000
+            # All are answered, also if the client has stopped sending.
+            sockets[0].shutdown(socket.SHUT_WR)
+            for sock in sockets[1:]:
+                sock.close()
+            assert b"".join(iter(lambda: sockets[0].recv(65536), b"")).count(b"200 OK") == 1000
+        assert 0 < node.metric("tidegate_loop_longest_turn_seconds") < tide.DEADLINE_S
+
+    node = c.coordinators[0]
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(log_in(node))._sock for _ in range(100)]
+        requests = mysql_query("SHOW VARIABLES LIKE 'none'") * 1000 + mysql_query("SELECT 1")
+        assert count_before_a_probe(node, sockets, requests, "tidegate_mysql_statements_total") < 50
+
+
+def test_anonymous_connections_cannot_fill_a_port(cluster, stack):
+    c = cluster(
+        1,
+        1,
+        coordinator=["http_connections_max=16", "mysql_connections_max=4"],
+        participant=["http_connections_max=16", "thrift_connections_max=4"],
+    )
+    coordinator, participant = c.nodes()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    addresses = coordinator.http, participant.http, coordinator.mysql, participant.thrift
+    idle = {a: [stack.enter_context(connect(a)) for _ in range(20)] for a in addresses}
+    c.load_ok("t", b"1\n")
+    assert read_response(idle[coordinator.http][0]).status == 503
+    log_in(coordinator).close()
+    with connect(participant.thrift) as sock:
+        sock.sendall(b"\x80\1\0\1\0\0\0\x08get_next\0\0\0\0\0")
+        assert b"no such scanner" in sock.recv(4096)
+
+
+def test_unfinished_heads_share_a_small_allowance(cluster, stack):
+    c = cluster(1, 1)
+    for node in c.nodes():
+        for _ in range(550):
+            stack.enter_context(connect(node.http)).sendall(b"GET / HTTP/1.1\r\nX: " + b"x" * 30000)
+        wait_until("some are closed", lambda: node.metric("tidegate_connections_evicted_total") > 0)
+        assert node.metric(HELD) <= 16 << 20
+        assert tide.request(node.http, "GET", "/", headers={"X": "x" * 30000}).status == 200
+        stack.close()
+
+
+def send_unread(stack, node, request):
+    sock = stack.enter_context(connect(node.http))
+    with contextlib.suppress(ConnectionError):  # it may be refused before its end
+        sock.sendall(request)
+    return sock
+
+
+@pytest.mark.slow
+@pytest.mark.unsanitized
+def test_unread_results_and_unfinished_bodies_stay_within_the_budget(cluster, stack):
+    c = cluster(1, 1, coordinator=["memory_bytes=128m"])
+    node = c.coordinators[0]
+    body = json.dumps({"stmt": LARGE}).encode()
+    select = request_header("POST", QUERY, {"Content-Length": len(body)}) + body
+
+    def check_and_release():
+        assert node.memory_kib() < 160 * 1024
+        assert c.sql("SELECT 1")["data"] == [[1]]
+        stack.close()
+        wait_until("the memory is released", lambda: node.metric("tidegate_memory_bytes") == 0)
+
+    starts = [send_unread(stack, node, select).recv(4096, socket.MSG_PEEK) for _ in range(8)]
+    check_and_release()
+    assert any(b" 503 " in start and b"raise memory_bytes" in start for start in starts)
+    assert len(c.sql(LARGE)["data"][0][3]) == 1_000_000
+
+    starts = []
+    for _ in range(20):
+        sock = stack.enter_context(log_in(node))._sock
+        sock.sendall(mysql_query("SELECT " + ", ".join(["repeat('x', 1000000)"] * 12)))
+        starts.append(sock.recv(4096, socket.MSG_PEEK))
+    check_and_release()
+    assert any(b"raise memory_bytes" in start for start in starts)
+
+    unfinished = request_header("POST", QUERY, {"Content-Length": 1 << 20}) + b" " * 1_000_000
+    refusals = "tidegate_connections_memory_refused_total"
+    before = node.metric(refusals)
+    for _ in range(200):
+        send_unread(stack, node, unfinished)
+    wait_until("some are refused", lambda: node.metric(refusals) > before)
+    check_and_release()
