@@ -12,6 +12,8 @@
 #include "common/base/utf8.h"
 #include "common/model/schema.h"
 
+#define HIDDEN_PREFIX "__DORIS_"
+
 void column_list_close(struct column_list *list)
 {
     for (uint32_t i = 0; i < list->count; i++)
@@ -29,6 +31,12 @@ bool column_name_is_valid(struct slice name)
         return false;
     memcpy(text, name.data, name.len);
     return strlen(text) == name.len && schema_check_name(text, NULL) == 0;
+}
+
+bool column_name_is_reserved(struct slice name)
+{
+    return name.len >= strlen(HIDDEN_PREFIX) &&
+           ascii_equal_nocase(slice_of(name.data, strlen(HIDDEN_PREFIX)), HIDDEN_PREFIX);
 }
 
 /* Copies whole characters, with a space for each run of those that `out` cannot hold. */
@@ -61,8 +69,10 @@ void column_name_derive(struct slice field, uint32_t number, char name[NAME_BYTE
     while (len > 0 && name[len - 1] == ' ')
         len--;
     strcpy(name + len, suffix);
-    if (!column_name_is_valid(slice_str(name))) /* empty or reserved */
-        strcat(name, "_");
+    if (column_name_is_reserved(slice_str(name)))
+        memmove(name, name + 2, strlen(name) - 1);
+    if (name[0] == '\0')
+        strcpy(name, "_");
 }
 
 int column_list_find(const struct column_list *list, struct slice name)
@@ -160,7 +170,7 @@ bool column_list_has_key(const struct column_list *list, const char *key)
     bool is_key[COLUMNS_MAX] = {false};
 
     return read_key(list, key, order, is_key, NULL) == (int)list->unique_keys &&
-           memchr(is_key, false, list->unique_keys) == NULL;
+           memchr(is_key, 0, list->unique_keys) == NULL;
 }
 
 /* Prefers a column that keeps its type as a key, apart from STRING becoming VARCHAR. */

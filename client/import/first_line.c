@@ -193,7 +193,7 @@ struct evidence {
     uint32_t recurring;         /* a word that recurs below and is no common name */
     uint32_t values;            /* a value above similar ones, or above nothing */
     uint32_t odd_values;        /* a value above no similar one */
-    uint32_t odd_years;         /* of `values`: a year above few years */
+    uint32_t odd_years;         /* of `values`: a year above a column that is not one of years */
     uint32_t odd_lengths;       /* of `values`: much shorter or longer than all below */
     bool counts_up;             /* some column counts its first rows */
 };
@@ -241,7 +241,7 @@ static struct evidence weigh(const struct line_sample *sample, size_t row)
             e.values++;
             if (b.count == 0)
                 continue;
-            e.odd_years += (cell->traits & IS_YEAR) && 2 * b.years < b.count;
+            e.odd_years += (cell->traits & IS_YEAR) && 10 * b.years < 9 * b.count;
             e.odd_lengths +=
                 b.count >= 3 && (cell->len + 1 < b.shortest || cell->len > b.longest + 1);
             e.counts_up |= counts_up(sample, row, i);

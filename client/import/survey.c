@@ -110,7 +110,8 @@ static int add_column(struct survey *s, uint32_t field, struct slice given)
 {
     char name[NAME_BYTES];
 
-    if (column_name_is_valid(given) && column_list_find(s->table, given) < 0)
+    if (column_name_is_valid(given) && !column_name_is_reserved(given) &&
+        column_list_find(s->table, given) < 0)
         return column_list_add(s->table, given, slice_str(""), s->msg);
     struct slice start = given;
     if (!column_name_is_valid(given))

@@ -304,6 +304,10 @@ int type_guess_choose(const struct type_guess *guess, enum column_role role, boo
         *type = (struct column_type){.kind = TYPE_STRING};
     else if ((left & AS_TEXT) && !(role == ROLE_UNIQUE_KEY && kinds_merge(guess)))
         *type = (struct column_type){.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
+    else if (role == ROLE_SORT_KEY && !(guess->excluded & AS_JSON))
+        return tg_fail(
+            msg, TG_INVALID,
+            "only JSON holds its values, but a table needs a column of another type to sort by");
     else
         return tg_fail(msg, TG_INVALID,
                        "it mixes kinds of JSON values that no %stype keeps apart, such as true and "

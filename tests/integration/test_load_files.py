@@ -171,6 +171,7 @@ def test_inferred_types_hold_their_values(tool):
     assert "`v` JSON" in tool.load("j", text, "--create", "--strict")
     assert [repr(v) for _, v in tool.rows("j")] == list(map(repr, values))
     assert "keeps apart" in tool.load("u", '{"k":1,"v":true}{"k":2,"v":"1"}', "--create", status=1)
+    assert "to sort by" in tool.load("u", '{"v":true}{"v":1}', "--create", status=1)
     assert "v twice" in tool.load("u", '{"v":1,"v":2}', "--create", "--strict", status=1)
     assert "v twice" in tool.load("j", '{"v":1,"v":2}')
     assert "holds at most" in tool.load("u", f"k,v\n1,{'x' * 1100000}\n", "--create", status=1)
@@ -276,6 +277,9 @@ def test_names_that_columns_cannot_have(tool):
     tool.load("same", "x,x,x\n1,2,3\n", "--create", "--key", "x_3")
     tool.load("same", "x,x,x\n4,5,6\n")
     assert tool.rows("same") == [[3, 1, 2], [6, 4, 5]]
+    for k in 1, 2:
+        tool.load("hidden", f"k,__DORIS_DELETE_SIGN__,__doris_x\n{k},1,2\n", "--create")
+    assert tool.rows("hidden") == [[1, 1, 2], [2, 1, 2]]
     survey = [f"{question} {i}" for i in range(600)]
     tool.load("wide", as_csv(survey, range(600)), "--create")
     tool.load("wide", as_csv(survey[::-1], range(599, -1, -1)))

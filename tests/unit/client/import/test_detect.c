@@ -57,6 +57,7 @@ static const char *const CASES[][2] = {
     {"Land,ID / Angola,AO / Indonesien,ID", ASK},
     {"Bezirk,2020 / Nord,1532 / Ost,88", ASK},
     {"Bezirk,2019/20,2020/21 / Nord,15,16 / Ost,8,9", ASK},
+    {"Bezirk,2020 / Nord,1999 / Ost,88", ASK},
     {"Schuh,36,38,40 / Alt,5,0,7 / Neu,1,1,3", ASK},
     {"0,1,2 / 5.5,2,9 / 3,1,4", ASK},
     {"size,10,25 / S,1,2 / M,7,4", ASK},
