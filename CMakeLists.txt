@@ -39,7 +39,7 @@ set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
                             common/arrow/arrow_writer.c common/model/block_decode.c
                             common/model/vector.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
-tidegate_module(common/format USES common/arrow common/expr common/proto FOREIGN dep_zlib dep_archive)
+tidegate_module(common/format USES common/arrow common/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)

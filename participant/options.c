@@ -24,6 +24,10 @@ const struct config_option participant_option_table[] = {
          "an old copy. Missing data is fetched from other participants.",
          NULL),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
+    BYTES(memory_bytes, 0, 1024 * GIB, "0",
+          "Memory limit for all loads, reads and SQL statements together. 0 means half of the "
+          "cgroup's limit or of physical memory.",
+          NULL),
 
     TEXT(host, "127.0.0.1",
          "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),

@@ -7,14 +7,15 @@
 #include "participant/participant.h"
 
 #include <inttypes.h>
-#include <malloc.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/base/clock_watch.h"
 #include "common/base/log.h"
+#include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
 #include "common/base/private_dir.h"
 #include "common/base/random.h"
@@ -26,7 +27,6 @@
 #include "participant/compact/compactor.h"
 #include "participant/connector/thrift_server.h"
 #include "participant/index/indexer.h"
-#include "participant/ingest/load_memory.h"
 #include "participant/kafka/kafka_source.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/live_requests.h"
@@ -38,6 +38,7 @@
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_store.h"
 
+enum { MEMORY_BYTES_MIN = 64 << 20 };
 enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_CHECK_MS = 1000 };
 
 struct participant {
@@ -64,7 +65,8 @@ struct participant {
     struct task_service *tasks;
     struct task_source kafka;
     struct sql_service *sql;
-    struct memory_budget sql_memory;
+    struct memory_budget memory, load_memory, read_memory, sql_memory; /* see open_memory */
+    struct memory_trim trim;
     struct thrift_server *thrift; /* NULL if the port is off */
     struct read_pins pins;
     struct inbound_memory client_memory;
@@ -308,14 +310,47 @@ static int open_compactor(struct participant *p)
     return compactor_open(&options, &p->compactor);
 }
 
+/* The node's budget holds loads, reads and connections, and reads hold SQL. None can take it all. */
+static void open_memory(struct participant *p)
+{
+    const struct participant_options *o = p->options;
+    const uint64_t limit =
+        MAX(o->memory_bytes > 0 ? o->memory_bytes : memory_budget_default(), MEMORY_BYTES_MIN);
+    const uint64_t part = limit / 4 * 3;
+    const char *const raise = "retry later or raise memory_bytes";
+
+    p->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};
+    p->load_memory = (struct memory_budget){
+        .parent = &p->memory,
+        .limit = MIN(o->loads_memory_bytes, part),
+        .holders = "loads",
+        .advice = o->loads_memory_bytes < part ? "retry later or raise loads_memory_bytes" : raise};
+    p->read_memory = (struct memory_budget){
+        .parent = &p->memory, .limit = part, .holders = "reads", .advice = raise};
+    p->sql_memory = (struct memory_budget){
+        .parent = &p->read_memory,
+        .limit = o->sql_memory_bytes,
+        .holders = "statements",
+        .advice = "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT};
+    p->client_memory.budget = (struct memory_budget){
+        .parent = &p->memory, .limit = limit / 4, .holders = "connections", .advice = raise};
+    p->trim.budget = &p->memory;
+    memory_trim_configure(limit);
+}
+
 static int open_workers(struct participant *p, struct tg_errmsg *msg)
 {
-    struct table_reader_context context = {
-        .store = p->store, .tablets = p->tablets, .peers = p->peers, .identity = &p->identity};
+    struct table_reader_context context = {.store = p->store,
+                                           .tablets = p->tablets,
+                                           .peers = p->peers,
+                                           .identity = &p->identity,
+                                           .memory = &p->read_memory};
     int err = gc_open(p->store, p->tablets, &p->gc);
 
     p->rebucketer =
         (struct rebucketer){.leader = p->coordinators, .pins = &p->pins, .reader = context};
+    if (err == 0)
+        err = memory_trim_start(&p->trim);
     if (err == 0)
         err = open_clones(p);
     if (err == 0)
@@ -325,7 +360,7 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
     if (err == 0 && (p->api.rowsets = api_rowsets_open(p->loop, p->store)) == NULL)
         err = TG_NOMEM;
     if (err == 0)
-        err = tablet_reader_pool_open(p->store, p->tablets, &p->readers);
+        err = tablet_reader_pool_open(p->store, p->tablets, &p->read_memory, &p->readers);
     if (err == 0)
         err = read_service_open(p->loop, p->coordinators, &context, &p->pins,
                                 (unsigned)p->options->scans_max, &p->api.read);
@@ -349,7 +384,7 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
         .error_log_dir = dir,
         .loads_max = p->options->loads_max,
         .load_memory_bytes = p->options->load_memory_bytes,
-        .loads_memory_bytes = p->options->loads_memory_bytes,
+        .memory = &p->load_memory,
         .body_bytes_max = p->options->streaming_load_max_mb << 20,
         .json_body_bytes_max = p->options->streaming_load_json_max_mb << 20,
         .publish_timeout_ms = p->options->publish_timeout_ms,
@@ -380,17 +415,16 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
                                             .reader = {.store = p->store,
                                                        .tablets = p->tablets,
                                                        .peers = p->peers,
-                                                       .identity = &p->identity},
+                                                       .identity = &p->identity,
+                                                       .memory = &p->read_memory},
                                             .loads = api_load_context(p->api.load),
                                             .leader = p->coordinators,
                                             .memory = &p->sql_memory};
     const unsigned threads = (unsigned)p->options->sql_statements_max;
 
-    p->sql_memory.limit = p->options->sql_memory_bytes;
-    p->sql_memory.holders = "statements";
-    p->sql_memory.advice = "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT;
     p->api.connectors =
         (struct connector_resources){.sql = resources, .plan_ttl_s = p->options->scan_plan_ttl_s};
+    p->api.connectors.sql.memory = &p->read_memory; /* they only read */
     int err = sql_service_open(&resources, threads, &p->sql);
     if (err == 0)
         err = sql_cursor_pool_open(threads, (unsigned)p->options->thrift_connections_max,
@@ -464,11 +498,17 @@ static void refresh_metrics(void *data)
                         cloner_snapshots(p->cloner));
     metrics_set_counter("tidegate_range_repairs_total", "repairs that rebuilt runs",
                         cloner_range_repairs(p->cloner));
-    struct load_memory *memory = &api_load_context(p->api.load)->memory;
+    metrics_set_gauge("tidegate_memory_limit_bytes", "the memory budget", p->memory.limit);
+    metrics_set_gauge("tidegate_memory_bytes", "memory used by all requests",
+                      atomic_load(&p->memory.used));
+    metrics_set_gauge("tidegate_memory_waiting", "requests that wait for memory",
+                      atomic_load(&p->memory.waiters));
+    metrics_set_gauge("tidegate_reads_memory_bytes", "memory used by reads and statements",
+                      atomic_load(&p->read_memory.used));
     metrics_set_gauge("tidegate_loads_memory_bytes", "memory used by loads",
-                      atomic_load(&memory->used));
+                      atomic_load(&p->load_memory.used));
     metrics_set_counter("tidegate_loads_memory_refused_total", "loads rejected by the memory limit",
-                        atomic_load(&memory->rejected));
+                        atomic_load(&api_load_context(p->api.load)->memory_refusals));
     metrics_set_gauge("tidegate_read_pins", "reads that protect a version from clean",
                       read_pins_count(&p->pins));
     uint64_t open_rowsets;
@@ -565,8 +605,6 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .identity = &p->identity,
     };
     p->rebucketer.loads = p->handlers.loads;
-    p->client_memory.budget = (struct memory_budget){
-        .limit = memory_budget_default() / 4, .holders = "connections", .advice = "retry later"};
     p->api.refresh_metrics = refresh_metrics;
     p->api.refresh_data = p;
     int err = rpc_server_open(p->loop, &rpc, rpc_handlers_dispatch, &p->handlers, &p->rpc, msg);
@@ -700,6 +738,7 @@ static void stop(void *data)
  * the tablets and post their completions to the loop. */
 static void close_rest(struct participant *p)
 {
+    memory_trim_stop(&p->trim);
     peer_clients_close(p->peers);
     if (p->coordinators != NULL)
         leader_client_close(p->coordinators);
@@ -719,10 +758,8 @@ int participant_run(const struct participant_options *options)
     struct tg_errmsg msg = {{0}};
     int err;
 
-    /* Large buffers are reused constantly; returning them to the kernel costs page faults. */
-    mallopt(M_MMAP_THRESHOLD, 64 << 20);
-    mallopt(M_TRIM_THRESHOLD, 128 << 20);
     p.options = options;
+    open_memory(&p);
     p.pins = READ_PINS_INIT;
     err = loop_open(&p.loop, &msg); /* sets the allocator of OpenSSL, so before any use of it */
     p.api.login =

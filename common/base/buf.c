@@ -9,8 +9,29 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
+#include "common/base/memory_account.h"
 
-enum { BUF_FIRST_CAPACITY = 64 }; /* bytes */
+enum {
+    BUF_FIRST_CAPACITY = 64,     /* bytes */
+    BUF_CHARGED_BYTES = 64 << 10 /* from this capacity on, a memory_charge follows the data */
+};
+
+static struct memory_charge charge_of(const struct buf *buf)
+{
+    struct memory_charge charge = {0};
+
+    if (buf->capacity >= BUF_CHARGED_BYTES)
+        memcpy(&charge, buf->data + buf->capacity, sizeof charge);
+    return charge;
+}
+
+static void release_charge(const struct buf *buf)
+{
+    struct memory_charge charge = charge_of(buf);
+
+    if (charge.bytes > 0)
+        (void)memory_charge_set(&charge, 0);
+}
 
 void buf_init(struct buf *buf)
 {
@@ -19,6 +40,7 @@ void buf_init(struct buf *buf)
 
 void buf_close(struct buf *buf)
 {
+    release_charge(buf);
     free(buf->data);
     *buf = (struct buf)BUF_INIT;
 }
@@ -37,9 +59,17 @@ static int __attribute__((noinline)) buf_grow(struct buf *buf, size_t extra)
     size_t capacity = buf->capacity < BUF_FIRST_CAPACITY ? BUF_FIRST_CAPACITY : buf->capacity;
     while (capacity < wanted)
         capacity *= 2; /* no overflow: wanted is at most half of SIZE_MAX */
-    uint8_t *data = realloc(buf->data, capacity);
-    if (data == NULL)
+    struct memory_charge charge = charge_of(buf);
+    const size_t before = charge.bytes;
+    const size_t trailer = capacity >= BUF_CHARGED_BYTES ? sizeof charge : 0;
+    if (trailer > 0 && !memory_charge_set(&charge, capacity))
         return buf->err = TG_NOMEM;
+    uint8_t *data = realloc(buf->data, capacity + trailer);
+    if (data == NULL) {
+        (void)memory_charge_set(&charge, before);
+        return buf->err = TG_NOMEM;
+    }
+    memcpy(data + capacity, &charge, trailer);
     buf->data = data;
     buf->capacity = capacity;
     return 0;
@@ -155,6 +185,7 @@ uint8_t *buf_take(struct buf *buf, size_t *len)
 {
     uint8_t *data = buf->data;
     *len = buf->len;
+    release_charge(buf);
     *buf = (struct buf)BUF_INIT;
     return data;
 }

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <yyjson.h>
 
+#include "common/base/memory_account.h"
+
 /* Strict RFC 8259, with numbers kept as text. */
 static const yyjson_read_flag read_flags = YYJSON_READ_NUMBER_AS_RAW;
 
@@ -23,6 +25,7 @@ struct json_pool {
     struct json_doc doc;
     void *buffer;
     size_t size;
+    struct memory_charge large; /* for a document outside the buffer */
 };
 
 struct json_pool *json_pool_open(void)
@@ -35,7 +38,8 @@ void json_pool_close(struct json_pool *pool)
     if (pool == NULL)
         return;
     yyjson_doc_free(pool->doc.doc);
-    free(pool->buffer);
+    (void)memory_charge_set(&pool->large, 0);
+    memory_free(pool->buffer);
     free(pool);
 }
 
@@ -53,16 +57,29 @@ static int pool_grow(struct json_pool *pool, size_t len)
     size_t size = pool->size < 4096 ? 4096 : pool->size;
     while (size < need)
         size *= 2;
-    free(pool->buffer);
-    pool->buffer = malloc(size);
+    memory_free(pool->buffer);
+    pool->buffer = memory_alloc(size);
     pool->size = pool->buffer == NULL ? 0 : size;
     return pool->buffer == NULL ? TG_NOMEM : 0;
+}
+
+/* The memory that yyjson touches: a copy of the text, and a value after each of these characters. It
+ * allocates more, by a guess that would refuse documents that fit. */
+static size_t parsed_bytes(const char *text, size_t len)
+{
+    size_t values = 1;
+
+    for (size_t i = 0; i < len; i++)
+        values += text[i] == ',' || text[i] == ':' || text[i] == '[' || text[i] == '{';
+    return len + values * sizeof(yyjson_val);
 }
 
 static int pool_parse(struct json_pool *pool, char *text, size_t len, yyjson_read_err *failure)
 {
     yyjson_doc_free(pool->doc.doc);
     pool->doc = (struct json_doc){.in_pool = true};
+    if (!memory_charge_set(&pool->large, len > POOLED_LENGTH_MAX ? parsed_bytes(text, len) : 0))
+        return TG_NOMEM;
     if (len > POOLED_LENGTH_MAX) {
         pool->doc.doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
         return 0;

@@ -19,15 +19,20 @@ static uint64_t room(const struct memory_budget *budget, uint64_t used)
 
 bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes)
 {
+    return memory_budget_charge_leaving(budget, bytes, 0);
+}
+
+bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, unsigned spare)
+{
     if (budget == NULL)
         return true;
     /* Adding first and undoing it would let one huge request make small ones fail meanwhile. */
     uint_fast64_t used = atomic_load(&budget->used);
     do {
-        if (bytes > room(budget, used))
+        if (bytes > room(budget, used + budget->limit - memory_budget_limit_leaving(budget, spare)))
             return false;
     } while (!atomic_compare_exchange_weak(&budget->used, &used, used + bytes));
-    if (memory_budget_charge(budget->parent, bytes))
+    if (memory_budget_charge_leaving(budget->parent, bytes, spare))
         return true;
     atomic_fetch_sub(&budget->used, bytes);
     return false;
@@ -71,6 +76,14 @@ uint64_t memory_budget_available(const struct memory_budget *budget)
         return UINT64_MAX;
     budget = fullest(budget);
     return room(budget, atomic_load(&budget->used));
+}
+
+bool memory_budget_is_contended(const struct memory_budget *budget)
+{
+    for (; budget != NULL; budget = budget->parent)
+        if (atomic_load(&budget->waiters) > 0 && atomic_load(&budget->used) > budget->limit / 2)
+            return true;
+    return false;
 }
 
 int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg)

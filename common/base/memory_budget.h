@@ -23,10 +23,19 @@ struct memory_budget {
     const char *holders; /* for messages, in the plural: "loads" */
     const char *advice;  /* ends them: "retry later or raise loads_memory_bytes" */
     atomic_uint_fast64_t used;
+    atomic_uint waiters;               /* threads that wait for room; see memory_account.h */
+    atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
 };
 
 /* Returns false, and charges nothing, if the bytes do not fit. */
 bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes);
+/* The same, but they must also leave `spare` sixteenths of each budget free. */
+bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, unsigned spare);
+static inline uint64_t memory_budget_limit_leaving(const struct memory_budget *budget,
+                                                   unsigned spare)
+{
+    return budget->limit - budget->limit / 16 * spare;
+}
 /* Charges even beyond the limits. For memory that is bounded otherwise and cannot be refused. */
 void memory_budget_force(struct memory_budget *budget, uint64_t bytes);
 void memory_budget_release(struct memory_budget *budget, uint64_t bytes);
@@ -36,6 +45,8 @@ bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t byt
 
 /* The largest charge that would fit now. */
 uint64_t memory_budget_available(const struct memory_budget *budget);
+/* Whether requests wait for memory that those of this budget could free. */
+bool memory_budget_is_contended(const struct memory_budget *budget);
 /* Explains why `bytes` were refused, naming the budget or ancestor with the least room. `budget` is not
  * NULL. Returns TG_NOMEM. */
 int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg);

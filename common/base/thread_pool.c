@@ -222,6 +222,14 @@ void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)
     pthread_mutex_unlock(&pool->lock);
 }
 
+unsigned thread_pool_threads(struct thread_pool *pool)
+{
+    pthread_mutex_lock(&pool->lock);
+    const unsigned threads = pool->threads;
+    pthread_mutex_unlock(&pool->lock);
+    return threads;
+}
+
 bool thread_pool_is_exhausted(struct thread_pool *pool)
 {
     pthread_mutex_lock(&pool->lock);

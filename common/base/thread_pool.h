@@ -56,6 +56,8 @@ struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(
 /* A running job calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked);
+/* The threads that exist now, running or idle. */
+unsigned thread_pool_threads(struct thread_pool *pool);
 /* True if jobs are waiting although every thread, including all spares, is in use. */
 bool thread_pool_is_exhausted(struct thread_pool *pool);
 

@@ -272,7 +272,7 @@ bool aggregate_add(struct dml_context *ctx, struct aggregate *a, const struct ve
     } else {
         extreme_fixed(states_of(a), r, a->kind == AGGREGATE_MAX);
     }
-    return dml_charge(ctx, &a->charged, a->states.capacity + a->text_bytes);
+    return dml_charge(ctx, &a->charged, a->text_bytes);
 }
 
 /* ---- Results ---- */

@@ -22,7 +22,7 @@ struct aggregate {
     struct row_set seen; /* DISTINCT: the group and the arguments */
     struct buf states;   /* one per group */
     size_t text_bytes;
-    size_t charged;
+    struct memory_charge charged;
 };
 
 enum aggregate_kind aggregate_kind_of(const struct sql_node *node);

@@ -5,11 +5,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+static void close_zone(struct dml_context *ctx)
+{
+    if (ctx->env.zone != NULL)
+        time_zone_close(&ctx->zone);
+    ctx->env.zone = NULL;
+}
+
 bool dml_context_default_zone(struct dml_context *ctx, const char *name)
 {
     if (ctx->err == 0 && ctx->session->time_zone[0] == 0 &&
         (ctx->env.zone == NULL || strcmp(name, ctx->zone.name) != 0)) {
-        dml_context_close(ctx);
+        close_zone(ctx);
         ctx->err = time_zone_open_recorded(name, &ctx->zone, &ctx->msg);
         ctx->env.zone = &ctx->zone;
     }
@@ -32,9 +39,20 @@ bool dml_context_open(struct dml_context *ctx)
 
 void dml_context_close(struct dml_context *ctx)
 {
-    if (ctx->env.zone != NULL)
-        time_zone_close(&ctx->zone);
-    ctx->env.zone = NULL;
+    close_zone(ctx);
+    memory_account_close(ctx->account);
+    ctx->account = NULL;
+}
+
+struct memory_account *dml_enter(struct dml_context *ctx)
+{
+    if (ctx->account == NULL)
+        ctx->account =
+            memory_account_open(&(struct memory_account_options){.budget = ctx->memory,
+                                                                 .small_bytes = 1024 * 1024,
+                                                                 .wait_ms = ctx->memory_wait_ms,
+                                                                 .stop = {ctx->stop}});
+    return memory_account_enter(ctx->account);
 }
 
 bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
@@ -47,6 +65,8 @@ bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
     va_start(args, format);
     vsnprintf(ctx->msg.text, sizeof ctx->msg.text, format, args);
     va_end(args);
+    if (memory_account_explain(ctx->account, err, &ctx->msg))
+        ctx->err = TG_TOO_LARGE;
     return false;
 }
 
@@ -75,8 +95,11 @@ struct expr_program *dml_program_open(struct dml_context *ctx)
 
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program)
 {
-    if (program != NULL && ctx->err == 0)
-        ctx->err = expr_program_error(program, &ctx->msg);
+    struct tg_errmsg msg;
+    const int err = program != NULL ? expr_program_error(program, &msg) : 0;
+
+    if (err != 0)
+        dml_fail(ctx, err, "%s", msg.text);
     return dml_check(ctx, program == NULL ? TG_NOMEM : 0);
 }
 
@@ -89,13 +112,9 @@ void *dml_calloc(struct dml_context *ctx, size_t count, size_t size)
     return memory;
 }
 
-bool dml_charge(struct dml_context *ctx, size_t *charged, size_t bytes)
+bool dml_charge(struct dml_context *ctx, struct memory_charge *charged, size_t bytes)
 {
-    if (!memory_budget_resize(ctx->memory, charged, bytes) && ctx->err == 0) {
-        memory_budget_fail(ctx->memory, bytes - *charged, &ctx->msg);
-        ctx->err = TG_TOO_LARGE;
-    }
-    return ctx->err == 0;
+    return memory_charge_set(charged, bytes) ? ctx->err == 0 : dml_check(ctx, TG_NOMEM);
 }
 
 static struct expr *no_column(void *data, const char *name)

@@ -8,18 +8,20 @@
 
 #include <stdatomic.h>
 
-#include "common/base/memory_budget.h"
+#include "common/base/memory_account.h"
 #include "common/expr/expr.h"
 #include "common/proto/msg_sql.h"
 
 enum { DML_BATCH_ROWS = 8192 /* as in a block, so that reads are not split */ };
 
-/* The caller sets the first four members and zeroes the rest. The pointers are borrowed. */
+/* The caller sets the members before `account` and zeroes the rest. The pointers are borrowed. */
 struct dml_context {
     const struct sql_session *session;
     struct expr_env env;
     struct memory_budget *memory;
     const atomic_bool *stop; /* optional; cancels the statement */
+    uint64_t memory_wait_ms; /* optional; how long to wait for memory */
+    struct memory_account *account;
     struct time_zone zone;
     uint64_t pattern_cost; /* of all its programs */
     int err;
@@ -31,6 +33,9 @@ bool dml_context_open(struct dml_context *ctx);
 /* Changes env.zone to a recorded one, unless the session has chosen its own. No program may be open. */
 bool dml_context_default_zone(struct dml_context *ctx, const char *name);
 void dml_context_close(struct dml_context *ctx);
+/* Enters the statement's memory account, which lasts until the context is closed. Returns the previous
+ * one, for memory_account_enter(). A statement that exceeds its budget fails with TG_TOO_LARGE. */
+struct memory_account *dml_enter(struct dml_context *ctx);
 
 bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -42,9 +47,8 @@ struct expr_program *dml_program_open(struct dml_context *ctx);
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program);
 /* calloc that accepts a count of 0. NULL if there is an error. */
 void *dml_calloc(struct dml_context *ctx, size_t count, size_t size);
-/* Changes one object's share of the memory, *charged, to `bytes`. Growing beyond the limit is
- * TG_TOO_LARGE. The owner must finally charge 0. */
-bool dml_charge(struct dml_context *ctx, size_t *charged, size_t bytes);
+/* Charges memory other than that of vectors and bufs. The owner must finally charge 0. */
+bool dml_charge(struct dml_context *ctx, struct memory_charge *charged, size_t bytes);
 /* Appends the value of an expression without columns to a STRING vector. */
 bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text);
 

@@ -27,16 +27,15 @@ bool projection_open(struct dml_context *ctx, struct projection *p)
     return dml_check_program(ctx, p->program);
 }
 
-void projection_close(struct dml_context *ctx, struct projection *p)
+void projection_close(struct projection *p)
 {
     expr_program_close(p->program);
     buf_close(&p->sources);
     buf_close(&p->inputs);
     buf_close(&p->conditions);
     buf_close(&p->outputs);
-    row_buffer_close(ctx, &p->in);
-    row_buffer_close(ctx, &p->out);
-    dml_charge(ctx, &p->charged, 0);
+    row_buffer_close(&p->in);
+    row_buffer_close(&p->out);
     p->program = NULL;
 }
 
@@ -60,8 +59,7 @@ bool projection_add_condition(struct dml_context *ctx, struct projection *p, str
 
 bool projection_add_output(struct dml_context *ctx, struct projection *p, struct expr *e)
 {
-    return append(ctx, p, &p->outputs, e) && row_buffer_add_column(ctx, &p->out, expr_type(e)) &&
-           dml_charge(ctx, &p->charged, expr_program_memory(p->program));
+    return append(ctx, p, &p->outputs, e) && row_buffer_add_column(ctx, &p->out, expr_type(e));
 }
 
 struct expr *projection_output(const struct projection *p, uint32_t index)
@@ -85,7 +83,7 @@ static bool feed(struct dml_context *ctx, struct projection *p, const struct vec
             dml_check(ctx, vector_append_range(copy, from, begin, count));
         expr_feed(expr_at(&p->inputs, i), copy->rows > 0 ? copy : from);
     }
-    return row_buffer_charge(ctx, &p->in);
+    return ctx->err == 0;
 }
 
 static const struct vector *evaluate(struct dml_context *ctx, struct projection *p, struct expr *e,
@@ -100,7 +98,7 @@ static const struct vector *evaluate(struct dml_context *ctx, struct projection 
         states |= result->nulls[i];
     if (states & EXPR_FAULTS)
         dml_fail(ctx, TG_INVALID, "%s", expr_fault_text(states));
-    return dml_charge(ctx, &p->charged, expr_program_memory(p->program)) ? result : NULL;
+    return ctx->err == 0 ? result : NULL;
 }
 
 bool projection_run(struct dml_context *ctx, struct projection *p, const struct vector *columns,
@@ -128,11 +126,9 @@ bool projection_run(struct dml_context *ctx, struct projection *p, const struct 
     }
     for (uint32_t i = 0; i < p->out.column_count && ctx->err == 0; i++) {
         const struct vector *result = evaluate(ctx, p, expr_at(&p->outputs, i), count);
-        struct vector *out = &p->out.columns[i];
-        const size_t others = p->out.charged - vector_memory(out);
 
-        if (result != NULL && dml_check(ctx, vector_append_range(out, result, 0, count)))
-            dml_charge(ctx, &p->out.charged, others + vector_memory(out));
+        if (result != NULL)
+            dml_check(ctx, vector_append_range(&p->out.columns[i], result, 0, count));
     }
     p->out.rows = count;
     return dml_check(ctx, 0);

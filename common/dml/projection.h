@@ -11,11 +11,10 @@ struct projection {
     struct buf sources;                     /* uint32_t: the column that each input reads */
     struct buf inputs, conditions, outputs; /* struct expr * */
     struct row_buffer in, out;
-    size_t charged;
 };
 
 bool projection_open(struct dml_context *ctx, struct projection *p);
-void projection_close(struct dml_context *ctx, struct projection *p);
+void projection_close(struct projection *p);
 /* The expression that stands for a column of the batches. */
 struct expr *projection_input(struct dml_context *ctx, struct projection *p, uint32_t column,
                               struct column_type type);

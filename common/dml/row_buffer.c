@@ -23,12 +23,11 @@ bool row_buffer_add_columns(struct dml_context *ctx, struct row_buffer *b,
     return ctx->err == 0;
 }
 
-void row_buffer_close(struct dml_context *ctx, struct row_buffer *b)
+void row_buffer_close(struct row_buffer *b)
 {
     for (uint32_t i = 0; i < b->column_count; i++)
         vector_close(&b->columns[i]);
     free(b->columns);
-    dml_charge(ctx, &b->charged, 0);
     *b = (struct row_buffer){0};
 }
 
@@ -39,22 +38,13 @@ void row_buffer_clear(struct row_buffer *b)
     b->rows = 0;
 }
 
-bool row_buffer_charge(struct dml_context *ctx, struct row_buffer *b)
-{
-    size_t bytes = 0;
-
-    for (uint32_t i = 0; i < b->column_count; i++)
-        bytes += vector_memory(&b->columns[i]);
-    return dml_charge(ctx, &b->charged, bytes);
-}
-
 bool row_buffer_gather(struct dml_context *ctx, struct row_buffer *b, const struct vector *from,
                        const uint32_t *selected, uint32_t count)
 {
     for (uint32_t i = 0; i < b->column_count && ctx->err == 0; i++)
         dml_check(ctx, vector_gather(&b->columns[i], &from[i], selected, count));
     b->rows += count;
-    return row_buffer_charge(ctx, b);
+    return ctx->err == 0;
 }
 
 bool row_buffer_set(struct dml_context *ctx, struct row_buffer *b, const struct vector *from,
@@ -64,5 +54,5 @@ bool row_buffer_set(struct dml_context *ctx, struct row_buffer *b, const struct 
     for (uint32_t i = 0; i < b->column_count && ctx->err == 0; i++)
         dml_check(ctx, vector_append_range(&b->columns[i], &from[i], begin, count));
     b->rows = count;
-    return row_buffer_charge(ctx, b);
+    return ctx->err == 0;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows in column vectors that count toward the memory limit. */
+/* Rows in column vectors. */
 #ifndef TG_COMMON_DML_ROW_BUFFER_H
 #define TG_COMMON_DML_ROW_BUFFER_H
 
@@ -10,17 +10,14 @@ struct row_buffer {
     uint32_t column_count;
     uint32_t rows;
     struct vector *columns;
-    size_t charged;
 };
 
 bool row_buffer_add_column(struct dml_context *ctx, struct row_buffer *b, struct column_type type);
 /* Adds columns with the types of `like`. */
 bool row_buffer_add_columns(struct dml_context *ctx, struct row_buffer *b,
                             const struct vector *like, uint32_t count);
-void row_buffer_close(struct dml_context *ctx, struct row_buffer *b);
+void row_buffer_close(struct row_buffer *b);
 void row_buffer_clear(struct row_buffer *b);
-/* Call after changing the vectors directly. */
-bool row_buffer_charge(struct dml_context *ctx, struct row_buffer *b);
 /* Appends the rows selected[0..count) of `from`. */
 bool row_buffer_gather(struct dml_context *ctx, struct row_buffer *b, const struct vector *from,
                        const uint32_t *selected, uint32_t count);

@@ -118,12 +118,12 @@ bool row_set_add(struct dml_context *ctx, struct row_set *set, const struct vect
         if (numbers != NULL)
             numbers[row] = slot->end - 1;
     }
-    return dml_check(ctx, err) && row_buffer_charge(ctx, keys);
+    return dml_check(ctx, err);
 }
 
 void row_set_close(struct dml_context *ctx, struct row_set *set)
 {
-    row_buffer_close(ctx, &set->keys);
+    row_buffer_close(&set->keys);
     free(set->slots);
     dml_charge(ctx, &set->charged, 0);
 }

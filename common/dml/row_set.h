@@ -10,7 +10,7 @@ struct row_set {
     struct row_buffer keys;
     struct row_set_slot *slots;
     uint32_t slot_count;
-    size_t charged;
+    struct memory_charge charged;
 };
 
 /* Appends the new ones of at most DML_BATCH_ROWS rows to set->keys, and stores every row's number

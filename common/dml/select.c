@@ -90,9 +90,11 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t count)
     struct run *r = data;
     bool more = true;
 
-    for (uint32_t begin = 0; more && begin < count; begin += DML_BATCH_ROWS)
-        more = (r->plan.is_grouped ? add_to_groups : add_results)(
-            r, columns, begin, MIN(count - begin, DML_BATCH_ROWS));
+    for (uint32_t begin = 0, n; more && begin < count; begin += n) {
+        n = expr_batch_rows((r->plan.is_grouped ? &r->plan.arguments : &r->plan.result)->program,
+                            MIN(count - begin, DML_BATCH_ROWS));
+        more = (r->plan.is_grouped ? add_to_groups : add_results)(r, columns, begin, n);
+    }
     return more;
 }
 
@@ -150,9 +152,9 @@ static void finish_groups(struct run *r)
             for (uint32_t group = begin; group < begin + count && ctx->err == 0; group++)
                 aggregate_result(ctx, &plan->aggregates[i], group,
                                  &rows.columns[keys->column_count + i]);
-        more = row_buffer_charge(ctx, &rows) && add_results(r, rows.columns, 0, count);
+        more = ctx->err == 0 && add_results(r, rows.columns, 0, count);
     }
-    row_buffer_close(ctx, &rows);
+    row_buffer_close(&rows);
 }
 
 static void finish_sort(struct run *r)
@@ -188,8 +190,8 @@ bool dml_run_select(struct dml_context *ctx, const struct dml_select *select,
         if (ctx->err == 0 && r.plan.sorter.key_count > 0)
             finish_sort(&r);
     }
-    row_buffer_close(ctx, &r.batch);
-    row_buffer_close(ctx, &r.after_offset);
+    row_buffer_close(&r.batch);
+    row_buffer_close(&r.after_offset);
     select_plan_close(ctx, &r.plan);
     return ctx->err == 0;
 }
@@ -286,7 +288,7 @@ static void scan_branches(void *data, const struct dml_scan *scan)
         const struct dml_select *select = &u->statement->selects[i];
 
         dml_run_select(u->ctx, select, table_of(select, u->tables), &output);
-        projection_close(u->ctx, &u->casts);
+        projection_close(&u->casts);
     }
 }
 

@@ -261,7 +261,7 @@ static void bind_where(struct binder *b)
         open_projection(b, p);
     }
     add_condition((struct scope){b, p, "WHERE; use HAVING", NO_ALIASES}, b->select->where);
-    projection_close(b->ctx, &unused);
+    projection_close(&unused);
 }
 
 static void bind_group_by(struct binder *b)
@@ -354,8 +354,8 @@ void select_plan_close(struct dml_context *ctx, struct select_plan *plan)
 {
     for (uint32_t i = 0; i < plan->aggregate_count; i++)
         aggregate_close(ctx, &plan->aggregates[i]);
-    projection_close(ctx, &plan->arguments);
-    projection_close(ctx, &plan->result);
+    projection_close(&plan->arguments);
+    projection_close(&plan->result);
     row_set_close(ctx, &plan->groups);
     row_set_close(ctx, &plan->distinct);
     sorter_close(ctx, &plan->sorter);

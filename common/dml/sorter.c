@@ -76,7 +76,7 @@ static void trim(struct dml_context *ctx, struct sorter *s)
     if (sorter_sort(ctx, s) &&
         row_buffer_add_columns(ctx, &best, s->rows.columns, s->rows.column_count))
         row_buffer_gather(ctx, &best, s->rows.columns, s->order, (uint32_t)s->limit);
-    row_buffer_close(ctx, &s->rows);
+    row_buffer_close(&s->rows);
     s->rows = best;
     s->has_cutoff = true;
 }
@@ -99,7 +99,7 @@ bool sorter_add(struct dml_context *ctx, struct sorter *s, const struct vector *
 
 void sorter_close(struct dml_context *ctx, struct sorter *s)
 {
-    row_buffer_close(ctx, &s->rows);
+    row_buffer_close(&s->rows);
     free(s->keys);
     free(s->order);
     dml_charge(ctx, &s->charged, 0);

@@ -18,7 +18,7 @@ struct sorter {
     struct row_buffer rows;
     uint32_t *order;
     bool has_cutoff; /* the first `limit` rows are sorted */
-    size_t charged;
+    struct memory_charge charged;
 };
 
 /* Takes at most DML_BATCH_ROWS rows. */

@@ -52,7 +52,10 @@ struct expr; /* owned by its program */
 
 struct expr_program *expr_program_open(const struct expr_env *env); /* NULL if out of memory */
 void expr_program_close(struct expr_program *p);                    /* accepts NULL */
-size_t expr_program_memory(const struct expr_program *p);           /* accepts NULL */
+/* How many rows, up to `max`, the next batch should have so that the strings computed for it take a few
+ * megabytes. The estimate comes from the previous batch. */
+uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max);
+size_t expr_program_memory(const struct expr_program *p); /* accepts NULL */
 /* Errors are sticky: after the first, the functions below accept and return NULL. This returns 0,
  * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE, TG_CANCELED or TG_NOMEM. */
 int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg);

@@ -48,6 +48,21 @@ size_t expr_program_memory(const struct expr_program *p)
     return p != NULL ? p->memory : 0;
 }
 
+uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max)
+{
+    enum { BATCH_BYTES = 4 * 1024 * 1024, FIRST_ROWS = 64 };
+    size_t row_bytes = 1;
+
+    for (const struct expr *e = p->newest; e != NULL; e = e->older) {
+        if (e->function == NULL || e->is_constant || e->result.width > 0)
+            continue;
+        if (p->batch == 0)
+            return max < FIRST_ROWS ? max : FIRST_ROWS;
+        row_bytes += e->result.rows > 0 ? e->result.bytes_len / e->result.rows : 0;
+    }
+    return max <= BATCH_BYTES / row_bytes ? max : (uint32_t)(BATCH_BYTES / row_bytes) + 1;
+}
+
 int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg)
 {
     return p->err == 0 ? 0 : tg_fail(msg, p->err, "%s", p->msg.text);

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 #include "common/format/body_signature.h"
 #include "common/format/csv_row.h"
@@ -97,14 +98,14 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
         s->positions = format->columns + CSV_SCAN_SLACK;
     s->row_capacity = s->positions / (format->columns - format->last_optional) + 1;
     size_t entries = (size_t)s->positions + CSV_SCAN_SLACK + 1;
-    s->begins = malloc(entries * sizeof *s->begins);
-    s->ends = malloc(entries * sizeof *s->ends);
-    s->lines = malloc(s->row_capacity * sizeof *s->lines);
+    s->begins = memory_alloc(entries * sizeof *s->begins);
+    s->ends = memory_alloc(entries * sizeof *s->ends);
+    s->lines = memory_alloc(s->row_capacity * sizeof *s->lines);
     s->bad = malloc((s->bad_max + 1) * sizeof *s->bad); /* one more for fail_body */
-    s->data = malloc(data_bytes(s, s->capacity));
+    s->data = memory_alloc(data_bytes(s, s->capacity));
     if (is_wide(format)) {
-        s->column_candidates = malloc(entries * sizeof *s->column_candidates);
-        s->line_candidates = malloc(entries * sizeof *s->line_candidates);
+        s->column_candidates = memory_alloc(entries * sizeof *s->column_candidates);
+        s->line_candidates = memory_alloc(entries * sizeof *s->line_candidates);
     }
     if (s->begins == NULL || s->ends == NULL || s->lines == NULL || s->bad == NULL ||
         s->data == NULL ||
@@ -121,14 +122,14 @@ void csv_splitter_close(struct csv_splitter *splitter)
 {
     if (splitter == NULL)
         return;
-    free(splitter->begins);
-    free(splitter->ends);
-    free(splitter->column_candidates);
-    free(splitter->line_candidates);
-    free(splitter->lines);
+    memory_free(splitter->begins);
+    memory_free(splitter->ends);
+    memory_free(splitter->column_candidates);
+    memory_free(splitter->line_candidates);
+    memory_free(splitter->lines);
     free(splitter->bad);
     free(splitter->literals);
-    free(splitter->data);
+    memory_free(splitter->data);
     free(splitter);
 }
 
@@ -136,11 +137,11 @@ void csv_splitter_close(struct csv_splitter *splitter)
 static int grow(struct csv_splitter *s)
 {
     size_t capacity = s->capacity * 2;
-    uint8_t *data = malloc(data_bytes(s, capacity));
+    uint8_t *data = memory_alloc(data_bytes(s, capacity));
     if (data == NULL)
         return TG_NOMEM;
     memcpy(data, s->data + s->from, s->len - s->from);
-    free(s->data);
+    memory_free(s->data);
     s->data = data;
     s->len -= s->from;
     s->from = 0;

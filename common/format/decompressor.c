@@ -1,16 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decompresses gzip and raw deflate with zlib, bzip2, LZ4 and zstd with libarchive, and lzop. */
+/* Decompresses gzip and raw deflate with zlib, zstd with libzstd, bzip2 and LZ4 with libarchive, and lzop.
+ * The libraries allocate for themselves, so what they will need is charged first. */
 #include "common/format/decompressor.h"
 
 #include <archive.h>
 #include <archive_entry.h>
-#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 #include <zlib.h>
+#include <zstd.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
+#include "common/base/memory_account.h"
 #include "common/format/lzop.h"
 
 enum { GZIP_WINDOW = 15 + 16, ZLIB_WINDOW = 15, RAW_WINDOW = -15 };
+
+enum {
+    ZLIB_BYTES = 48 << 10,
+    BZIP2_BYTES = 4 << 20,
+    LZ4_BYTES_MAX = 17 << 20, /* a legacy block, packed and unpacked */
+    LZ4_RATIO_MAX = 256,
+    ZSTD_BLOCKS_BYTES = 512 << 10, /* beside the window */
+    ZSTD_WINDOW_MAX = 128 << 20,   /* the default limit of libzstd */
+    ZSTD_HEADER_BYTES = 18
+};
 
 struct decompressor {
     struct load_source source;
@@ -20,11 +35,16 @@ struct decompressor {
     uint64_t deadline_ms; /* of the current read */
     uint64_t output;
     uint64_t output_max;
+    struct memory_charge library;
     /* zlib */
     z_stream z;
     bool z_open;
-    bool in_member; /* inside a gzip member or deflate stream */
+    bool in_member; /* inside a gzip member, deflate stream or zstd frame */
     bool complete;  /* the raw deflate stream has ended */
+    /* zstd */
+    ZSTD_DStream *zstd;
+    ZSTD_inBuffer pending;
+    bool has_frame;
     /* lzop */
     struct lzop lzop;
     struct buf packed, block;
@@ -41,6 +61,13 @@ struct decompressor {
 static int fail_corrupt(struct tg_errmsg *msg, const char *reason)
 {
     return tg_fail(msg, TG_CORRUPT, "[INTERNAL_ERROR]decompression failed: %s", reason);
+}
+
+static int charge(struct decompressor *d, uint64_t bytes, struct tg_errmsg *msg)
+{
+    return bytes <= d->library.bytes || memory_charge_set(&d->library, bytes)
+               ? 0
+               : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
 }
 
 static int refill(struct decompressor *d, size_t *n, struct tg_errmsg *msg)
@@ -88,6 +115,72 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
     return 0;
 }
 
+/* Reads until `wanted` bytes are pending or the input ends. */
+static int zstd_fill(struct decompressor *d, size_t wanted, struct tg_errmsg *msg)
+{
+    ZSTD_inBuffer *in = &d->pending;
+    int err = 0;
+
+    while (err == 0 && in->size - in->pos < wanted && !d->inner_ended) {
+        size_t left = in->size - in->pos, n = 0;
+
+        memmove(d->input, d->input + in->pos, left);
+        err = d->inner->read(d->inner, d->input + left, DECOMPRESSOR_INPUT_BYTES - left,
+                             d->deadline_ms, &n, msg);
+        d->inner_ended = err == 0 && n == 0;
+        *in = (ZSTD_inBuffer){d->input, left + n, 0};
+    }
+    return err;
+}
+
+/* Charges the window of the pending frame. See RFC 8878, section 3.1. */
+static int zstd_begin_frame(struct decompressor *d, struct tg_errmsg *msg)
+{
+    enum { SINGLE_SEGMENT = 0x20 };
+    const uint8_t *header = d->input + d->pending.pos;
+    const size_t len = d->pending.size - d->pending.pos;
+    const uint32_t magic = len > 5 ? load_u32le(header) : 0;
+    uint64_t window = 0;
+
+    if (magic == ZSTD_MAGICNUMBER) {
+        window = ZSTD_getFrameContentSize(header, len); /* huge if unknown */
+        if (!(header[4] & SINGLE_SEGMENT))
+            window = MIN(window, (8ull + (header[5] & 7)) << (7 + (header[5] >> 3)));
+    } else if ((magic & ZSTD_MAGIC_SKIPPABLE_MASK) != ZSTD_MAGIC_SKIPPABLE_START) {
+        return fail_corrupt(msg, d->has_frame ? "unexpected data after the end of the stream"
+                                              : "the body does not match compress_type");
+    }
+    d->in_member = d->has_frame = true;
+    return charge(d, MIN(window, ZSTD_WINDOW_MAX) + ZSTD_BLOCKS_BYTES, msg);
+}
+
+static int zstd_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
+                     struct tg_errmsg *msg)
+{
+    ZSTD_outBuffer to = {out, cap, 0};
+
+    while (to.pos == 0) {
+        int err = d->in_member ? 0 : zstd_fill(d, ZSTD_HEADER_BYTES, msg);
+
+        if (err != 0 || (!d->in_member && d->pending.pos == d->pending.size))
+            return err;
+        if (!d->in_member && (err = zstd_begin_frame(d, msg)) != 0)
+            return err;
+        const size_t rc = ZSTD_decompressStream(d->zstd, &to, &d->pending);
+        if (ZSTD_isError(rc))
+            return fail_corrupt(msg, ZSTD_getErrorName(rc));
+        d->in_member = rc != 0;
+        if (to.pos > 0 || !d->in_member)
+            continue;
+        if ((err = zstd_fill(d, 1, msg)) != 0)
+            return err;
+        if (d->pending.pos == d->pending.size)
+            return fail_corrupt(msg, "the body is truncated");
+    }
+    *n = to.pos;
+    return 0;
+}
+
 static int lzop_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
                      struct tg_errmsg *msg)
 {
@@ -125,7 +218,14 @@ static la_ssize_t on_archive_read(struct archive *archive, void *data, const voi
     *bytes = d->input;
     if (d->inner_ended)
         return 0;
-    d->inner_err = refill(d, &n, &d->inner_msg);
+    /* Each nested layer would have buffers of its own. The raw input counts as one. */
+    d->inner_err = archive_filter_count(archive) > 2
+                       ? fail_corrupt(&d->inner_msg, "the body is compressed more than once")
+                       : refill(d, &n, &d->inner_msg);
+    if (d->inner_err == 0 &&
+        d->kind == LOAD_LZ4) /* only filled parts of its buffers are resident */
+        d->inner_err =
+            charge(d, MIN(d->inner->received * LZ4_RATIO_MAX, LZ4_BYTES_MAX), &d->inner_msg);
     if (d->inner_err == 0)
         return (la_ssize_t)n;
     archive_set_error(archive, ARCHIVE_FAILED, "could not read the body");
@@ -143,9 +243,7 @@ static int archive_failed(struct decompressor *d, struct tg_errmsg *msg)
 static int read_header(struct decompressor *d, struct tg_errmsg *msg)
 {
     struct archive_entry *entry;
-    int wanted = d->kind == LOAD_BZ2    ? ARCHIVE_FILTER_BZIP2
-                 : d->kind == LOAD_ZSTD ? ARCHIVE_FILTER_ZSTD
-                                        : ARCHIVE_FILTER_LZ4;
+    int wanted = d->kind == LOAD_BZ2 ? ARCHIVE_FILTER_BZIP2 : ARCHIVE_FILTER_LZ4;
 
     d->header_read = true;
     int rc = archive_read_open(d->archive, d, NULL, on_archive_read, NULL);
@@ -194,6 +292,7 @@ static int decompressor_read(struct load_source *source, uint8_t *out, size_t ca
     d->deadline_ms = deadline_ms;
     *n = 0;
     int err = d->z_open              ? inflate_more(d, out, cap, n, msg)
+              : d->zstd != NULL      ? zstd_more(d, out, cap, n, msg)
               : d->kind == LOAD_LZOP ? lzop_more(d, out, cap, n, msg)
                                      : archive_more(d, out, cap, n, msg);
     source->received = d->inner->received;
@@ -219,9 +318,8 @@ static int open_archive(struct decompressor *d)
     d->archive = archive_read_new();
     if (d->archive == NULL)
         return TG_NOMEM;
-    int rc = d->kind == LOAD_BZ2    ? archive_read_support_filter_bzip2(d->archive)
-             : d->kind == LOAD_ZSTD ? archive_read_support_filter_zstd(d->archive)
-                                    : archive_read_support_filter_lz4(d->archive);
+    int rc = d->kind == LOAD_BZ2 ? archive_read_support_filter_bzip2(d->archive)
+                                 : archive_read_support_filter_lz4(d->archive);
     if (rc != ARCHIVE_OK)
         return TG_UNSUPPORTED;
     if (archive_read_support_format_raw(d->archive) != ARCHIVE_OK ||
@@ -233,7 +331,7 @@ static int open_archive(struct decompressor *d)
 int decompressor_open(enum load_compression kind, struct load_source *inner, uint64_t output_max,
                       struct decompressor **decompressor)
 {
-    struct decompressor *d = malloc(sizeof *d + DECOMPRESSOR_INPUT_BYTES);
+    struct decompressor *d = memory_alloc(sizeof *d + DECOMPRESSOR_INPUT_BYTES);
     int err = 0;
 
     if (d == NULL)
@@ -243,7 +341,11 @@ int decompressor_open(enum load_compression kind, struct load_source *inner, uin
         .inner = inner,
         .output_max = output_max,
         .source = {.read = decompressor_read, .accept = decompressor_accept, .ctx = d}};
-    if (kind == LOAD_GZ || kind == LOAD_DEFLATE || kind == LOAD_ZLIB) {
+    if (charge(d, kind == LOAD_BZ2 ? BZIP2_BYTES : ZLIB_BYTES, NULL) != 0) {
+        err = TG_NOMEM;
+    } else if (kind == LOAD_ZSTD) {
+        err = (d->zstd = ZSTD_createDStream()) != NULL ? 0 : TG_NOMEM;
+    } else if (kind == LOAD_GZ || kind == LOAD_DEFLATE || kind == LOAD_ZLIB) {
         int window = kind == LOAD_GZ ? GZIP_WINDOW : kind == LOAD_ZLIB ? ZLIB_WINDOW : RAW_WINDOW;
 
         d->z_open = inflateInit2(&d->z, window) == Z_OK;
@@ -269,7 +371,9 @@ void decompressor_close(struct decompressor *decompressor)
         archive_read_free(decompressor->archive);
     buf_close(&decompressor->packed);
     buf_close(&decompressor->block);
-    free(decompressor);
+    ZSTD_freeDStream(decompressor->zstd);
+    (void)memory_charge_set(&decompressor->library, 0);
+    memory_free(decompressor);
 }
 
 struct load_source *decompressor_source(struct decompressor *decompressor)

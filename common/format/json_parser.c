@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/base/memory_account.h"
 #include "common/format/body_signature.h"
 #include "common/format/frame.h"
 #include "common/format/json_rows.h"
@@ -63,7 +64,7 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     p->may_be_flat =
         !options->strip_outer_array && !options->has_json_root && options->jsonpaths.count == 0;
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
-    p->data = malloc(p->capacity + PADDING);
+    p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
     if (p->data == NULL || p->pool == NULL ||
         json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
@@ -81,7 +82,7 @@ void json_parser_close(struct json_parser *parser)
     json_doc_close(parser->doc);
     json_pool_close(parser->pool);
     json_rows_close(parser->rows);
-    free(parser->data);
+    memory_free(parser->data);
     free(parser);
 }
 
@@ -97,11 +98,11 @@ int json_parser_buffer(struct json_parser *parser, uint8_t **at, size_t *len)
     size_t left = p->len - p->from;
 
     if (left > p->capacity / 2 && left < document_max(p)) {
-        uint8_t *data = malloc(p->capacity * 2 + PADDING);
+        uint8_t *data = memory_alloc(p->capacity * 2 + PADDING);
         if (data == NULL)
             return TG_NOMEM;
         memcpy(data, p->data + p->from, left);
-        free(p->data);
+        memory_free(p->data);
         p->data = data;
         p->capacity *= 2;
     } else if (p->from > 0) {
@@ -566,9 +567,8 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
         else
             err = split_document(p, final);
     }
-    if (err != 0)
+    if (err != 0 || (err = json_rows_export(p->rows, rows)) != 0)
         return err;
-    json_rows_export(p->rows, rows);
     rows->done = !p->in_array && !json_rows_full(p->rows);
     rows->broken = p->broken;
     TG_CHECK(p->cut == 0 || p->from == p->cut || !rows->done || p->broken);
@@ -613,7 +613,7 @@ int json_parser_hand_over(const struct json_parser *parser, struct json_parser *
     const struct json_parser *p = parser;
 
     if (next->capacity < p->capacity) {
-        uint8_t *data = realloc(next->data, p->capacity + PADDING);
+        uint8_t *data = memory_realloc(next->data, p->capacity + PADDING);
         if (data == NULL)
             return TG_NOMEM;
         next->data = data;

@@ -482,7 +482,12 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
             value = json_value_get(object, r->mapping->fields[i].name);
         if (value == NULL)
             continue;
-        put_value(r, row_state, i, json_value_kind(value), json_value_text(value), value);
+        /* Paths can repeat a large value. It is not copied for a field that nothing reads. */
+        const bool is_read = r->rules[i].is_stored || r->mapping->fields[i].is_sign;
+        put_value(r, row_state, i, is_read ? json_value_kind(value) : JSON_NULL,
+                  json_value_text(value), value);
+        if (r->text.len > VECTOR_BYTES_MAX) /* offsets have 32 bits */
+            r->text.err = TG_NOMEM;
         if (value == unread_mark || r->mapping->fields[i].is_sign)
             unread_mark = NULL;
     }
@@ -650,13 +655,14 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     return true;
 }
 
-void json_rows_export(struct json_rows *rows, struct field_rows *out)
+int json_rows_export(struct json_rows *rows, struct field_rows *out)
 {
     struct json_rows *r = rows;
 
     /* The converter reads past the end of a field. */
-    if (buf_reserve(&r->text, PADDING) == 0)
-        memset(r->text.data + r->text.len, 0, PADDING);
+    if (buf_reserve(&r->text, PADDING) != 0)
+        return TG_NOMEM;
+    memset(r->text.data + r->text.len, 0, PADDING);
     for (uint32_t i = 0; i < r->rows; i++)
         if (r->line_at[i] != 0)
             r->lines[i].data = r->text.data + r->line_at[i] - 1;
@@ -672,4 +678,5 @@ void json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .literal_count = r->literal_count,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};
+    return 0;
 }

@@ -41,6 +41,6 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
 int json_rows_reject(struct json_rows *rows, const struct json_value *value, struct slice line,
                      const char *reason);
 /* The batch; valid until json_rows_clear. */
-void json_rows_export(struct json_rows *rows, struct field_rows *out);
+int json_rows_export(struct json_rows *rows, struct field_rows *out);
 
 #endif

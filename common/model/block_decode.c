@@ -10,6 +10,7 @@
 #include "common/base/buf.h"
 #include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/memory_account.h"
 #include "common/model/block_bitpack.h"
 #include "common/model/block_format.h"
 #include "common/model/rowset_block.h"
@@ -47,7 +48,7 @@ void block_decoder_close(struct block_decoder *decoder)
 {
     if (decoder == NULL)
         return;
-    free(decoder->memory);
+    memory_free(decoder->memory);
     buf_close(&decoder->dictionary);
     free(decoder);
 }
@@ -57,10 +58,10 @@ static int reserve_rows(struct block_decoder *decoder, uint32_t rows)
     if (rows <= decoder->rows)
         return 0;
     size_t n = rows <= BLOCK_ROWS ? BLOCK_ROWS : BLOCK_ROWS_MAX;
-    uint64_t *memory = malloc(n * (sizeof(uint64_t) + 2 * sizeof(uint32_t)));
+    uint64_t *memory = memory_alloc(n * (sizeof(uint64_t) + 2 * sizeof(uint32_t)));
     if (memory == NULL)
         return TG_NOMEM;
-    free(decoder->memory);
+    memory_free(decoder->memory);
     decoder->memory = memory;
     decoder->rows = (uint32_t)n;
     decoder->run_values = memory;

@@ -2,7 +2,7 @@
 /* Growing, copying and comparing column vectors. */
 #include "common/model/vector.h"
 
-#include <stdlib.h>
+#include "common/base/memory_account.h"
 
 enum {
     VECTOR_ROWS_MIN = 64,    /* initial row capacity */
@@ -19,10 +19,10 @@ void vector_init(struct vector *vector, struct column_type type)
 
 void vector_close(struct vector *vector)
 {
-    free(vector->fixed);
-    free(vector->ends);
-    free(vector->bytes);
-    free(vector->nulls);
+    memory_free(vector->fixed);
+    memory_free(vector->ends);
+    memory_free(vector->bytes);
+    memory_free(vector->nulls);
     vector_init(vector, vector->type);
 }
 
@@ -41,19 +41,19 @@ static int grow_rows(struct vector *vector, uint64_t needed)
     if (capacity > VECTOR_ROWS_MAX)
         capacity = VECTOR_ROWS_MAX;
     if (vector->width > 0) {
-        uint8_t *fixed = realloc(vector->fixed, capacity * vector->width + VECTOR_SLACK);
+        uint8_t *fixed = memory_realloc(vector->fixed, capacity * vector->width + VECTOR_SLACK);
         if (fixed == NULL)
             return TG_NOMEM;
         vector->fixed = fixed;
     } else {
-        uint32_t *ends = realloc(vector->ends, capacity * sizeof *ends);
+        uint32_t *ends = memory_realloc(vector->ends, capacity * sizeof *ends);
         if (ends == NULL)
             return TG_NOMEM;
         vector->ends = ends;
     }
     /* An allocated null array grows with the capacity even while it is unused. */
     if (vector->nulls != NULL) {
-        uint8_t *nulls = realloc(vector->nulls, capacity);
+        uint8_t *nulls = memory_realloc(vector->nulls, capacity);
         if (nulls == NULL)
             return TG_NOMEM;
         vector->nulls = nulls;
@@ -68,7 +68,7 @@ static int grow_bytes(struct vector *vector, size_t needed)
         vector->bytes_capacity < VECTOR_BYTES_MIN ? VECTOR_BYTES_MIN : vector->bytes_capacity;
     while (capacity < needed + VECTOR_SLACK)
         capacity += capacity / 2;
-    uint8_t *bytes = realloc(vector->bytes, capacity);
+    uint8_t *bytes = memory_realloc(vector->bytes, capacity);
     if (bytes == NULL)
         return TG_NOMEM;
     vector->bytes = bytes;
@@ -97,7 +97,7 @@ int vector_use_nulls(struct vector *vector)
     if (vector->has_nulls)
         return 0;
     if (vector->nulls == NULL) {
-        vector->nulls = malloc(vector->capacity == 0 ? 1 : vector->capacity);
+        vector->nulls = memory_alloc(vector->capacity == 0 ? 1 : vector->capacity);
         if (vector->nulls == NULL)
             return TG_NOMEM;
     }

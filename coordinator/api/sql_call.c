@@ -29,6 +29,7 @@ struct sql_call {
     /* On a participant. */
     struct backend backend;
     unsigned tried;
+    bool was_restarted; /* after a participant was lost while it may have been running it */
     bool is_open, has_replied, has_columns, is_paused;
 
     /* Here. */
@@ -182,16 +183,20 @@ static void close_cursor(struct sql_call *call)
 }
 
 /* A write goes to another participant only if it cannot have started, and a SELECT only while the
- * client has seen nothing of it. */
+ * client has seen nothing of it. One that may have started is restarted only once, because it may be what
+ * stopped the participant. */
 static void on_participant_error(struct sql_call *call, int err, const char *message)
 {
     const bool not_sent = err == TG_UNREACHABLE || err == TG_BUSY;
     const bool is_lost = not_sent || err == TG_CLOSED || err == TG_TIMEOUT || err == TG_CANCELED;
+    const bool may_have_run = !not_sent || call->has_replied;
     const bool may_repeat =
-        call->kind == DML_SELECT ? !call->has_columns : not_sent && !call->has_replied;
+        !may_have_run || (call->kind == DML_SELECT && !call->has_columns && !call->was_restarted);
 
     close_cursor(call);
     if (is_lost && may_repeat && call->tried < PARTICIPANTS_TRIED_MAX) {
+        call->was_restarted |= may_have_run;
+        call->has_replied = false;
         backend_list_choose(&call->api->backends, &call->wait);
         return;
     }

@@ -114,7 +114,6 @@ static void read_table(struct dml_context *ctx, const struct buf *json, struct l
                                    ? append_cell(cell, &t->rows.columns[i])
                                    : TG_CORRUPT);
         }
-        row_buffer_charge(ctx, &t->rows);
     }
     json_doc_close(doc);
 }
@@ -124,6 +123,7 @@ bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statemen
 {
     struct local_table tables[DML_TABLES_MAX] = {{0}};
     struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
+    struct memory_account *outer = dml_enter(ctx);
 
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
         const struct row_buffer *rows = &tables[i].rows;
@@ -137,9 +137,10 @@ bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statemen
     if (ctx->err == 0)
         dml_run_query(ctx, statement, descriptions, output);
     for (uint32_t i = 0; i < statement->table_count; i++) {
-        row_buffer_close(ctx, &tables[i].rows);
+        row_buffer_close(&tables[i].rows);
         free(tables[i].columns);
         free(tables[i].names);
     }
+    memory_account_enter(outer);
     return ctx->err == 0;
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/thread_pool.h"
@@ -587,6 +588,8 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     a->services = (struct load_services){
         .coordinators = options->coordinators, .peers = options->peers, .store = options->store};
     load_calls_init(&a->calls, &a->services);
+    /* All memtables get half of the budget. The rest is for input, flushes and replication. */
+    const uint64_t memtable_bytes = MIN(options->load_memory_bytes, options->memory->limit / 4);
     a->context = (struct load_context){.calls = &a->calls,
                                        .clock = options->clock,
                                        .live = options->requests,
@@ -594,9 +597,9 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
                                        .identity = options->identity,
                                        .loop = options->loop,
                                        .loads_max = (unsigned)options->loads_max,
-                                       .memory_bytes = options->load_memory_bytes,
-                                       .memory_total_bytes = 2 * options->load_memory_bytes,
-                                       .memory.limit = options->loads_memory_bytes,
+                                       .memory_bytes = memtable_bytes,
+                                       .memory_total_bytes = 2 * memtable_bytes,
+                                       .memory = options->memory,
                                        .body_bytes_max = options->body_bytes_max,
                                        .json_body_bytes_max = options->json_body_bytes_max,
                                        .publish_wait_ms = options->publish_timeout_ms};

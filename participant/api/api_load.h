@@ -30,10 +30,10 @@ struct api_load_options {
     struct store *store;
     struct live_requests *requests;
     const struct node_identity *identity;
-    const char *error_log_dir;   /* created if missing */
-    uint64_t loads_max;          /* concurrent loads */
-    uint64_t load_memory_bytes;  /* memtable limit of one load */
-    uint64_t loads_memory_bytes; /* limit on all memory of all loads */
+    const char *error_log_dir;    /* created if missing */
+    uint64_t loads_max;           /* concurrent loads */
+    uint64_t load_memory_bytes;   /* memtable limit of one load */
+    struct memory_budget *memory; /* of all loads; borrowed */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max;    /* for JSON bodies that must be parsed whole */
     uint64_t publish_timeout_ms;     /* how long a load waits to become visible */

@@ -116,6 +116,13 @@ static int write_chunk(void *data, struct buf *text)
     return err;
 }
 
+static int drain(void *data)
+{
+    const struct http_read *read = data;
+
+    return read_stream_drain(read->stream, 0, READ_STALL_MS);
+}
+
 static bool on_blocked(void *job, bool blocked)
 {
     return read_job_set_blocked(job, blocked);
@@ -172,6 +179,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
     memcpy(read->user, params->user, sizeof read->user);
     struct read_sink sink = {.describe = set_headers,
                              .write = write_chunk,
+                             .drain = drain,
                              .stop = read_stream_stop(read->stream),
                              .data = read};
     struct read_job *job = read_start(service, &read->request, &sink, on_done);

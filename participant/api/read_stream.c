@@ -124,12 +124,14 @@ void read_stream_headers(struct read_stream *stream, const char *content_type, c
 
 /* ---- Event loop side ---- */
 
-/* Writes pending output if the exchange has space, and ends the response after the last of it. */
+/* Writes pending output if the exchange has space, and ends the response after the last of it. That
+ * does not wait for space, because the read that was charged for it has ended. */
 static void pump(void *data)
 {
     struct read_stream *s = data;
 
-    while (s->pending != NULL && s->exchange != NULL && !http_exchange_stream_full(s->exchange)) {
+    while (s->pending != NULL && s->exchange != NULL &&
+           (s->pending->kind == CHUNK_END || !http_exchange_stream_full(s->exchange))) {
         struct chunk *chunk = take_pending(s);
 
         mark_sent(s, chunk->text.len);
@@ -246,17 +248,21 @@ static bool wait_for_client(struct read_stream *s, size_t ahead_max, uint64_t st
     return drained;
 }
 
-int read_stream_write(struct read_stream *s, struct buf *text, size_t ahead_max, uint64_t stall_ms)
+int read_stream_drain(struct read_stream *s, size_t ahead_max, uint64_t stall_ms)
 {
     pthread_mutex_lock(&s->lock);
     bool stalls = !wait_for_client(s, ahead_max, stall_ms);
     pthread_mutex_unlock(&s->lock);
-    if (atomic_load(&s->stop))
-        return TG_CANCELED;
-    if (stalls)
-        return TG_TIMEOUT;
-    post_chunk(s, CHUNK_TEXT, 0, text);
-    return 0;
+    return atomic_load(&s->stop) ? TG_CANCELED : stalls ? TG_TIMEOUT : 0;
+}
+
+int read_stream_write(struct read_stream *s, struct buf *text, size_t ahead_max, uint64_t stall_ms)
+{
+    int err = read_stream_drain(s, ahead_max, stall_ms);
+
+    if (err == 0)
+        post_chunk(s, CHUNK_TEXT, 0, text);
+    return err;
 }
 
 void read_stream_end(struct read_stream *stream, struct buf *text)

@@ -14,8 +14,8 @@
 enum {
     READ_AHEAD_BYTES = 2 * 1024 * 1024, /* buffered for a slow client */
     READ_STALL_MS = 60000,              /* a client that reads nothing for this long is dropped */
-    READ_STALL_CONTENDED_MS = 2000,     /* the same while other reads wait for the thread */
-    READ_BLOCKED_MS = 100               /* a worker that waits this long counts as blocked */
+    READ_STALL_CONTENDED_MS = 2000, /* the same while other reads wait for the thread or memory */
+    READ_BLOCKED_MS = 100           /* a worker that waits this long counts as blocked */
 };
 
 struct read_stream;
@@ -36,6 +36,8 @@ void read_stream_on_blocked(struct read_stream *stream,
  * client disconnected, or TG_TIMEOUT if it read nothing for stall_ms. */
 int read_stream_write(struct read_stream *stream, struct buf *text, size_t ahead_max,
                       uint64_t stall_ms);
+/* Only waits, as read_stream_write does. */
+int read_stream_drain(struct read_stream *stream, size_t ahead_max, uint64_t stall_ms);
 /* Consumes the final text and releases the stream. Without earlier writes, the response is sent
  * with a Content-Length. */
 void read_stream_end(struct read_stream *stream, struct buf *text);

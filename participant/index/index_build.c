@@ -10,6 +10,8 @@
 
 enum { WRITE_BLOCKS = 256, WRITE_ROWS = 512 * 1024 /* per transaction: at most about 1 MiB */ };
 
+enum { DEFAULTS_BYTES_MAX = 64 * 1024 * 1024 /* of added columns, in one block */ };
+
 /* ---- One index of one rowset ---- */
 
 struct summarizer {
@@ -31,6 +33,8 @@ static int summarize(struct summarizer *s, uint32_t block, struct buf *out, stru
         err = run_cursor_load(&s->run, s->decoder, msg);
     if (err == 0)
         err = run_cursor_fill(&s->run, s->decoder, msg);
+    if (err == 0)
+        err = run_cursor_expand(&s->run, DEFAULTS_BYTES_MAX);
     if (err != 0)
         return err;
     schema_program_feed(&s->program, s->program.ids, s->run.vectors, s->run.rows);

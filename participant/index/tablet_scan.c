@@ -119,9 +119,9 @@ static void close_stream(struct stream *stream)
 static int read_batch(struct tablet_scan *s, struct stream *stream, uint32_t max,
                       bool with_versions, const struct vector **result, struct tg_errmsg *msg)
 {
-    int err = tablet_cursor_next(stream->cursor, max, stream->vectors,
-                                 with_versions ? &stream->vectors[stream->column_count] : NULL,
-                                 &stream->rows, msg);
+    int err = tablet_cursor_next(
+        stream->cursor, expr_batch_rows(s->program.program, max), stream->vectors,
+        with_versions ? &stream->vectors[stream->column_count] : NULL, &stream->rows, msg);
 
     stream->selected_count = stream->taken = 0;
     if (err != 0 || stream->rows == 0)
@@ -132,9 +132,11 @@ static int read_batch(struct tablet_scan *s, struct stream *stream, uint32_t max
     s->rows_examined += stream->rows;
     s->call_rows += stream->rows;
     for (uint32_t i = 0; i < stream->column_count; i++)
-        s->call_bytes += stream->vectors[i].bytes_len;
+        s->call_bytes +=
+            stream->vectors[i].bytes_len + (size_t)stream->rows * stream->vectors[i].width;
     schema_program_feed(&s->program, stream->ids, stream->vectors, stream->rows);
     *result = expr_eval(s->program.program, s->condition);
+    s->call_bytes += expr_program_memory(s->program.program); /* bounds the time, too */
     return expr_program_error(s->program.program, msg);
 }
 

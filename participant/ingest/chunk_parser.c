@@ -5,6 +5,7 @@
 #include "participant/ingest/chunk_parser.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include <utlist.h>
 
@@ -18,7 +19,7 @@ enum {
     SERIAL_CHUNKS = 4, /* a file of this size would not repay the cost of more lanes */
     LANES_MAX = 8,     /* enough to keep up with reading and routing */
     LANE_BYTES_MAX = 16 * 1024 * 1024, /* once a lane needs more, only one is used */
-    LANE_BYTES_OTHER = 1024 * 1024     /* estimate of what measure() leaves out */
+    CHUNK_BYTES_MIN = 1024
 };
 
 struct lane {
@@ -30,7 +31,6 @@ struct lane {
     struct field_rows rows;
     bool final;
     struct load_task task;
-    size_t memory; /* as of when no helper had the lane */
     struct lane *next;
 };
 
@@ -40,12 +40,32 @@ struct chunk_parser {
     struct lane *parsing; /* list, in input order */
     struct lane *idle;    /* list, most recently used first */
     uint32_t lane_count;
-    size_t memory; /* of all lanes */
     uint64_t chunks;
     bool oversized; /* a lane has exceeded LANE_BYTES_MAX */
 };
 
 /* ---- Lanes ---- */
+
+/* How many bytes one byte of a chunk can become. Within an ARRAY or MAP, each "{}," becomes every field of a
+ * STRUCT. The mapping already limits what is added once per row. */
+static size_t expansion(const struct row_mapping *mapping)
+{
+    size_t most = 1;
+
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        const struct type_node *tree = mapping->targets[i].tree;
+        size_t bytes = 0;
+        bool repeats = false;
+
+        for (uint32_t at = 0; tree != NULL && at < tree->size; at++) {
+            if (repeats && tree[at].name[0] != 0)
+                bytes += strlen(tree[at].name) + strlen("\"\":null,");
+            repeats |= tree[at].type.kind == TYPE_ARRAY || tree[at].type.kind == TYPE_MAP;
+        }
+        most = MAX(most, bytes / strlen("{},"));
+    }
+    return most;
+}
 
 static int open_reader(const struct chunk_parser_options *o, const struct row_mapping *mapping,
                        struct lane *lane)
@@ -55,7 +75,8 @@ static int open_reader(const struct chunk_parser_options *o, const struct row_ma
     size_t chunk = o->chunk_bytes;
 
     if (chunk == 0)
-        chunk = format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES;
+        chunk = MIN(format == LOAD_CSV ? CSV_CHUNK_BYTES : JSON_CHUNK_BYTES,
+                    MAX(LANE_BYTES_MAX / expansion(mapping), CHUNK_BYTES_MIN));
     if (hint > 0 && hint + CHUNK_SLACK < chunk && o->file->compression == LOAD_PLAIN)
         chunk = (size_t)hint + CHUNK_SLACK;
     if (format == LOAD_JSON)
@@ -96,7 +117,6 @@ static void close_lane(struct chunk_parser *p, struct lane *lane)
     arrow_rows_close(lane->arrow);
     row_converter_close(&lane->converter);
     row_mapping_close(&lane->own_mapping);
-    p->memory -= lane->memory;
     p->lane_count--;
     free(lane);
 }
@@ -114,9 +134,7 @@ static void measure(struct chunk_parser *p, struct lane *lane)
     for (uint32_t i = 0; i < mapping->target_count; i++)
         if (type_is_nested(mapping->targets[i].type))
             bytes += vector_memory(&lane->converter.columns[i]);
-    p->memory = p->memory - lane->memory + bytes;
     p->oversized |= bytes > LANE_BYTES_MAX;
-    lane->memory = bytes;
 }
 
 /* May run on a helper. */
@@ -258,11 +276,6 @@ void chunk_parser_shrink(struct chunk_parser *parser)
 {
     for (struct lane *lane; (lane = parser->idle) != NULL; close_lane(parser, lane))
         parser->idle = lane->next;
-}
-
-size_t chunk_parser_memory(const struct chunk_parser *parser)
-{
-    return parser->memory + (size_t)(parser->lane_count - 1) * LANE_BYTES_OTHER;
 }
 
 void chunk_parser_close(struct chunk_parser *parser)

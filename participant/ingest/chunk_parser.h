@@ -50,6 +50,5 @@ int chunk_parser_drain(struct chunk_parser *parser);
 
 /* Frees the buffers that helpers have finished with. */
 void chunk_parser_shrink(struct chunk_parser *parser);
-size_t chunk_parser_memory(const struct chunk_parser *parser);
 
 #endif

@@ -565,8 +565,10 @@ static int admit(struct load *load)
         return tg_fail(&run->msg, err,
                        "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
                        "raise loads_max");
-    if (may_be_large && !load_memory_available(&context->memory))
-        return load_run_no_memory(run, LOAD_MEMORY_GUARANTEED);
+    if (may_be_large && memory_budget_available(context->memory) <= LOAD_MEMORY_GUARANTEED) {
+        memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &run->msg);
+        return load_run_no_memory(run);
+    }
     if (strlen(request->db) >= NAME_BYTES || strlen(request->table) >= NAME_BYTES) {
         tg_fail(&run->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
         return set_leader_error(load, TG_NOT_FOUND, run->msg.text);

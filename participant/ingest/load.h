@@ -20,6 +20,7 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
+#include "common/base/memory_account.h"
 #include "common/format/conversion_report.h"
 #include "common/format/error_log.h"
 #include "common/format/load_options.h"
@@ -29,7 +30,6 @@
 #include "common/model/txn.h"
 #include "common/model/vector.h"
 #include "participant/ingest/load_calls.h"
-#include "participant/ingest/load_memory.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
 
@@ -48,7 +48,7 @@ struct load_context {
     unsigned loads_max;           /* concurrent loads */
     uint64_t memory_bytes;        /* memtable limit of one load */
     uint64_t memory_total_bytes;  /* memtable limit, divided evenly among active loads */
-    struct load_memory memory;    /* hard limit on memtables and buffers together */
+    struct memory_budget *memory; /* of all loads; may be NULL */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
@@ -57,6 +57,7 @@ struct load_context {
     /* Set by load_context_open(). */
     struct thread_pool *workers;
     atomic_uint active;
+    atomic_ullong memory_refusals; /* loads since startup */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* signaled when active drops to 0 */
 };

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
@@ -11,7 +12,11 @@
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 
-enum { LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */ };
+enum {
+    LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
+    LOAD_SMALL_BYTES = 4 * 1024 * 1024,
+    LOAD_MEMORY_WAIT_MS = 5000
+};
 
 int load_run_check(struct load_run *run, struct tg_errmsg *msg)
 {
@@ -32,16 +37,12 @@ static int check_worker(struct load_run *run, struct tg_errmsg *msg)
     return load_run_check(run, msg);
 }
 
-int load_run_no_memory(struct load_run *run, size_t want)
+int load_run_no_memory(struct load_run *run)
 {
-    struct load_memory *memory = &run->context->memory;
+    const struct tg_errmsg reason = run->msg;
 
-    atomic_fetch_add(&memory->rejected, 1);
-    return tg_fail(&run->msg, TG_NOMEM,
-                   "[INTERNAL_ERROR]memory limit exceeded: loads on this node use %llu of %" PRIu64
-                   " bytes and this load needs %zu more; retry later or raise loads_memory_bytes",
-                   atomic_load(&memory->used), memory->limit,
-                   want > run->held ? want - run->held : want);
+    atomic_fetch_add(&run->context->memory_refusals, 1);
+    return tg_fail(&run->msg, TG_NOMEM, "[INTERNAL_ERROR]%.400s", reason.text);
 }
 
 static int internal_error(struct load_run *run, int err)
@@ -66,31 +67,46 @@ static size_t queue_memory(const struct load_run *run)
     return (size_t)(run->source->received < max ? run->source->received : max);
 }
 
+/* Returns this load's share of the memtable budget, in bytes. */
+static size_t memory_share(struct load_run *run)
+{
+    unsigned active = atomic_load(&run->context->active);
+    uint64_t share = run->context->memory_total_bytes / (active > 0 ? active : 1);
+
+    if (share > run->context->memory_bytes)
+        share = run->context->memory_bytes;
+    return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
+}
+
+/* Whether less than this many quarters of the loads' budget are free. */
+static bool is_short_of_memory(const struct load_run *run, unsigned quarters)
+{
+    const struct memory_budget *memory = run->context->memory;
+
+    return memory != NULL && memory_budget_available(memory) < memory->limit / 4 * quarters;
+}
+
 /* Helpers cost memory, so they are used only while the node has plenty. */
 static struct thread_pool *available_helpers(const struct load_run *run)
 {
-    const struct load_memory *memory = &run->context->memory;
-
-    return atomic_load(&memory->used) < memory->limit / 2 ? run->context->helpers : NULL;
+    return is_short_of_memory(run, 2) ? NULL : run->context->helpers;
 }
 
-/* Updates the load's memory charge, flushing its memtables if the node is over the limit. */
-static int charge_memory(struct load_run *run)
+/* Works in smaller pieces while memory is short, before an allocation has to be refused. */
+static int adapt_to_memory(struct load_run *run)
 {
-    struct load_memory *memory = &run->context->memory;
     struct tablet_router *router = &run->router;
-    size_t other = (run->parser != NULL ? chunk_parser_memory(run->parser) : 0) + queue_memory(run);
-    bool fits = load_memory_change(memory, &run->held, other + tablet_router_memory(router));
+    const bool is_short = is_short_of_memory(run, 1);
 
     run->msg.text[0] = 0;
-    int err = tablet_router_set_helpers(router, fits ? available_helpers(run) : NULL);
-    if (err == 0 && !fits)
-        err = tablet_router_shrink(router, 0);
-    if (err != 0)
-        return run->msg.text[0] != 0 ? err : internal_error(run, err);
-    if (fits || load_memory_change(memory, &run->held, other + router->memory))
-        return 0;
-    return load_run_no_memory(run, other + router->memory);
+    replicator_limit_backlog(run->replicator, is_short ? 0 : memory_share(run) / 8);
+    int err = tablet_router_set_helpers(router, available_helpers(run));
+    if (err == 0 && is_short)
+        err = tablet_router_release(
+            router, MIN(memory_budget_available(run->context->memory) / 64, LOAD_SHARE_MIN));
+    if (err == 0 && !memory_charge_set(&run->queue_memory, queue_memory(run)))
+        err = TG_NOMEM;
+    return err == 0 || run->msg.text[0] != 0 ? err : internal_error(run, err);
 }
 
 int load_check_size(const struct load_context *context, const struct load_options *options,
@@ -156,17 +172,6 @@ static int check_quality(struct load_run *run, bool at_end)
     return 0;
 }
 
-/* Returns this load's share of the memtable budget, in bytes. */
-static size_t memory_share(struct load_run *run)
-{
-    unsigned active = atomic_load(&run->context->active);
-    uint64_t share = run->context->memory_total_bytes / (active > 0 ? active : 1);
-
-    if (share > run->context->memory_bytes)
-        share = run->context->memory_bytes;
-    return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
-}
-
 static int route(struct load_run *run, const struct field_rows *rows, struct row_batch *batch)
 {
     uint32_t converted = batch->count;
@@ -218,7 +223,7 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
         return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
     if (err == 0)
-        err = charge_memory(run);
+        err = adapt_to_memory(run);
     if (err == 0)
         err = check_quality(run, false);
     return err != 0 ? err : check_worker(run, &run->msg);
@@ -249,7 +254,7 @@ static int read_chunks(struct load_run *run, struct load_source *body, struct lo
 
         err = chunk_parser_buffer(run->parser, &at, &space);
         if (err == 0)
-            err = charge_memory(run);
+            err = adapt_to_memory(run);
         if (err != 0)
             return err;
         err = fill(run, text, at, space, &bytes, &final);
@@ -434,7 +439,7 @@ static int add_copied(void *data, const struct vector *columns, uint32_t rows)
     int err = tablet_router_add(&run->router, &batch, NULL, memory_share(run));
 
     if (err == 0)
-        err = charge_memory(run);
+        err = adapt_to_memory(run);
     return err != 0 ? err : check_worker(run, &run->msg);
 }
 
@@ -487,7 +492,17 @@ int load_body_run(struct load_run *run)
                                     .report = &result->conversions,
                                     .auto_next = run->plan.auto_first,
                                     .auto_end = run->plan.auto_end};
+    struct memory_account *account = memory_account_open(
+        &(struct memory_account_options){.budget = run->context->memory,
+                                         .small_bytes = LOAD_SMALL_BYTES,
+                                         .guaranteed_bytes = LOAD_MEMORY_GUARANTEED,
+                                         .wait_ms = LOAD_MEMORY_WAIT_MS,
+                                         .stop = {&run->canceled, &run->live.stopped}});
+    memory_account_enter(account);
     int err = run->request->copy != NULL ? copy_rows(run) : write_rows(run);
+    memory_account_enter(NULL);
+    if (memory_account_explain(account, err, &run->msg))
+        load_run_no_memory(run);
     if (err == 0)
         err = make_report(run, &run->report);
 
@@ -499,12 +514,13 @@ int load_body_run(struct load_run *run)
     result->filtered_rows = run->tally.filtered;
     result->bytes = run->source->received;
 
-    (void)load_memory_change(&run->context->memory, &run->held, 0);
+    (void)memory_charge_set(&run->queue_memory, 0);
     replicator_close(run->replicator);
     partitioner_close(&run->partitioner);
     tablet_router_close(&run->router);
     row_mapping_close(&run->mapping);
     schema_close(&run->table_schema);
     error_log_close(&run->log);
+    memory_account_close(account);
     return err;
 }

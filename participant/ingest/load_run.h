@@ -10,6 +10,10 @@
 #include "participant/ingest/replicator.h"
 #include "participant/ingest/tablet_router.h"
 
+enum {
+    LOAD_MEMORY_GUARANTEED = 512 * 1024 /* bytes always granted, so that small loads never starve */
+};
+
 /* Owned by the worker during load_body_run() and by the loop otherwise. */
 struct load_run {
     struct load_context *context;
@@ -33,15 +37,15 @@ struct load_run {
     struct partitioner partitioner;
     struct tablet_router router;
     struct replicator *replicator;
-    size_t held;          /* bytes charged to context->memory */
+    struct memory_charge queue_memory;
     struct tg_errmsg msg; /* error message for the client */
 };
 
 /* Returns TG_CANCELED or TG_TIMEOUT if the load must stop, otherwise 0. */
 int load_run_check(struct load_run *run, struct tg_errmsg *msg);
 
-/* Counts a rejection by the memory limit, sets run->msg and returns TG_NOMEM. */
-int load_run_no_memory(struct load_run *run, size_t want);
+/* Counts a rejection by the memory limit, whose reason is in run->msg, and returns TG_NOMEM. */
+int load_run_no_memory(struct load_run *run);
 
 /* Reads all input, then writes and seals the rowsets on a quorum of replicas. Blocks. On success
  * fills in the rows, bytes and tablets of run->report; on failure sets run->msg. */

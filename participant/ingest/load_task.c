@@ -5,8 +5,10 @@
 static void run_on_helper(void *data)
 {
     struct load_task *task = data;
-    int err = task->run(task->data);
 
+    memory_account_enter(task->account);
+    int err = task->run(task->data);
+    memory_account_enter(NULL);
     atomic_store(&task->done, true);
     completion_signal(&task->completion, err);
 }
@@ -16,6 +18,7 @@ void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*
 {
     *task = (struct load_task){.run = run,
                                .data = data,
+                               .account = memory_account_current(),
                                .job = {.run = run_on_helper, .data = task},
                                .completion = COMPLETION_INIT};
     task->submitted = helpers != NULL && thread_pool_submit(helpers, &task->job) == 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A piece of a load's work that runs on a helper thread if the pool accepts it, and otherwise on the
- * load's worker. A task never blocks, so waiting for one takes bounded time. */
+ * load's worker. A task waits only for memory, so waiting for one takes bounded time. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_TASK_H
 #define TG_PARTICIPANT_INGEST_LOAD_TASK_H
 
@@ -8,11 +8,13 @@
 #include <stdbool.h>
 
 #include "common/base/completion.h"
+#include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
 
 struct load_task {
     int (*run)(void *data);
     void *data;
+    struct memory_account *account; /* of the worker */
     bool submitted;
     atomic_bool done;
     int err; /* unless submitted */

@@ -51,6 +51,7 @@ struct shared {
 
 struct replicator {
     struct replicator_options options;
+    uint64_t backlog_bytes; /* at most the option */
     struct shared *shared;
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
     uint8_t *link_of;
@@ -209,6 +210,13 @@ int replicator_follow_plan(struct replicator *replicator)
     return err;
 }
 
+void replicator_limit_backlog(struct replicator *r, size_t bytes)
+{
+    r->backlog_bytes = bytes > REPLICATOR_MESSAGE_BYTES ? bytes : REPLICATOR_MESSAGE_BYTES;
+    if (r->backlog_bytes > r->options.backlog_bytes)
+        r->backlog_bytes = r->options.backlog_bytes;
+}
+
 int replicator_open(const struct replicator_options *options, struct replicator **replicator)
 {
     struct replicator *r = calloc(1, sizeof *r);
@@ -219,6 +227,7 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
     r->shared = shared_open();
+    r->backlog_bytes = r->options.backlog_bytes;
     int err = r->shared != NULL ? replicator_follow_plan(r) : TG_NOMEM;
     if (err != 0)
         replicator_close(r);
@@ -337,7 +346,7 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
     int err = 0;
 
     pthread_mutex_lock(&shared->lock);
-    while (err == 0 && link->err == 0 && link->backlog >= r->options.backlog_bytes) {
+    while (err == 0 && link->err == 0 && link->backlog >= r->backlog_bytes) {
         if (link->backlog < before) {
             before = link->backlog;
             began = clock_monotonic_ms(r->options.clock);

@@ -43,6 +43,8 @@ struct replicator;
 int replicator_open(const struct replicator_options *options, struct replicator **replicator);
 /* Must be called after tablets or nodes were appended to the plan. Errors as above. */
 int replicator_follow_plan(struct replicator *replicator);
+/* Lowers the bytes in flight per node below the option's, but not below one message. */
+void replicator_limit_backlog(struct replicator *replicator, size_t bytes);
 /* Does not wait for requests in flight. Accepts NULL. */
 void replicator_close(struct replicator *replicator);
 

@@ -9,6 +9,7 @@
 #include "common/model/row_key.h"
 
 enum {
+    SEGMENT_BYTES_MIN = 2 * 1024 * 1024,
     HELPER_BYTES_MIN = 256 * 1024, /* a smaller memtable is not worth a change of threads */
     /* A flush holds a memtable and a sorted copy. All of them together stay within the limit. */
     HELPER_LIMIT_DIVISOR = 2 * ROUTER_FLUSHES_MAX
@@ -127,7 +128,6 @@ static void start_flush(struct tablet_router *r, struct tablet_flush *f, uint32_
     f->bucket = bucket;
     f->writer = &output->writer;
     f->offset = output->writer.meta.bytes;
-    f->memory = MAX(f->memory, 2 * output->memtable.memory);
     output->flushing = true;
     exchange_memtables(r, f);
     load_task_start(&f->task, helpers, encode_segment, f);
@@ -186,15 +186,6 @@ int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *
     }
     r->helpers = helpers;
     return err;
-}
-
-size_t tablet_router_memory(const struct tablet_router *router)
-{
-    size_t bytes = router->memory;
-
-    for (uint32_t i = 0; i < ROUTER_FLUSHES_MAX; i++)
-        bytes += router->flushes[i].memory;
-    return bytes;
 }
 
 /* ---- Routing ---- */
@@ -308,15 +299,16 @@ static void sort_by_bucket(struct tablet_router *r, const struct row_batch *batc
     r->starts[0] = 0;
 }
 
-int tablet_router_shrink(struct tablet_router *router, size_t memory_limit)
+/* Flushes the largest memtables until none exceeds `each` bytes, and together they do not exceed `all`. */
+static int shrink(struct tablet_router *r, size_t each, size_t all)
 {
-    struct tablet_router *r = router;
-
-    while (r->memory > memory_limit) {
+    while (r->memory > MIN(each, all)) {
         uint32_t largest = r->touched[0];
         for (uint32_t i = 1; i < r->touched_count; i++)
             if (r->outputs[r->touched[i]]->memtable.memory > r->outputs[largest]->memtable.memory)
                 largest = r->touched[i];
+        if (r->memory <= all && r->outputs[largest]->memtable.memory <= each)
+            break;
         int err = flush(r, largest);
         if (err != 0)
             return err;
@@ -324,6 +316,14 @@ int tablet_router_shrink(struct tablet_router *router, size_t memory_limit)
         memtable_close(&r->outputs[largest]->memtable);
     }
     return 0;
+}
+
+int tablet_router_release(struct tablet_router *router, size_t memory_limit)
+{
+    int err = shrink(router, memory_limit, memory_limit);
+
+    close_flush(&router->own);
+    return err;
 }
 
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
@@ -348,7 +348,8 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
                          r->starts[b + 1] - r->starts[b]);
     }
     r->rows += batch->count;
-    return err != 0 ? err : tablet_router_shrink(r, memory_limit);
+    /* A flush needs twice the memory of its memtable again. */
+    return err != 0 ? err : shrink(r, MAX(memory_limit / 4, SEGMENT_BYTES_MIN), memory_limit);
 }
 
 int tablet_router_finish(struct tablet_router *router)

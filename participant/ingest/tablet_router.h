@@ -38,7 +38,6 @@ struct tablet_flush {
     struct memtable_scratch *scratch;
     struct block_encoder *encoder;
     struct buf content;
-    size_t memory; /* estimated bytes of all the above */
 };
 
 struct tablet_router {
@@ -73,17 +72,16 @@ void tablet_router_close(struct tablet_router *router);
 /* Sets the pool for later flushes. NULL, the default, also completes those in progress and frees their
  * memory. Errors as below. */
 int tablet_router_set_helpers(struct tablet_router *router, struct thread_pool *helpers);
-/* Bytes in memtables, including those that helpers use. */
-size_t tablet_router_memory(const struct tablet_router *router);
 
-/* Adds the batch's selected rows, then shrinks to memory_limit bytes. partitions[row] is an index into the plan's partitions; NULL means 0. Returns TG_NOMEM,
+/* Adds the batch's selected rows, then flushes memtables to stay within memory_limit bytes.
+ * partitions[row] is an index into the plan's partitions; NULL means 0. Returns TG_NOMEM,
  * TG_TOO_LARGE (a rowset is full), TG_LIMIT or emit's error on failure. */
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
                       const uint32_t *partitions, size_t memory_limit);
 
-/* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Errors as
- * above. */
-int tablet_router_shrink(struct tablet_router *router, size_t memory_limit);
+/* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Also frees the
+ * buffers for flushing. Errors as above. */
+int tablet_router_release(struct tablet_router *router, size_t memory_limit);
 /* Flushes all memtables and finalizes the rowset metadata. */
 int tablet_router_finish(struct tablet_router *router);
 

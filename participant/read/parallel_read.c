@@ -21,6 +21,7 @@ struct parallel_read {
     const struct table_read *read;
     table_reader_rows *rows;
     void *data;
+    struct memory_account *account;     /* the caller's */
     struct worker workers[THREADS_MAX]; /* the first is the caller */
     unsigned worker_count;              /* only the caller uses it */
     atomic_uint next;                   /* index in read->tablets */
@@ -65,6 +66,7 @@ static void read_tablets(void *data)
     struct table_read one = *p->read;
     struct unresponsive_nodes unresponsive = {0};
     struct tg_errmsg msg = {{0}};
+    struct memory_account *outer = memory_account_enter(p->account);
     int err = 0;
 
     one.tablet_count = 1;
@@ -80,6 +82,7 @@ static void read_tablets(void *data)
     if (p->err == 0 && err != 0)
         p->err = tg_fail(p->msg, err, "%s", msg.text);
     pthread_mutex_unlock(&p->lock);
+    memory_account_enter(outer);
     completion_signal(&w->done, 0);
 }
 
@@ -91,6 +94,7 @@ int parallel_read_run(const struct table_reader_context *context, const struct t
                               .read = read,
                               .rows = rows,
                               .data = data,
+                              .account = memory_account_current(),
                               .worker_count = 1,
                               .lock = PTHREAD_ADAPTIVE_MUTEX_INITIALIZER_NP,
                               .msg = msg};

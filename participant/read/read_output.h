@@ -19,7 +19,10 @@ struct read_sink {
     void (*describe)(void *data, const struct msg_read_point_reply *point, const char *token);
     /* Consumes text, but may leave its end for the next call. May block. An error ends the read. */
     int (*write)(void *data, struct buf *text);
-    /* If set, a scan passes its batches here and uses neither callback above. An error ends it. */
+    /* If set, waits until the sink no longer holds what was written, which is the read's memory. Only the
+     * read service calls it. */
+    int (*drain)(void *data);
+    /* If set, a scan passes its batches here and uses none of the callbacks above. An error ends it. */
     int (*rows)(void *data, const struct vector *columns, uint32_t count);
     const atomic_bool *stop; /* set to cancel the read */
     void *data;

@@ -24,6 +24,7 @@
 enum {
     RESOLVE_TIMEOUT_MS = 10000,
     STALE_POINTS_MAX = 8,
+    POINT_EXPANSION = 4, /* estimated decoded bytes per encoded byte */
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
     BATCH_GETS_MAX = 16,
@@ -55,11 +56,13 @@ struct read_service {
 /* Owned by the loop until it is submitted to a pool. */
 struct read_job {
     struct read_service *service;
+    struct memory_budget *memory; /* the service's, which the job may outlive */
     const struct read_request *request;
     struct read_sink sink;
     read_done *done;
     struct msg_read_point_reply point;
     struct cached_point *cached; /* if set, owns the point's memory */
+    size_t point_bytes;          /* charged for it, also while the read is queued */
     uint64_t asked_us;
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
@@ -97,6 +100,8 @@ static void discard_database(struct read_job *job)
 
 static void discard_point(struct read_job *job)
 {
+    if (job->point_bytes > 0)
+        (void)memory_budget_resize(job->memory, &job->point_bytes, 0);
     discard_database(job);
     if (job->cached != NULL)
         point_cache_release(job->cached);
@@ -147,9 +152,14 @@ static void execute(void *data)
     struct read_job *job = data;
     struct tg_errmsg msg = {{0}};
     bool overflow = false;
+    struct read_memory memory =
+        read_memory_begin(&job->service->context, job->sink.stop, !job->express);
     int err = run_read(job, job->express ? &overflow : NULL, &msg);
 
-    if (overflow)
+    if (err == 0 && !job->express && job->sink.drain != NULL)
+        err = job->sink.drain(job->sink.data);
+    read_memory_end(memory, err, &msg);
+    if (overflow || (job->express && err == TG_NOMEM))
         enqueue(job, execute);
     else
         finish(job, err, msg.text);
@@ -201,7 +211,8 @@ bool read_job_set_blocked(struct read_job *job, bool blocked)
     if (blocked != job->blocked)
         thread_pool_set_blocked(job->service->main_pool, blocked);
     job->blocked = blocked;
-    return thread_pool_is_exhausted(job->service->main_pool);
+    return thread_pool_is_exhausted(job->service->main_pool) ||
+           memory_budget_is_contended(job->memory);
 }
 
 /* ---- Batches ---- */
@@ -263,6 +274,8 @@ static void run_gets(struct batch *batch)
     uint64_t now_us = clock_monotonic_us(clock_system());
     const uint64_t deadline_us = now_us + BATCH_US;
 
+    struct read_memory memory = read_memory_begin(&local, NULL, false);
+
     local.peers = NULL;
     for (struct read_job *job = batch->jobs; job != NULL && now_us <= deadline_us;
          job = job->next) {
@@ -275,6 +288,7 @@ static void run_gets(struct batch *batch)
         now_us = clock_monotonic_us(clock_system());
         job->fast = now_us - began_us <= GET_FAST_US;
     }
+    read_memory_end(memory, 0, NULL);
 }
 
 static void run_batch(void *data)
@@ -434,6 +448,12 @@ static void accept_point(struct read_job *job, size_t bytes)
 {
     struct msg_read_point message;
 
+    if (!memory_budget_resize(job->memory, &job->point_bytes, bytes * POINT_EXPANSION)) {
+        struct tg_errmsg msg;
+
+        finish(job, memory_budget_fail(job->memory, bytes * POINT_EXPANSION, &msg), msg.text);
+        return;
+    }
     describe(job, &message);
     if (message.wants_lease)
         job->cached =
@@ -505,6 +525,7 @@ static struct read_job *start(struct read_service *service, const struct read_re
     struct read_job *job = tg_must_malloc(sizeof *job);
 
     *job = (struct read_job){.service = service,
+                             .memory = service->context.memory,
                              .request = request,
                              .sink = *sink,
                              .done = done,

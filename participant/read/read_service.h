@@ -47,7 +47,7 @@ void read_pin_snapshot(struct read_service *service, const struct read_request *
 void read_snapshot_close(struct read_snapshot *snapshot);
 
 /* A sink's write calls this periodically with true while it waits for a slow consumer, then once
- * with false. Returns true if other reads are waiting for the thread. */
+ * with false. Returns true if other reads are waiting for the thread or its memory. */
 bool read_job_set_blocked(struct read_job *job, bool blocked);
 
 #endif

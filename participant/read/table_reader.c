@@ -12,11 +12,40 @@
 #include "common/model/rowset_block.h"
 #include "participant/read/tablet_source.h"
 
+enum {
+    READ_SMALL_BYTES = 1024 * 1024,
+    READ_RESERVE_BYTES = 12 * 1024 * 1024, /* a block, a batch and the output ahead of the client */
+    READ_MEMORY_WAIT_MS = 60000,
+    MERGE_INPUTS_BYTES = 32 * 1024 * 1024 /* read ahead over all tablets, as the schema suggests */
+};
+
+struct read_memory read_memory_begin(const struct table_reader_context *context,
+                                     const atomic_bool *stop, bool may_wait)
+{
+    struct memory_account *account = memory_account_open(
+        &(struct memory_account_options){.budget = context->memory,
+                                         .small_bytes = READ_SMALL_BYTES,
+                                         .reserve_bytes = may_wait ? READ_RESERVE_BYTES : 0,
+                                         .wait_ms = may_wait ? READ_MEMORY_WAIT_MS : 0,
+                                         .stop = {stop}});
+
+    return (struct read_memory){account, memory_account_enter(account)};
+}
+
+void read_memory_end(struct read_memory memory, int err, struct tg_errmsg *msg)
+{
+    memory_account_enter(memory.outer);
+    memory_account_explain(memory.account, err, msg);
+    memory_account_close(memory.account);
+}
+
 /* The requested columns, followed by any key columns needed for ordering. */
 struct columns {
     uint32_t count;
     uint32_t *ids;
     struct column_type *types;
+    size_t fixed_bytes;   /* of a row, without its strings */
+    size_t default_bytes; /* that added columns can contribute to a row */
     uint32_t key_count;
     uint32_t *keys; /* index in ids of each key column */
 };
@@ -38,6 +67,10 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
             columns->types[columns->count] = schema_stored_type(schema, i);
     if (id == COLUMN_ID_RULES)
         columns->types[columns->count] = (struct column_type){.kind = TYPE_STRING};
+    const int at = schema_find_id(schema, id);
+    if (at >= 0 && schema->columns[at].has_initial)
+        columns->default_bytes += schema->columns[at].initial.len;
+    columns->fixed_bytes += MAX(type_width(columns->types[columns->count]), sizeof(uint32_t));
     columns->ids[columns->count] = id;
     return columns->count++;
 }
@@ -280,9 +313,9 @@ static int advance_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg
     return 0;
 }
 
-static size_t string_bytes(const struct reader *r, const struct input *input)
+static size_t row_bytes(const struct reader *r, const struct input *input)
 {
-    size_t bytes = 0;
+    size_t bytes = r->columns.fixed_bytes;
 
     for (uint32_t c = 0; c < r->columns.count; c++)
         if (input->vectors[c].width == 0)
@@ -332,7 +365,8 @@ static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg
     size_t bytes = 0;
 
     max = (uint32_t)MIN(max, r->left);
-    batch = MIN(batch, max);
+    const size_t round_bytes = r->input_count * (r->columns.fixed_bytes + r->columns.default_bytes);
+    batch = (uint32_t)MIN(MIN(batch, max), MERGE_INPUTS_BYTES / (round_bytes + 1) + 1);
     int err = r->merged == NULL ? start_merge(r, batch, msg) : 0;
     struct vector *out = r->merged;
     for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
@@ -342,7 +376,7 @@ static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg
 
         TG_CHECK(input->row < input->rows);
         picks[pick_count++] = (struct pick){input->vectors, input->row};
-        bytes += string_bytes(r, input);
+        bytes += row_bytes(r, input);
         count++;
         /* A refill overwrites the input's rows. */
         if (pick_count == PICKS_MAX || input->row + 1 == input->rows) {

@@ -11,6 +11,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/base/memory_account.h"
 #include "common/model/vector.h"
 #include "common/proto/msg_read.h"
 #include "participant/link/node_identity.h"
@@ -29,8 +30,20 @@ struct table_reader_context {
     struct tablet_set *tablets;
     struct peer_clients *peers; /* if NULL, a read that needs a peer fails with TG_UNREACHABLE */
     const struct node_identity *identity;
-    struct thread_pool *helpers; /* for parallel_read.h; may be NULL */
+    struct thread_pool *helpers;  /* for parallel_read.h; may be NULL */
+    struct memory_budget *memory; /* of reads; may be NULL */
 };
+
+/* The memory account of one read. */
+struct read_memory {
+    struct memory_account *account, *outer;
+};
+
+/* Opens and enters it. Unless `may_wait` is set, memory that is not free at once is refused. */
+struct read_memory read_memory_begin(const struct table_reader_context *context,
+                                     const atomic_bool *stop, bool may_wait);
+/* Leaves and closes it. If the read failed for lack of memory, says so in `msg`. */
+void read_memory_end(struct read_memory memory, int err, struct tg_errmsg *msg);
 
 /* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */
 struct unresponsive_nodes {

@@ -15,12 +15,15 @@
 #include "common/model/rowset_block.h"
 #include "participant/index/tablet_scan.h"
 
+enum { SMALL_BYTES = 1024 * 1024, MEMORY_WAIT_MS = 2000 /* well below the peer's timeout */ };
+
 /* ---- Cursor cache, oldest entry first ---- */
 
 struct cached {
     struct digest key; /* of the request expected next */
     struct msg_read_tablet message;
     struct tablet_scan *cursor;
+    struct memory_account *account;
     uint64_t since_ms;
 };
 
@@ -35,6 +38,7 @@ struct job {
 struct tablet_reader_pool {
     struct store *store;
     struct tablet_set *tablets;
+    struct memory_budget *memory;
     struct thread_pool *threads;
     atomic_bool closing;
     pthread_mutex_t lock;   /* protects the fields below */
@@ -63,6 +67,7 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
 static void cached_close(struct cached *cached)
 {
     tablet_scan_close(cached->cursor);
+    memory_account_close(cached->account);
     msg_read_tablet_close(&cached->message);
 }
 
@@ -225,13 +230,24 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
     if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
         cached.message = job->message;
         memset(&job->message, 0, sizeof job->message);
-        err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
+        cached.account =
+            memory_account_open(&(struct memory_account_options){.budget = pool->memory,
+                                                                 .small_bytes = SMALL_BYTES,
+                                                                 .wait_ms = MEMORY_WAIT_MS,
+                                                                 .stop = {&pool->closing}});
     } else if (err == 0) {
         cached.message.row_limit = job->message.row_limit;
     }
+    memory_account_enter(cached.account);
+    if (err == 0 && cached.cursor == NULL)
+        err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     if (err == 0)
         err = read_block(cached.cursor, &cached.message, encoder, reply, payload, msg);
-    if (err == 0 && !reply->done) {
+    memory_account_enter(NULL);
+    if (memory_account_explain(cached.account, err, msg))
+        err = TG_BUSY; /* another replica may have room */
+    /* An idle cursor would keep its memory from reads that wait for it. */
+    if (err == 0 && !reply->done && !memory_budget_is_contended(pool->memory)) {
         buf_clear(&cached.message.position);
         buf_append(&cached.message.position, reply->position.data, reply->position.len);
         if (cached.message.position.err == 0 && key_of(&cached.message, &cached.key) == 0) {
@@ -280,7 +296,7 @@ static void run_job(void *data)
 }
 
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
-                            struct tablet_reader_pool **pool)
+                            struct memory_budget *memory, struct tablet_reader_pool **pool)
 {
     struct tablet_reader_pool *p = calloc(1, sizeof *p);
 
@@ -288,6 +304,7 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
         return TG_NOMEM;
     p->store = store;
     p->tablets = tablets;
+    p->memory = memory;
     pthread_mutex_init(&p->lock, NULL);
     while (p->encoder_count < TABLET_READER_THREADS &&
            (p->encoders[p->encoder_count] = block_encoder_open()) != NULL)

@@ -3,6 +3,7 @@
 #ifndef TG_PARTICIPANT_READ_TABLET_READER_H
 #define TG_PARTICIPANT_READ_TABLET_READER_H
 
+#include "common/base/memory_account.h"
 #include "common/proto/msg_read.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
@@ -19,7 +20,7 @@ enum {
 
 /* store and tablets must outlive the pool. Returns 0 or TG_NOMEM. */
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
-                            struct tablet_reader_pool **pool);
+                            struct memory_budget *memory, struct tablet_reader_pool **pool);
 /* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void tablet_reader_pool_close(struct tablet_reader_pool *pool);
 

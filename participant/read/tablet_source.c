@@ -179,6 +179,10 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         return tg_fail(msg, TG_UNREACHABLE, "participant %u has no address", node);
     source->message.row_limit = max;
     msg_read_tablet_encode(&source->message, &head);
+    if (head.err != 0) {
+        buf_close(&head);
+        return TG_NOMEM;
+    }
     err = peer_call_wait(source->context->peers, node, address, MSG_READ_TABLET, &head, NULL,
                          TABLE_READER_PEER_MS, source->stop, &reply_head, &payload, msg);
     if (err == 0)

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/model/row_key.h"
 #include "participant/rowset/key_order.h"
 
@@ -93,11 +94,11 @@ struct memtable_scratch *memtable_scratch_open(void)
 
 static void free_items(struct memtable_scratch *scratch)
 {
-    free(scratch->items);
-    free(scratch->other);
-    free(scratch->order);
-    free(scratch->merge);
-    free(scratch->ties);
+    memory_free(scratch->items);
+    memory_free(scratch->other);
+    memory_free(scratch->order);
+    memory_free(scratch->merge);
+    memory_free(scratch->ties);
     scratch->items = scratch->other = NULL;
     scratch->order = scratch->merge = NULL;
     scratch->ties = NULL;
@@ -120,11 +121,11 @@ static int scratch_reserve(struct memtable_scratch *s, uint32_t rows)
     if (rows <= s->capacity)
         return 0;
     free_items(s);
-    s->items = malloc(rows * sizeof *s->items);
-    s->other = malloc(rows * sizeof *s->other);
-    s->order = malloc(rows * sizeof *s->order);
-    s->merge = malloc(rows * sizeof *s->merge);
-    s->ties = malloc(rows);
+    s->items = memory_alloc(rows * sizeof *s->items);
+    s->other = memory_alloc(rows * sizeof *s->other);
+    s->order = memory_alloc(rows * sizeof *s->order);
+    s->merge = memory_alloc(rows * sizeof *s->merge);
+    s->ties = memory_alloc(rows);
     if (s->items == NULL || s->other == NULL || s->order == NULL || s->merge == NULL ||
         s->ties == NULL) {
         free_items(s);

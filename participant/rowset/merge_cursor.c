@@ -66,7 +66,8 @@ static uint32_t fit(struct merge_cursor *c, const struct run_cursor *r, uint32_t
             c->batch_bytes +=
                 r->vectors[i].width > 0 || r->vectors[i].rows == 0
                     ? r->vectors[i].width
-                    : vector_bytes(&r->vectors[i], run_cursor_at(r, i, r->row + n)).len;
+                    : sizeof(uint32_t) +
+                          vector_bytes(&r->vectors[i], run_cursor_at(r, i, r->row + n)).len;
         n++;
     }
     return n;
@@ -124,7 +125,7 @@ static int gather_column(struct merge_cursor *c, uint32_t column, uint32_t rows,
         uint32_t row = run_cursor_at(run, column, s->row);
 
         if (s->count > 1)
-            err = vector_append_range(out, from, row, s->count);
+            err = run_cursor_copy(run, column, s->row, s->count, out);
         else if (from->width > 0 && !vector_is_null(from, row))
             vector_push_fixed(out, vector_fixed(from, row));
         else
@@ -505,7 +506,8 @@ static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg
         return err;
     struct slice rules = r->rules;
     if (c->row_rules >= 0 && rules.len > 0)
-        rules = vector_bytes(&r->vectors[c->row_rules], r->row - r->filled_from);
+        rules = vector_bytes(&r->vectors[c->row_rules],
+                             run_cursor_at(r, (uint32_t)c->row_rules, r->row));
     for (uint32_t i = 0; i < c->image.column_count; i++)
         c->loaded[i] = (struct loaded_value){
             &r->vectors[i], run_cursor_at(r, i, r->row), rowset_rule(rules, c->columns[i].id),

@@ -227,7 +227,8 @@ uint64_t run_cursor_bound(const struct run_cursor *run)
     return bound;
 }
 
-static int fill_constant(struct vector *vector, const struct buf *value, uint32_t rows)
+/* `value` is NULL for NULL. */
+static int append_repeated(struct vector *vector, const struct slice *value, uint32_t rows)
 {
     int err =
         vector_reserve(vector, rows, value != NULL && vector->width == 0 ? value->len * rows : 0);
@@ -238,7 +239,46 @@ static int fill_constant(struct vector *vector, const struct buf *value, uint32_
         else if (vector->width > 0)
             vector_push_fixed(vector, value->data);
         else
-            vector_push_bytes(vector, value->len > 0 ? (const void *)value->data : "", value->len);
+            vector_push_bytes(vector, value->data, value->len);
+    }
+    return err;
+}
+
+static int fill_constant(struct vector *vector, const struct buf *value, uint32_t rows)
+{
+    return append_repeated(vector, value != NULL ? &(struct slice){value->data, value->len} : NULL,
+                           rows);
+}
+
+int run_cursor_copy(const struct run_cursor *run, uint32_t column, uint32_t row, uint32_t count,
+                    struct vector *out)
+{
+    const struct vector *from = &run->vectors[column];
+
+    if (from->rows != 1)
+        return vector_append_range(out, from, run_cursor_at(run, column, row), count);
+    const struct slice value =
+        from->width > 0 ? slice_of(from->fixed, from->width) : vector_bytes(from, 0);
+    return append_repeated(out, vector_is_null(from, 0) ? NULL : &value, count);
+}
+
+int run_cursor_expand(struct run_cursor *run, size_t max_bytes)
+{
+    size_t bytes = 0;
+    int err = 0;
+
+    TG_CHECK(run->filled && run->row == 0);
+    for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
+        struct vector *one = &run->vectors[i], all;
+
+        if (one->rows != 1)
+            continue;
+        if ((bytes += (one->width + one->bytes_len) * run->rows) > max_bytes)
+            return TG_TOO_LARGE;
+        vector_init(&all, one->type);
+        err = run_cursor_copy(run, i, 0, run->rows, &all);
+        vector_close(one);
+        *one = all;
     }
     return err;
 }
@@ -291,10 +331,11 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     vector_clear(vector);
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
+    const uint32_t copies = run_cursor_loads_first(run->plan, index) ? rows.count : 1;
     if (wanted->id == COLUMN_ID_RULES && column < 0 && run->rules.len > 0)
-        return fill_constant(vector, &run->reader->meta->rules, rows.count);
+        return fill_constant(vector, &run->reader->meta->rules, copies);
     if (column < 0)
-        return fill_constant(vector, wanted->initial, rows.count);
+        return fill_constant(vector, wanted->initial, copies);
     struct block_column stored;
     block_column_at(&run->bytes, (uint32_t)column, &stored);
     run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
@@ -356,7 +397,9 @@ static int fill(struct run_cursor *run, struct row_set rows, struct block_decode
 
     for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
         const struct vector *v = &run->vectors[i];
-        bytes += v->rows > 0 ? v->width + v->bytes_len / v->rows : 0;
+        bytes += v->rows == 0   ? 0
+                 : v->width > 0 ? v->width
+                                : sizeof *v->ends + v->bytes_len / v->rows;
     }
     run->row_bytes = (uint32_t)bytes;
     run->filled_from = rows.begin;

@@ -78,9 +78,12 @@ static inline bool run_cursor_loads_first(const struct run_plan *plan, uint32_t 
 {
     return column < plan->key_count || plan->columns[column].with_keys;
 }
-/* Maps a row of the block to its index in a column's vector. */
+/* Maps a row of the block to its index in a column's vector. A column that the block lacks has one value
+ * for all rows, because a thousand long defaults would take gigabytes. */
 static inline uint32_t run_cursor_at(const struct run_cursor *run, uint32_t column, uint32_t row)
 {
+    if (run->vectors[column].rows == 1)
+        return 0;
     return run_cursor_loads_first(run->plan, column) ? row : row - run->filled_from;
 }
 
@@ -135,6 +138,12 @@ int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scr
 bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch);
 /* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
+/* Appends `count` rows of a filled column, starting at `row` of the block. Fails as vector_reserve does. */
+int run_cursor_copy(const struct run_cursor *run, uint32_t column, uint32_t row, uint32_t count,
+                    struct vector *out);
+/* Gives every vector a value for each filled row, or returns TG_TOO_LARGE if those of the columns that the
+ * block lacks would exceed `max_bytes`. The whole block must be in range. */
+int run_cursor_expand(struct run_cursor *run, size_t max_bytes);
 /* The type that a column has in the loaded block. Its vector always has the plan's. */
 struct column_type run_cursor_stored_type(const struct run_cursor *run, uint32_t column);
 /* A lower bound on the row_key_prefix of the next block to load. */

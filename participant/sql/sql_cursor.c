@@ -2,7 +2,7 @@
 /* The hand-over between a job's worker and the loop. */
 #include "participant/sql/sql_cursor.h"
 
-enum { QUEUE_MAX = 256, STACK_BYTES = 2 * 1024 * 1024 };
+enum { QUEUE_MAX = 256, MEMORY_WAIT_MS = 10000, STACK_BYTES = 2 * 1024 * 1024 };
 
 int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool)
 {
@@ -21,6 +21,7 @@ void sql_cursor_poll(struct sql_cursor *c)
     if (c->worker == WORKER_RUNNING || (!c->is_canceled && !c->ops->take(c, is_last)))
         return;
     if (is_last) {
+        dml_context_close(&c->job.ctx); /* the last output is charged until now */
         c->ops->destroy(c);
     } else {
         c->worker = WORKER_RUNNING;
@@ -68,9 +69,10 @@ static void run(void *data)
     struct dml_context *ctx = &c->job.ctx;
 
     ctx->env.now_us = clock_wall_us(clock_system());
+    dml_enter(ctx);
     if (dml_check(ctx, 0) && dml_context_open(ctx))
         c->ops->run(c);
-    dml_context_close(ctx);
+    memory_account_enter(NULL);
     c->post = (struct loop_call){.run = on_finished, .data = c};
     loop_post(c->job.node->loop, &c->post);
 }
@@ -79,11 +81,13 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                      struct thread_pool *pool, const struct sql_resources *node,
                      const struct sql_session *session)
 {
-    *c = (struct sql_cursor){
-        .job = {.node = node,
-                .ctx = {.session = session, .memory = node->memory, .stop = &c->job.stop}},
-        .ops = ops,
-        .pool = pool,
-        .work = {.run = run, .data = c}};
+    *c = (struct sql_cursor){.job = {.node = node,
+                                     .ctx = {.session = session,
+                                             .memory = node->memory,
+                                             .stop = &c->job.stop,
+                                             .memory_wait_ms = MEMORY_WAIT_MS}},
+                             .ops = ops,
+                             .pool = pool,
+                             .work = {.run = run, .data = c}};
     return thread_pool_submit(pool, &c->work);
 }

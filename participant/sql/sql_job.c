@@ -46,16 +46,19 @@ static void run_on_loop(const struct sql_job *job, void (*start)(struct loop_cal
 struct scan {
     const struct dml_scan *scan;
     struct vector *view; /* the batch's vectors, at the indexes of their columns */
+    struct memory_account *statement;
     bool has_enough;
 };
 
 static int on_rows(void *data, const struct vector *columns, uint32_t count)
 {
     struct scan *s = data;
+    struct memory_account *read = memory_account_enter(s->statement);
 
     for (uint32_t i = 0; i < s->scan->column_count; i++)
         s->view[s->scan->columns[i]] = columns[i];
     s->has_enough = !s->scan->rows(s->scan->data, s->view, count);
+    memory_account_enter(read);
     return s->has_enough ? TG_CANCELED : 0;
 }
 
@@ -87,15 +90,18 @@ static void scan_table(void *data, const struct dml_scan *scan)
                                          .parallel = scan->any_order,
                                          .format = RESULT_CSV,
                                          .zone = ctx->zone};
-    struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view), false};
+    struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view),
+                     ctx->account, false};
     const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
     struct tg_errmsg msg = {{0}};
     struct buf no_text = BUF_INIT;
 
     if (s.view == NULL)
         return;
-    int err =
-        read_output_run(&table->job->node->reader, &request, point, &sink, &no_text, NULL, &msg);
+    const struct table_reader_context *reader = &table->job->node->reader;
+    struct read_memory memory = read_memory_begin(reader, ctx->stop, true);
+    int err = read_output_run(reader, &request, point, &sink, &no_text, NULL, &msg);
+    read_memory_end(memory, err, &msg);
     if (err != 0 && !s.has_enough)
         dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
     buf_close(&no_text);

@@ -23,6 +23,7 @@ struct rpc_cursor {
     struct sql_cursor base; /* must be first */
     struct sql_service *service;
     struct msg_sql_open open;
+    size_t open_bytes; /* charged for it */
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
@@ -96,6 +97,7 @@ static void destroy(struct sql_cursor *base)
     metric_add(metric_counter("tidegate_sql_statements_total",
                               "finished SELECT, INSERT and DELETE statements", &label, 1),
                1);
+    memory_budget_release(base->job.node->memory, c->open_bytes);
     result_encoder_close(&c->encoder);
     msg_sql_open_close(&c->open);
     free(c);
@@ -163,9 +165,12 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
         (struct result_encoder){.ctx = &c->base.job.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);
     int err = c->timer != NULL ? msg_sql_open_decode(header, &c->open) : TG_NOMEM;
+    if (err == 0 && !memory_budget_resize(service->node.memory, &c->open_bytes, header.len))
+        err = TG_BUSY;
     if (err == 0)
         err = sql_cursor_start(&c->base, &OPS, service->pool, &service->node, &c->open.session);
     if (err != 0) {
+        memory_budget_release(service->node.memory, c->open_bytes);
         loop_timer_close(c->timer);
         msg_sql_open_close(&c->open);
         free(c);

@@ -29,7 +29,6 @@ struct write {
     char version[24];
     struct result_writer writer;
     struct buf csv;
-    size_t charged;
 };
 
 /* ---- The body ---- */
@@ -63,7 +62,7 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t rows)
     }
     for (uint32_t row = 0; row < rows && w->ctx->err == 0; row++)
         result_writer_row(&w->writer, columns, row, NULL, &w->csv);
-    return dml_check(w->ctx, w->csv.err) && dml_charge(w->ctx, &w->charged, w->csv.capacity);
+    return dml_check(w->ctx, w->csv.err);
 }
 
 /* The load gives a NULL in an AUTO_INCREMENT column its value. */
@@ -115,7 +114,6 @@ static void format_values(struct write *w)
         const uint32_t i = at % w->count;
         const struct schema_column *column = &w->schema->columns[w->indexes[i]];
         struct vector *cell = &row.columns[i];
-        const size_t others = row.charged - vector_memory(cell);
 
         vector_clear(cell);
         if (values->list[at].node == NULL)
@@ -123,10 +121,10 @@ static void format_values(struct write *w)
         else if (!dml_constant(w->ctx, values->list[at].node, cell))
             tg_wrap(&w->ctx->msg, w->ctx->err, "row %u, column '%s'", at / w->count + 1,
                     column->name);
-        if (dml_charge(w->ctx, &row.charged, others + vector_memory(cell)) && i + 1 == w->count)
+        if (w->ctx->err == 0 && i + 1 == w->count)
             add_rows(w, row.columns, 1);
     }
-    row_buffer_close(w->ctx, &row);
+    row_buffer_close(&row);
     time_zone_close(&w->stamp_zone);
 }
 
@@ -274,7 +272,6 @@ static void attempt(struct sql_job *job, const struct dml_statement *statement, 
     result_writer_close(&w.writer);
     buf_close(&w.names);
     buf_close(&w.csv);
-    dml_charge(w.ctx, &w.charged, 0);
 }
 
 bool sql_write(struct sql_job *job, const struct dml_statement *statement,

@@ -66,6 +66,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct vector text;
 
     vector_init(&text, (struct column_type){.kind = TYPE_STRING});
+    dml_enter(&ctx);
     if (dml_parse(&ctx, slice_of(data, size), &statement) && statement.kind == DML_SELECT)
         run_query(&ctx, &statement);
     for (uint32_t i = 0; ctx.err == 0 && i < statement.values.count; i++)
@@ -73,6 +74,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             dml_constant(&ctx, statement.values.list[i].node, &text);
     TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0
                           : statement.kind == dml_kind_of(slice_of(data, size)));
+    memory_account_enter(NULL);
+    dml_context_close(&ctx);
     TG_CHECK(atomic_load(&memory.used) == 0);
     vector_close(&text);
     dml_statement_close(&statement);

@@ -211,7 +211,7 @@ def test_load_memory_limit(cluster):
             "tidegate_loads_memory_bytes"
         )
         # The log line is written after the counter is incremented.
-        fragments = f"of {limit} bytes"
+        fragments = f"of {limit >> 20} MiB"
         wait_until(
             "the rejection is logged",
             lambda: any(
@@ -234,7 +234,7 @@ def test_load_memory_limit(cluster):
         assert_load_failed(
             response, "[INTERNAL_ERROR]memory limit exceeded: loads on this node use"
         )
-        assert c.load_state("document") == "ABORTED"
+        assert c.load_state("document") in ("UNKNOWN", "ABORTED")  # refused at once, or midway
     finally:
         for sock in held:
             sock.close()
@@ -269,14 +269,14 @@ def test_concurrent_loads_share_memory(cluster):
     )
 
 
-def test_normalized_values_count_as_load_memory(cluster):
+def test_normalized_values_are_loaded_in_smaller_batches(cluster):
     c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")
     fields = ",".join(f"f{i:060}:INT" for i in range(20))
     c.create_table("t", f"k INT, v ARRAY<STRUCT<{fields}>>")
     row = b"1\t[" + b"{}," * 500 + b"{}]\n"  # grows to 700 KB
     c.load_ok("t", row)
-    assert_load_failed(c.load("t", row * 50, {"where": "k = 0"}), "memory limit exceeded")
+    assert c.load_ok("t", row * 50, {"where": "k = 0"})["NumberUnselectedRows"] == 50
 
 
 def test_connection_and_load_limits(cluster):

@@ -133,6 +133,24 @@ def test_memory_limit_and_cancellation(cluster):
         wait_idle(node)
 
 
+def test_select_is_restarted_once(cluster):
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.load_ok("t", "".join(f"{k}\n" for k in range(100_000)).encode())
+    c.wait_equal_tablets()
+
+    def running():
+        return [p for p in c.participants if p.alive() and p.metric("tidegate_sql_statements")]
+
+    with send(c, ENDLESS + " ORDER BY 1 LIMIT 1") as sock:
+        for _ in range(2):
+            tide.wait_until("it runs", running)[0].kill()
+        assert "failed on participant" in tide.read_response(sock).json()["data"]
+    assert not running()
+    assert rows(c, "SELECT count(*) FROM t") == [[100_000]]
+
+
 def test_insert_and_delete_keep_values_exact(cluster):
     c = start(cluster, 1)
     c.create_table("s", "k VARCHAR(20)", "UNIQUE")

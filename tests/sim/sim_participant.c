@@ -144,7 +144,7 @@ static int open_modules(struct sim_participant *participant)
         err = clone_source_open(participant->store, participant->tablets, &participant->clock.clock,
                                 &participant->source);
     if (err == 0)
-        err = tablet_reader_pool_open(participant->store, participant->tablets,
+        err = tablet_reader_pool_open(participant->store, participant->tablets, NULL,
                                       &participant->readers);
     if (err == 0)
         err = open_compactor(participant);

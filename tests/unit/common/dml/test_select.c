@@ -74,7 +74,11 @@ static const char *run(const char *text)
     }
     buf_clear(&result);
     buf_clear(&heading);
-    if (ctx.err != 0 || !dml_run_query(&ctx, &statement, tables, &output))
+    dml_enter(&ctx);
+    if (ctx.err == 0)
+        dml_run_query(&ctx, &statement, tables, &output);
+    memory_account_enter(NULL);
+    if (ctx.err != 0)
         buf_append_str(&result, ctx.msg.text);
     for (size_t i = session.encoding == SQL_ROWS_JSON; ctx.err == 0 && i < encoder.rows.len; i++)
         buf_append_u8(&result, encoder.rows.data[i] == '"' ? '\'' : encoder.rows.data[i]);
@@ -85,6 +89,7 @@ static const char *run(const char *text)
     }
     result_encoder_close(&encoder);
     dml_statement_close(&statement);
+    dml_context_close(&ctx);
     assert_int_equal(atomic_load(&memory.used), 0);
     return buf_cstr(&result);
 }

@@ -26,6 +26,7 @@ struct fixture {
     struct node_identity identity;
     struct test_dir dir;
     struct error_logs *errors;
+    struct memory_budget memory;
     struct load_context context;
     struct load *load;
     void (*prefetch)(void *data);
@@ -39,7 +40,6 @@ struct fixture {
     int read_err;         /* returned at the end of the body */
     uint64_t ms_per_read; /* each read advances the clock by this much */
     bool stop_in_read;    /* simulate an external abort during a read */
-    uint64_t most_memory; /* the largest charge that a read has seen */
     bool (*is_ahead)(struct load_source *source);
     char values[16][256]; /* storage for the header values that lookup() returns */
     unsigned value_count;
@@ -57,6 +57,7 @@ static void setup(struct fixture *f, uint8_t key_model, uint32_t keys, const cha
     test_dir_make(&f->dir);
     assert_int_equal(
         error_logs_open(f->dir.path, &f->clock.clock, random_system(), &f->errors, NULL), 0);
+    f->memory = (struct memory_budget){.limit = 256 << 20, .holders = "loads", .advice = ""};
     f->context = (struct load_context){.calls = &f->world.calls,
                                        .clock = &f->clock.clock,
                                        .live = f->live,
@@ -64,7 +65,7 @@ static void setup(struct fixture *f, uint8_t key_model, uint32_t keys, const cha
                                        .errors = f->errors,
                                        .memory_bytes = 64 << 20,
                                        .memory_total_bytes = 128 << 20,
-                                       .memory.limit = 256 << 20,
+                                       .memory = &f->memory,
                                        .body_bytes_max = 1 << 30,
                                        .json_body_bytes_max = 1 << 30,
                                        .publish_wait_ms = 10};
@@ -112,7 +113,6 @@ static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint6
     size_t left = f->len - f->at;
 
     assert_true(f->accepted);
-    f->most_memory = MAX(f->most_memory, atomic_load(&f->context.memory.used));
     fake_clock_advance_ms(&f->clock, f->ms_per_read);
     if (clock_monotonic_ms(&f->clock.clock) >= deadline_ms)
         return tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]the body did not come in time");
@@ -156,7 +156,6 @@ static enum load_status load(struct fixture *f, const char *headers, const char 
     f->body = body;
     f->len = strlen(body);
     f->at = 0;
-    f->most_memory = 0;
     f->accepted = false;
     int err = load_options_parse(lookup, f, "made-up-label", &options, &msg);
     if (err != 0)
@@ -295,16 +294,16 @@ static void test_memory_limit(void **state)
     setup(&f, KEY_DUPLICATE, 1, "k INT, v STRING", 2);
     for (int i = 0; i < 30000; i++)
         buf_printf(&body, "%d\t%s\n", i, "some text that makes the body larger than a small one");
-    atomic_store(&f.context.memory.used, f.context.memory.limit);
+    atomic_store(&f.memory.used, f.memory.limit);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_FAIL);
     assert_non_null(strstr(f.result.message, "[INTERNAL_ERROR]memory limit exceeded"));
-    assert_int_equal(atomic_load(&f.context.memory.rejected), 1);
-    assert_int_equal(atomic_load(&f.context.memory.used), f.context.memory.limit);
+    assert_int_equal(atomic_load(&f.context.memory_refusals), 1);
+    assert_int_equal(atomic_load(&f.memory.used), f.memory.limit);
     assert_int_equal(atomic_load(&f.context.active), 0);
     /* With free memory the load succeeds and releases its charge. */
-    atomic_store(&f.context.memory.used, 0);
+    atomic_store(&f.memory.used, 0);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
-    assert_int_equal(atomic_load(&f.context.memory.used), 0);
+    assert_int_equal(atomic_load(&f.memory.used), 0);
     buf_close(&body);
     teardown(&f);
 }
@@ -660,7 +659,7 @@ static void test_prefetch_timeout_and_cancel(void **state)
 static void describe_load(struct fixture *f, const char *headers, const char *body, struct buf *out)
 {
     const struct load_result *r = &f->result;
-    const uint64_t memory = atomic_load(&f->context.memory.used);
+    const uint64_t memory = atomic_load(&f->memory.used);
 
     load(f, headers, body);
     buf_printf(out, "%s: total %lu, loaded %lu, filtered %lu, unselected %lu\n", r->message,
@@ -675,10 +674,10 @@ static void describe_load(struct fixture *f, const char *headers, const char *bo
     }
     if (r->error_file[0] != 0)
         assert_int_equal(error_logs_read(f->errors, r->error_file, out), 0);
-    assert_int_equal(atomic_load(&f->context.memory.used), memory);
+    assert_int_equal(atomic_load(&f->memory.used), memory);
 }
 
-/* Checks that helpers change nothing. Returns whether they were used, which shows in the memory. */
+/* Checks that helpers change nothing. Returns whether they were used. */
 static bool compare_with_helpers(struct fixture *f, const char *headers, const char *body)
 {
     const struct thread_pool_options options = {.threads_max = 3, .queue_max = 3};
@@ -686,9 +685,9 @@ static bool compare_with_helpers(struct fixture *f, const char *headers, const c
     struct buf parallel = BUF_INIT;
 
     describe_load(f, headers, body, &serial);
-    uint64_t serial_memory = f->most_memory;
     assert_int_equal(thread_pool_open(&options, &f->context.helpers), 0);
     describe_load(f, headers, body, &parallel);
+    const bool used = thread_pool_threads(f->context.helpers) > 0;
     thread_pool_close(f->context.helpers);
     f->context.helpers = NULL;
     if (strcmp(buf_cstr(&serial), buf_cstr(&parallel)) != 0)
@@ -696,7 +695,7 @@ static bool compare_with_helpers(struct fixture *f, const char *headers, const c
                  buf_cstr(&serial), buf_cstr(&parallel));
     buf_close(&serial);
     buf_close(&parallel);
-    return f->most_memory > serial_memory;
+    return used;
 }
 
 /* Keeps helpers from parsing. */
@@ -877,7 +876,7 @@ static void test_helpers_are_optional(void **state)
     f.is_ahead = is_never_ahead;
     assert_false(compare_with_helpers(&f, "", buf_cstr(&body)));
     f.is_ahead = NULL;
-    atomic_store(&f.context.memory.used, f.context.memory.limit / 2);
+    atomic_store(&f.memory.used, f.memory.limit / 2);
     assert_false(compare_with_helpers(&f, "", buf_cstr(&body)));
     assert_int_equal(f.result.status, LOAD_SUCCESS);
     buf_close(&body);
@@ -899,7 +898,7 @@ static void test_timeout_with_helpers(void **state)
     assert_int_equal(load(&f, "timeout: 3", buf_cstr(&body)), LOAD_FAIL);
     assert_non_null(strstr(f.result.message, "[TIMEOUT]"));
     assert_int_equal(f.world.state, TXN_ABORTED);
-    assert_int_equal(atomic_load(&f.context.memory.used), 0);
+    assert_int_equal(atomic_load(&f.memory.used), 0);
     thread_pool_close(f.context.helpers);
     buf_close(&body);
     teardown(&f);

@@ -305,7 +305,7 @@ static void check_unique(struct fixture *f, const struct schema *schema, uint64_
                 char *text = texts[text_count++];
                 bool deleted = deletes && random_below(&random.source, 3) == 0;
 
-                snprintf(text, 16, "%u.%u.%d", n, s, k);
+                assert_in_range(snprintf(text, 16, "%u.%u.%d", n, s, k), 1, 15);
                 rows[count++] = (struct made_row){k, text, deleted};
                 segments[s]++;
                 model.present[k] = !deleted;

@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* An account takes memory from its budget in steps, so that most allocations touch no shared counter.
+ * Waiters poll: they are few, and releasing memory stays free of locks that requests share.
+ *
+ * Each budget knows how much its waiters hold. A waiter that would not fit even after all other accounts
+ * had closed gives up, which breaks every cycle of waiters within a node. */
+#include "common/base/memory_account.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <time.h>
+
+#include "common/base/check.h"
+
+enum { STEP_BYTES = 64 * 1024, POLL_MS = 10, STUCK_POLLS_MAX = 100 };
+
+/* The sixteenths of each budget that a charge leaves free. */
+enum { SPARE_GUARANTEED = 0, SPARE_SMALL = 1, SPARE_LARGE = 2, SPARE_RESERVE = 4 };
+
+struct memory_account {
+    struct memory_account_options options;
+    pthread_mutex_t lock; /* protects the fields below; never held while waiting */
+    size_t used;          /* by all charges */
+    size_t taken;         /* from the budget; at least `used` */
+    size_t floor;         /* the reserve, once it is taken */
+    size_t charges;       /* that refer to the account, which is freed after the last */
+    bool closed;
+    bool refused;
+    struct tg_errmsg refusal;
+};
+
+static _Thread_local struct memory_account *current;
+
+struct memory_account *memory_account_open(const struct memory_account_options *options)
+{
+    if (options->budget == NULL)
+        return NULL;
+    struct memory_account *a = tg_must_calloc(1, sizeof *a);
+
+    a->options = *options;
+    for (const struct memory_budget *b = options->budget; b != NULL; b = b->parent)
+        a->options.reserve_bytes = MIN(a->options.reserve_bytes, b->limit / 8);
+    pthread_mutex_init(&a->lock, NULL);
+    return a;
+}
+
+static void unlock(struct memory_account *a)
+{
+    const bool unused = a->closed && a->charges == 0;
+
+    pthread_mutex_unlock(&a->lock);
+    if (!unused)
+        return;
+    pthread_mutex_destroy(&a->lock);
+    free(a);
+}
+
+void memory_account_close(struct memory_account *a)
+{
+    if (a == NULL)
+        return;
+    TG_CHECK(a != current);
+    pthread_mutex_lock(&a->lock);
+    memory_budget_release(a->options.budget, a->taken);
+    a->closed = true;
+    unlock(a);
+}
+
+struct memory_account *memory_account_enter(struct memory_account *account)
+{
+    struct memory_account *previous = current;
+
+    current = account;
+    return previous;
+}
+
+struct memory_account *memory_account_current(void)
+{
+    return current;
+}
+
+bool memory_account_explain(struct memory_account *a, int err, struct tg_errmsg *msg)
+{
+    if (a == NULL || err != TG_NOMEM)
+        return false;
+    pthread_mutex_lock(&a->lock);
+    const bool refused = a->refused;
+    if (refused)
+        *msg = a->refusal;
+    pthread_mutex_unlock(&a->lock);
+    return refused;
+}
+
+/* ---- Growing ---- */
+
+/* The lowest budget in which `bytes` would not fit if it were empty, or held only by its waiters. */
+static const struct memory_budget *find_stuck(const struct memory_budget *b, uint64_t bytes,
+                                              unsigned spare, bool with_waiters)
+{
+    for (; b != NULL; b = b->parent)
+        if (bytes + (with_waiters ? atomic_load(&b->waiters_hold) : 0) >
+            memory_budget_limit_leaving(b, spare))
+            return b;
+    return NULL;
+}
+
+/* Requires the lock. */
+static bool try_grow(struct memory_account *a, size_t bytes)
+{
+    const struct memory_account_options *o = &a->options;
+    size_t want = roundup(a->used + bytes, (size_t)STEP_BYTES);
+    unsigned spare = want > o->small_bytes     ? SPARE_LARGE
+                     : o->guaranteed_bytes > 0 ? SPARE_GUARANTEED
+                                               : SPARE_SMALL;
+    const bool reserves = spare == SPARE_LARGE && a->floor < o->reserve_bytes;
+
+    if (a->closed || want <= a->taken) {
+        a->used += bytes;
+        return true;
+    }
+    if (reserves) {
+        want = MAX(want, o->reserve_bytes);
+        if (find_stuck(o->budget, want, SPARE_RESERVE, true) == NULL)
+            spare = SPARE_RESERVE;
+    }
+    /* A thread outside the account, such as the loop with a finished chunk, can neither wait nor fail. */
+    if (want <= o->guaranteed_bytes || a != current)
+        memory_budget_force(o->budget, want - a->taken);
+    else if (!memory_budget_charge_leaving(o->budget, want - a->taken, spare))
+        return false;
+    if (reserves)
+        a->floor = o->reserve_bytes;
+    a->taken = want;
+    a->used += bytes;
+    return true;
+}
+
+static bool is_stopped(const struct memory_account_options *o)
+{
+    return (o->stop[0] != NULL && atomic_load(o->stop[0])) ||
+           (o->stop[1] != NULL && atomic_load(o->stop[1]));
+}
+
+/* Requires the lock, but releases it meanwhile. */
+static bool wait_and_grow(struct memory_account *a, size_t bytes)
+{
+    const struct memory_account_options *o = &a->options;
+    const size_t held = a->taken;
+    const size_t more = MAX(a->used + bytes, o->reserve_bytes) + STEP_BYTES - held;
+    uint64_t stuck_polls = 0;
+    bool granted = false;
+
+    if (a->refused || find_stuck(o->budget, held + more, SPARE_LARGE, false) != NULL)
+        return false;
+    for (struct memory_budget *b = o->budget; b != NULL; b = b->parent) {
+        atomic_fetch_add(&b->waiters, 1);
+        atomic_fetch_add(&b->waiters_hold, held);
+    }
+    for (uint64_t ms = 0; !granted && ms < o->wait_ms && !is_stopped(o); ms += POLL_MS) {
+        const struct memory_budget *stuck = find_stuck(o->budget, more, SPARE_LARGE, true);
+
+        /* The larger the account, the sooner it gives up, since that helps the others most. */
+        if (stuck == NULL)
+            stuck_polls = 0;
+        else if (++stuck_polls > MIN(stuck->limit / (held + 1), STUCK_POLLS_MAX))
+            break;
+        pthread_mutex_unlock(&a->lock);
+        nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
+        pthread_mutex_lock(&a->lock);
+        granted = try_grow(a, bytes);
+    }
+    for (struct memory_budget *b = o->budget; b != NULL; b = b->parent) {
+        atomic_fetch_sub(&b->waiters, 1);
+        atomic_fetch_sub(&b->waiters_hold, held);
+    }
+    return granted;
+}
+
+/* Requires the lock. */
+static bool grow(struct memory_account *a, size_t bytes)
+{
+    if (try_grow(a, bytes) || (a->options.wait_ms > 0 && wait_and_grow(a, bytes)))
+        return true;
+    if (!a->refused)
+        memory_budget_fail(a->options.budget, bytes, &a->refusal);
+    a->refused = true;
+    return false;
+}
+
+/* Requires the lock. Keeps a step, so that a block that comes and goes costs nothing. */
+static void shrink(struct memory_account *a, size_t bytes)
+{
+    TG_CHECK(bytes <= a->used);
+    a->used -= bytes;
+    const size_t keep = MAX(roundup(a->used, (size_t)STEP_BYTES) + STEP_BYTES, a->floor);
+
+    if (a->closed || a->taken <= keep)
+        return;
+    memory_budget_release(a->options.budget, a->taken - keep);
+    a->taken = keep;
+}
+
+bool memory_charge_set(struct memory_charge *charge, size_t bytes)
+{
+    struct memory_account *a = charge->account != NULL ? charge->account : current;
+
+    if (a == NULL || bytes == charge->bytes)
+        return true;
+    if (bytes > SIZE_MAX / 4)
+        return false;
+    pthread_mutex_lock(&a->lock);
+    if (bytes < charge->bytes)
+        shrink(a, charge->bytes - bytes);
+    const bool fits = bytes < charge->bytes || grow(a, bytes - charge->bytes);
+    if (fits) {
+        a->charges = a->charges + (bytes > 0) - (charge->bytes > 0);
+        *charge = (struct memory_charge){bytes > 0 ? a : NULL, bytes};
+    }
+    unlock(a);
+    return fits;
+}
+
+/* ---- Blocks, each preceded by its charge ---- */
+
+_Static_assert(sizeof(struct memory_charge) % _Alignof(max_align_t) == 0, "blocks stay aligned");
+
+void *memory_realloc(void *block, size_t bytes)
+{
+    struct memory_charge *old = block != NULL ? (struct memory_charge *)block - 1 : NULL;
+    struct memory_charge charge = old != NULL ? *old : (struct memory_charge){0};
+    const size_t before = charge.bytes;
+
+    if (bytes > SIZE_MAX / 4 || !memory_charge_set(&charge, MAX(bytes, before)))
+        return NULL;
+    struct memory_charge *moved = realloc(old, sizeof charge + bytes);
+    (void)memory_charge_set(&charge, moved != NULL ? MIN(bytes, charge.bytes) : before);
+    if (moved == NULL)
+        return NULL;
+    *moved = charge;
+    return moved + 1;
+}
+
+void *memory_alloc(size_t bytes)
+{
+    return memory_realloc(NULL, bytes);
+}
+
+void memory_free(void *block)
+{
+    if (block == NULL)
+        return;
+    struct memory_charge *charge = (struct memory_charge *)block - 1;
+
+    (void)memory_charge_set(charge, 0);
+    free(charge);
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Charges the memory of one request to a budget, before it is allocated.
+ *
+ * A thread enters the account of the request that it works for. Every vector, every large buf and every
+ * block from memory_alloc() that the thread then creates is charged to that account, until any thread frees
+ * it or the account is closed. A refused charge looks like a failed allocation, and the account's owner
+ * explains it with memory_account_explain(). Outside an account, nothing is charged.
+ *
+ * Large accounts leave an eighth of each budget to small ones. A charge that does not fit may wait. It
+ * gives up early if only other waiting accounts could make room, so waiters do not deadlock. Do not
+ * allocate charged memory while holding a lock that other requests need.
+ *
+ * All sizes are bytes. All functions are thread-safe and accept a NULL account. */
+#ifndef TG_COMMON_BASE_MEMORY_ACCOUNT_H
+#define TG_COMMON_BASE_MEMORY_ACCOUNT_H
+
+#include "common/base/memory_budget.h"
+
+struct memory_account_options {
+    struct memory_budget *budget; /* outlives the account; NULL for no limit */
+    size_t small_bytes;           /* up to this, the account is small */
+    size_t guaranteed_bytes;      /* granted even beyond the limits */
+    /* What a large account is expected to need. It takes this much at once, and only if a quarter of
+     * the budget stays free, so that requests wait before they start instead of halfway. */
+    size_t reserve_bytes;
+    uint64_t wait_ms;           /* for each charge */
+    const atomic_bool *stop[2]; /* optional; either ends a wait */
+};
+
+struct memory_account;
+
+/* Exits if the few bytes of the account cannot be allocated. */
+struct memory_account *memory_account_open(const struct memory_account_options *options);
+/* Releases all charges. Blocks that are still allocated stay valid. No thread may be in the account. */
+void memory_account_close(struct memory_account *account);
+
+/* Makes `account` the calling thread's. Returns the previous one, to be entered again afterwards. */
+struct memory_account *memory_account_enter(struct memory_account *account);
+struct memory_account *memory_account_current(void);
+
+/* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */
+bool memory_account_explain(struct memory_account *account, int err, struct tg_errmsg *msg);
+
+/* A charge for memory that is allocated elsewhere, such as by a library. It starts zeroed. */
+struct memory_charge {
+    struct memory_account *account;
+    size_t bytes;
+};
+
+/* Returns false, and changes nothing, if an increase is refused. The owner must finally set 0. One
+ * thread at a time. */
+bool memory_charge_set(struct memory_charge *charge, size_t bytes);
+
+/* Like malloc, realloc and free, with which they cannot be mixed. */
+void *memory_alloc(size_t bytes);
+void *memory_realloc(void *block, size_t bytes);
+void memory_free(void *block);
+
+#endif

@@ -1,0 +1,200 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Requests that expand to far more than they send stay within the participant's memory budget."""
+
+import contextlib
+import json
+import os
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import tide
+from tide import assert_load_failed, request_header, wait_until
+
+MIB = 1 << 20
+REFUSED = "memory limit exceeded"
+DEFAULT = "d" * 512
+FIELDS = ",".join(f"f{i:060}:INT" for i in range(200))
+
+
+def start(cluster, budget_mib, participants=1):
+    c = cluster(
+        1,
+        participants,
+        coordinator=["participant_lease_ms=30000"],
+        participant=[f"memory_bytes={budget_mib}m"],
+    )
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    return c
+
+
+def wait_released(node):
+    wait_until("the memory is released", lambda: node.metric("tidegate_memory_bytes") < MIB)
+
+
+def repeat_path(c, value_mib, stored):
+    """Loads one value through 1,001 paths, of which one or all are used."""
+    names = [f"x{i}" for i in range(1000)]
+    columns = ["k", *names, "y", f"s=coalesce({','.join(names)})"] if stored else ["k", "s", *names]
+    headers = {
+        "format": "json",
+        "read_json_by_line": "true",
+        "columns": ",".join(columns),
+        "jsonpaths": json.dumps(["$.k"] + ["$.s"] * 1001),
+    }
+    return c.load("t", json.dumps({"k": 1, "s": "x" * (value_mib * MIB)}), headers)
+
+
+def open_zstd_load(node, window_mib):
+    """Sends the start of a frame that fills its window with long lines (RFC 8878)."""
+
+    def run(byte, count):
+        return (count << 3 | 2).to_bytes(3, "little") + byte
+
+    window = bytes([(window_mib.bit_length() + 9) << 3])
+    line = run(b"x", 128 << 10) + run(b"\n", 1)
+    frame = b"\x28\xb5\x2f\xfd\0" + window + line * (window_mib * 8)
+    headers = {"Content-Length": MIB, "compress_type": "zstd", "skip_lines": 100000}
+    sock = tide.connect(node.http)
+    sock.sendall(request_header("PUT", "/api/d/t/_stream_load", headers) + frame)
+    return sock
+
+
+def load_empty_structs(c, columns, rows):
+    row = b"1" + (b"\t[" + b",".join([b"{}"] * 76) + b"]") * columns + b"\n"
+    return c.load("nested", row * rows, {"where": "k = 0"}, timeout=600)
+
+
+def create_nested(c, columns):
+    arrays = ", ".join(f"a{i} ARRAY<STRUCT<{FIELDS}>>" for i in range(columns))
+    c.create_table("nested", f"k INT, {arrays}")
+
+
+def create_wide(c, rows, key="DUPLICATE", buckets=1, name="wide"):
+    c.create_table(name, "k INT, v INT", key, buckets=buckets, replicas=1)
+    c.load_ok(name, b"".join(b"%d\t1\n" % k for k in range(rows)))
+    for first in range(0, 1000, 250):
+        added = ", ".join(f"c{first + i} STRING DEFAULT '{DEFAULT}'" for i in range(250))
+        c.sql(f"ALTER TABLE {name} ADD COLUMN ({added})", "d")
+
+
+def create_large(c, rows):
+    c.create_table("large", "k INT, s STRING")
+    text = b"".join(b"%d\t%s\n" % (k, os.urandom(145).hex().encode()) for k in range(rows))
+    c.load_ok("large", text)
+
+
+def scan(node, table, query=""):
+    return tide.request(node.http, "GET", f"/api/d/{table}/_scan?format=csv{query}", timeout=600)
+
+
+def count_wide_rows(node):
+    """Streams the result, which can be gigabytes."""
+    with tide.connect(node.http, 600) as sock:
+        sock.sendall(request_header("GET", "/api/d/wide/_scan?format=csv", {"Connection": "close"}))
+        size, tail = 0, b""
+        while data := sock.recv(MIB):
+            size, tail = size + len(data), (tail + data[-5:])[-5:]
+    assert tail == b"0\r\n\r\n"
+    return size / (1000 * (len(DEFAULT) + 1))
+
+
+def stall_reader(node):
+    sock = socket.socket()
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    sock.connect(tide.split_address(node.http))
+    sock.sendall(request_header("GET", "/api/d/large/_scan?format=csv", {}))
+    return sock
+
+
+def test_loads_that_expand(cluster):
+    c = start(cluster, 128)
+    node = c.participants[0]
+    assert node.metric("tidegate_memory_limit_bytes") == 128 * MIB
+    assert repeat_path(c, 1, stored=False)["NumberLoadedRows"] == 1
+    assert_load_failed(repeat_path(c, 1, stored=True), REFUSED)
+
+    with open_zstd_load(node, 128) as sock:
+        assert_load_failed(tide.read_response(sock).json(), "raise memory_bytes")
+    with open_zstd_load(node, 8):
+        wait_until("it is charged", lambda: node.metric("tidegate_loads_memory_bytes") > 8 * MIB)
+
+    create_nested(c, 1)
+    assert load_empty_structs(c, 1, 100)["NumberUnselectedRows"] == 100
+    wait_released(node)
+    assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
+
+
+def test_reads_that_expand(cluster):
+    c = start(cluster, 256, participants=2)
+    row = ",".join(["1"] + [DEFAULT] * 1000)
+    for key in ("DUPLICATE", "UNIQUE"):
+        create_wide(c, 2000, key, buckets=2, name=f"{key}_t")
+        for node in c.participants:
+            lines = scan(node, f"{key}_t", "&order=key&limit=20").text().splitlines()
+            assert lines == [f"{k},{row}" for k in range(20)]
+    assert c.sql("SELECT * FROM UNIQUE_t LIMIT 1", "d")["data"][0][2:] == [DEFAULT] * 1000
+    assert c.sql("SELECT count(c7), max(c9) FROM UNIQUE_t", "d")["data"] == [[2000, DEFAULT]]
+
+    c.load_ok("t", b"".join(b"%d\t%030d\n" % (k, k) for k in range(8000)))
+    for node in c.participants:
+        response = scan(node, "t", "&where=length(repeat(s,1000))=k")
+        assert (response.status, response.text()) == (200, "")
+        wait_released(node)
+        assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
+
+
+@pytest.mark.slow
+@pytest.mark.unsanitized
+def test_all_at_once(cluster):
+    budget = tide.scale(256, 256, 1024)
+    full = budget == 1024
+    c = start(cluster, budget)
+    node = c.participants[0]
+    columns, wide_rows = (15, 20000) if full else (2, 600)
+    create_nested(c, columns)
+    create_wide(c, wide_rows)
+    create_large(c, 133_000 if full else 60_000)
+    c.create_table("short", "k INT, s STRING")
+    c.load_ok("short", b"".join(b"%d\t%025d\n" % (k, k) for k in range(8192 if full else 1000)))
+    c.create_table("steady", "k INT")
+    done = threading.Event()
+
+    def peak_mib():
+        peak = 0
+        while not done.wait(0.005):
+            peak = max(peak, node.memory_kib() >> 10)
+        return peak
+
+    def commit():
+        count = 0
+        while not done.wait(0.05):
+            count += c.load_ok("steady", b"1\n")["NumberLoadedRows"]
+        return count
+
+    with ThreadPoolExecutor(32) as pool, contextlib.ExitStack() as stack:
+        stack.callback(done.set)
+        peak, commits = pool.submit(peak_mib), pool.submit(commit)
+        for _ in range(200 if full else 50):
+            stack.enter_context(stall_reader(node))
+        for _ in range(12):
+            stack.enter_context(open_zstd_load(node, budget // 8))
+        loads = [
+            pool.submit(repeat_path, c, 4, stored=False),
+            pool.submit(repeat_path, c, 4, stored=True),
+            pool.submit(load_empty_structs, c, columns, 60),
+        ]
+        where = "&where=md5(repeat(s,1000))='a'"
+        scans = [pool.submit(scan, node, "short", where) for _ in range(12)]
+        assert wide_rows <= count_wide_rows(node) < wide_rows * 1.01
+        for load in loads:
+            assert load.result()["Status"] == "Success" or REFUSED in load.result()["Message"]
+        assert [response.result().status for response in scans] == [200] * 12
+    print(f"peak {peak.result()} MiB of {budget}, {commits.result()} commits")
+    assert peak.result() < budget * 1.25
+    assert len(c.scan("steady")) == commits.result() > 0
+    wait_released(node)
+    wait_until("it is returned to the system", lambda: node.memory_kib() >> 10 < budget / 4)
