@@ -11,14 +11,16 @@
 #include "client/cli/cli_connect.h"
 #include "common/base/check.h"
 #include "common/base/time_text.h"
+#include "common/model/ids.h"
 
 enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */ };
 
 struct revision {
     char version[NUMBER_BYTES];
     char time[TIME_TEXT_SIZE];
-    struct buf columns; /* their names as a line of CSV, without its end */
-    bool has_columns;   /* that line is complete */
+    struct buf columns;         /* their names as a line of CSV, without its end */
+    bool has_columns;           /* that line is complete */
+    struct json_doc *explained; /* has the ids of the columns, unless the server is too old */
 };
 
 struct diff {
@@ -44,6 +46,33 @@ static bool take_columns(void *data, const void *bytes, size_t len)
     revision->has_columns |= end != NULL;
     TG_CHECK_MEMORY(revision->columns.err == 0);
     return true;
+}
+
+static bool take_all(void *data, const void *bytes, size_t len)
+{
+    struct buf *text = data;
+
+    buf_append(text, bytes, len);
+    TG_CHECK_MEMORY(text->err == 0);
+    return true;
+}
+
+static int fetch_column_ids(struct client *client, const struct diff *d, struct revision *revision)
+{
+    struct buf target = BUF_INIT, text = BUF_INIT;
+    struct http_reply reply = {0};
+    struct tg_errmsg msg;
+
+    client_target(&target, d->connect.db, d->table, "_scan");
+    cli_parameter(&target, "limit", "1");
+    cli_parameter(&target, "explain", "true");
+    cli_parameter(&target, "version", revision->version);
+    int rc = cli_download(client, &target, take_all, &text, &reply);
+    if (rc == CLI_OK && json_doc_parse(text.data, text.len, NULL, &revision->explained, &msg) != 0)
+        rc = cli_failed(&msg);
+    http_reply_close(&reply);
+    buf_close(&text);
+    return rc;
 }
 
 static const char *parameter_for(const char *text)
@@ -75,17 +104,22 @@ static int resolve(struct client *client, const struct diff *d, const char *text
         rc = cli_failed(&(struct tg_errmsg){"the response has no version; check --url"});
     time_text_print(strtoull(us, NULL, 10), out->time);
     http_reply_close(&reply);
-    return rc;
+    return rc == CLI_OK ? fetch_column_ids(client, d, out) : rc;
+}
+
+static void print_heading(struct diff *d)
+{
+    if (!d->has_heading)
+        printf("--- %s.%s  version %s  %s\n+++ %s.%s  version %s  %s\n", d->connect.db, d->table,
+               d->from.version, d->from.time, d->connect.db, d->table, d->to.version, d->to.time);
+    d->has_heading = true;
 }
 
 static void print_line(struct diff *d, char sign, const char *start, const char *rest)
 {
     if (d->stat)
         return;
-    if (!d->has_heading)
-        printf("--- %s.%s  version %s  %s\n+++ %s.%s  version %s  %s\n", d->connect.db, d->table,
-               d->from.version, d->from.time, d->connect.db, d->table, d->to.version, d->to.time);
-    d->has_heading = true;
+    print_heading(d);
     if (d->color)
         printf("\033[%dm%c%s%s\033[m\n", sign == '-' ? 31 : 32, sign, start, rest);
     else
@@ -102,6 +136,31 @@ static void print_columns(struct diff *d)
         return;
     print_line(d, '-', "columns: ", from);
     print_line(d, '+', "columns: ", to);
+}
+
+/* A name that both versions have may belong to different columns, whose values are not compared. */
+static void print_replaced_columns(struct diff *d)
+{
+    const struct json_value *from = json_value_get(json_doc_root(d->from.explained), "column_ids");
+    const struct json_value *to = json_value_get(json_doc_root(d->to.explained), "column_ids");
+    const struct json_value *id;
+    struct json_iter iter;
+    struct slice key;
+
+    if (from == NULL || to == NULL)
+        return;
+    for (json_iter_init(&iter, to); json_iter_member(&iter, &key, &id);) {
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, "%.*s", (int)key.len, (const char *)key.data);
+        if (json_value_get(from, name) == NULL ||
+            client_json_uint(from, name) == client_json_uint(to, name))
+            continue;
+        if (!d->stat)
+            print_heading(d);
+        printf("column %s was replaced by another of that name; their values are not compared\n",
+               name);
+    }
 }
 
 /* The operation is the last field before the columns, and those before it are numbers. */
@@ -164,6 +223,7 @@ static int print_diff(struct client *client, struct diff *d)
     struct http_reply reply = {0};
 
     print_columns(d);
+    print_replaced_columns(d);
     d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
     client_target(&target, d->connect.db, d->table, "_changes");
     cli_parameter(&target, "mode", "net");
@@ -218,6 +278,8 @@ int cli_diff(int argc, char **argv)
         rc = print_diff(client, &d);
     buf_close(&d.from.columns);
     buf_close(&d.to.columns);
+    json_doc_close(d.from.explained);
+    json_doc_close(d.to.explained);
     client_close(client);
     return rc;
 }

@@ -126,7 +126,7 @@ static struct expr *no_column(void *data, const char *name)
 
 bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text)
 {
-    const size_t len = strlen(node->text);
+    const size_t len = node->len;
 
     /* Fast path for the values of a long INSERT. */
     if (node->kind == SQL_NODE_STRING ||

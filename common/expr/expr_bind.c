@@ -394,7 +394,8 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         return e != NULL ? e
                          : expr_fail(p, TG_INVALID, "the number %.64s is out of range", node->text);
     case SQL_NODE_STRING:
-        return expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = slice_str(node->text)});
+        return expr_literal(p, EXPR_TYPE(STRING),
+                            &(struct expr_value){.s = slice_of(node->text, node->len)});
     case SQL_NODE_COLUMN:
         e = resolve(ctx, node->text);
         return e != NULL ? e : expr_fail(p, TG_INVALID, "unknown column '%.64s'", node->text);

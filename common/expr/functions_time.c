@@ -279,7 +279,7 @@ static void open_zones(struct expr *e)
         char name[128] = "";
 
         memcpy(name, text.data, MIN(text.len, sizeof name - 1));
-        int err = time_zone_open(name, &zone);
+        int err = strlen(name) == text.len ? time_zone_open(name, &zone) : TG_NOT_FOUND;
         if (err == 0)
             zones[i] = zone;
         else

@@ -116,6 +116,13 @@ static char unescaped(char c)
     }
 }
 
+static int fail_nul(struct sql_lexer *lexer)
+{
+    return sql_lexer_fail_at(lexer, TG_SYNTAX,
+                             "NUL byte in quoted text; only the values of a query or of a load's "
+                             "expression may have one");
+}
+
 /* Reads a quoted token. A doubled quote stands for itself; backslash escapes apply to strings but
  * not to identifiers. */
 static void read_quoted(struct sql_lexer *lexer, char quote)
@@ -146,11 +153,12 @@ static void read_quoted(struct sql_lexer *lexer, char quote)
     token->kind = quote == '`' ? SQL_QUOTED_NAME : SQL_STRING;
     token->raw_len = i - lexer->next;
     token->len = n;
+    token->has_nul = memchr(lexer->scratch, 0, n) != NULL;
     lexer->next = i;
     if (!closed)
         sql_lexer_fail_at(lexer, TG_SYNTAX, "unterminated quoted text");
-    else if (memchr(lexer->scratch, 0, n) != NULL)
-        sql_lexer_fail_at(lexer, TG_SYNTAX, "NUL byte in quoted text");
+    else if (token->has_nul && quote == '`')
+        fail_nul(lexer);
 }
 
 static size_t skip_digits(const char *text, size_t at, size_t len)
@@ -183,6 +191,8 @@ void sql_lexer_step(struct sql_lexer *lexer)
 {
     struct sql_token *token = &lexer->token;
 
+    if (token->has_nul)
+        fail_nul(lexer);
     if (lexer->err != 0)
         return;
     skip_whitespace(lexer);
@@ -190,6 +200,7 @@ void sql_lexer_step(struct sql_lexer *lexer)
     size_t left = lexer->len - lexer->next;
     token->at = start;
     token->text = lexer->scratch;
+    token->has_nul = false;
     token->raw_len = 0;
     token->len = 0;
     if (left == 0) {
@@ -311,6 +322,8 @@ int sql_lexer_name(struct sql_lexer *lexer, const char *what, char *out, size_t 
         return sql_lexer_fail(lexer, what);
     if (token->len == 0)
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "empty identifier");
+    if (strlen(token->text) != token->len)
+        return fail_nul(lexer);
     if (token->len >= cap)
         return sql_lexer_fail_at(lexer, TG_INVALID, "the name '%.40s…' is longer than %zu bytes",
                                  token->text, cap - 1);

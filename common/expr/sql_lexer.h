@@ -20,6 +20,9 @@ struct sql_token {
     size_t raw_len;
     char *text; /* unquoted and unescaped; valid until the next token */
     size_t len;
+    /* A string with a NUL byte is an error once it is consumed, unless the parser clears this to show
+     * that it has taken all `len` bytes. */
+    bool has_nul;
 };
 
 struct sql_lexer {

@@ -115,7 +115,9 @@ static int classify(struct sql_builder *b, struct sql_node **value)
 
     if (token->kind == SQL_NUMBER || token->kind == SQL_STRING) {
         bool number = token->kind == SQL_NUMBER;
-        *value = sql_node_new(b, number ? SQL_NODE_NUMBER : SQL_NODE_STRING, token->text);
+        *value = number ? sql_node_new(b, SQL_NODE_NUMBER, token->text)
+                        : sql_node_string(b, slice_of(token->text, token->len));
+        token->has_nul = false;
         return number ? TOKEN_NUMBER : TOKEN_STRING;
     }
     if (token->kind == SQL_SYMBOL &&

@@ -14,13 +14,16 @@ struct printer {
     size_t start; /* of the expression in `out` */
 };
 
-static void print_quoted(const char *text, char quote, struct buf *out)
+static void print_quoted(struct slice text, char quote, struct buf *out)
 {
     buf_append(out, &quote, 1);
-    for (; *text != '\0'; text++) {
-        if (*text == quote || (*text == '\\' && quote != '`'))
-            buf_append(out, text, 1);
-        buf_append(out, text, 1);
+    for (const uint8_t *c = text.data; c < text.data + text.len; c++) {
+        if (*c == quote || (*c == '\\' && quote != '`'))
+            buf_append_u8(out, *c);
+        if (*c == '\0')
+            buf_append_str(out, "\\0");
+        else
+            buf_append_u8(out, *c);
     }
     buf_append(out, &quote, 1);
 }
@@ -82,7 +85,7 @@ static void print_call(const struct printer *p, const struct sql_node *node, boo
         if (is_not || sql_is_function_word(node->text))
             buf_append_str(p->out, node->text);
         else
-            print_quoted(node->text, '`', p->out);
+            print_quoted(slice_str(node->text), '`', p->out);
         print_arguments(p, node, 0);
     }
     buf_append_str(p->out, is_operand && is_operation ? ")" : "");
@@ -104,9 +107,10 @@ static void print_node(const struct printer *p, const struct sql_node *node, boo
         type_print_name(node->type, p->out);
         buf_append_u8(p->out, ')');
     } else if (node->kind == SQL_NODE_COLUMN) {
-        print_quoted(p->rename != NULL ? p->rename(p->ctx, node->text) : node->text, '`', p->out);
+        print_quoted(slice_str(p->rename != NULL ? p->rename(p->ctx, node->text) : node->text), '`',
+                     p->out);
     } else if (node->kind == SQL_NODE_STRING) {
-        print_quoted(node->text, '\'', p->out);
+        print_quoted(slice_of(node->text, node->len), '\'', p->out);
     } else {
         buf_append_str(p->out, node->kind == SQL_NODE_NULL ? "NULL" : node->text);
     }

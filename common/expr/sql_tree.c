@@ -22,9 +22,10 @@ void sql_tree_close(struct sql_tree *tree)
 
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
 {
-    if (a->kind != b->kind || a->size != b->size || a->count != b->count ||
+    if (a->kind != b->kind || a->len != b->len || a->size != b->size || a->count != b->count ||
         !type_equal(a->type, b->type) ||
-        (a->kind == SQL_NODE_STRING ? strcmp(a->text, b->text) : strcasecmp(a->text, b->text)) != 0)
+        (a->kind == SQL_NODE_STRING ? memcmp(a->text, b->text, a->len)
+                                    : strcasecmp(a->text, b->text)) != 0)
         return false;
     for (uint32_t i = 0; i < a->count; i++)
         if (!sql_node_equal(a->args[i], b->args[i]))
@@ -32,10 +33,9 @@ bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
     return true;
 }
 
-struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text)
+static struct sql_node *new_node(struct sql_builder *b, enum sql_node_kind kind, struct slice text)
 {
-    size_t size = strlen(text) + 1;
-    struct sql_node *node = b->lexer.err == 0 ? calloc(1, sizeof *node + size) : NULL;
+    struct sql_node *node = b->lexer.err == 0 ? calloc(1, sizeof *node + text.len + 1) : NULL;
 
     if (node == NULL) {
         sql_lexer_fail_at(&b->lexer, TG_NOMEM, "out of memory");
@@ -44,8 +44,19 @@ struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, co
     node->kind = kind;
     node->size = 1;
     node->older = b->tree->newest;
-    memcpy(node->text, text, size);
+    node->len = (uint32_t)text.len;
+    memcpy(node->text, text.data, text.len);
     return b->tree->newest = node;
+}
+
+struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text)
+{
+    return new_node(b, kind, slice_str(text));
+}
+
+struct sql_node *sql_node_string(struct sql_builder *b, struct slice text)
+{
+    return new_node(b, SQL_NODE_STRING, text);
 }
 
 struct sql_node *sql_node_add(struct sql_builder *b, struct sql_node *node, struct sql_node *arg)

@@ -26,7 +26,8 @@ struct sql_node {
     uint32_t depth;
     uint32_t size; /* nodes that a traversal visits */
     struct sql_node *older;
-    char text[]; /* the literal or name */
+    uint32_t len; /* of the text, in which a string may have NUL bytes */
+    char text[];  /* the literal or name; terminated */
 };
 
 /* Immutable once parsed. All zero is empty. */
@@ -50,6 +51,7 @@ struct sql_builder {
     struct sql_node *(*variable)(struct sql_builder *b, const char *name);
 };
 struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text);
+struct sql_node *sql_node_string(struct sql_builder *b, struct slice text);
 /* Appends an argument and returns `node`. */
 struct sql_node *sql_node_add(struct sql_builder *b, struct sql_node *node, struct sql_node *arg);
 /* A call with up to two arguments; pass NULL for fewer. */

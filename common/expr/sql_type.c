@@ -2,6 +2,7 @@
 /* Parses type names. */
 #include "common/expr/sql_type.h"
 
+#include <float.h>
 #include <string.h>
 
 /* Each type name, with the parameters it has when none are given. */
@@ -54,6 +55,22 @@ uint32_t sql_type_parameter(struct sql_lexer *lexer, const char *what, uint32_t 
     return (uint32_t)value;
 }
 
+/* (bits) as in the SQL standard, or MySQL's (digits, decimals). The type holds at least that
+ * precision; values are not rounded to it. */
+static void parse_float_precision(struct sql_lexer *lexer, struct column_type *type)
+{
+    const uint32_t precision = sql_type_parameter(lexer, "a precision", UINT8_MAX);
+    const bool is_decimal = sql_lexer_take(lexer, ",");
+
+    if (is_decimal)
+        sql_type_parameter(lexer, "a scale", precision);
+    else if (precision > DBL_MANT_DIG)
+        sql_lexer_fail_at(lexer, TG_INVALID,
+                          "a floating-point type has at most %d bits; use DECIMAL", DBL_MANT_DIG);
+    if (precision > (is_decimal ? FLT_DIG : FLT_MANT_DIG))
+        type->kind = TYPE_DOUBLE;
+}
+
 static void parse_type_parameters(struct sql_lexer *lexer, struct column_type *type)
 {
     switch (type->kind) {
@@ -71,10 +88,22 @@ static void parse_type_parameters(struct sql_lexer *lexer, struct column_type *t
     case TYPE_DATETIME:
         type->scale = (uint8_t)sql_type_parameter(lexer, "a precision", UINT8_MAX);
         break;
-    default: /* Doris ignores display widths such as INT(11) and DOUBLE(10,2). */
-        do
-            sql_type_parameter(lexer, "a display width", UINT32_MAX);
-        while (sql_lexer_take(lexer, ","));
+    case TYPE_FLOAT:
+    case TYPE_DOUBLE:
+        parse_float_precision(lexer, type);
+        break;
+    case TYPE_BOOLEAN:
+    case TYPE_TINYINT:
+    case TYPE_SMALLINT:
+    case TYPE_INT:
+    case TYPE_BIGINT:
+    case TYPE_LARGEINT:
+    case TYPE_STRING: /* as in MySQL's INT(11) and TEXT(100), which limit no value */
+        sql_type_parameter(lexer, "a display width", UINT32_MAX);
+        break;
+    default:
+        if (sql_type_parameter(lexer, "a parameter", UINT32_MAX) != 0)
+            sql_lexer_fail_at(lexer, TG_INVALID, "this type has no length or precision; remove it");
     }
     sql_lexer_expect(lexer, ")");
 }

@@ -205,29 +205,71 @@ static int64_t start_of(const struct dynamic_policy *policy, int64_t now, int32_
     return period_start(policy->unit, now - policy->shift, offset) + policy->shift;
 }
 
+/* One pass over the existing ranges, in the order of their starts. Those of a statement may overlap,
+ * because LESS THAN has no start yet. */
+struct sweep {
+    struct partition_index index;
+    uint32_t next;
+    struct slice covered; /* the highest end of the ranges before `next` */
+};
+
+static struct slice higher(struct slice a, struct slice b)
+{
+    return slice_compare(a, b) > 0 ? a : b;
+}
+
+/* Appends the parts of the period that no range covers. They share its name until they are added. */
+static int add_gaps(struct sweep *s, const struct partition *period, struct partition_map *missing)
+{
+    const struct slice end = buf_slice(&period->ranges[0].to);
+    struct slice from = higher(buf_slice(&period->ranges[0].from), s->covered);
+
+    while (slice_compare(from, end) < 0) {
+        const struct partition_entry *next =
+            s->next < s->index.count ? &s->index.entries[s->next] : NULL;
+
+        if (next != NULL && slice_compare(next->from, from) <= 0) {
+            s->covered = higher(s->covered, next->to);
+            from = higher(from, s->covered);
+            s->next++;
+            continue;
+        }
+        const struct slice to =
+            next != NULL && slice_compare(next->from, end) < 0 ? next->from : end;
+        struct partition gap = {.bucket_count = period->bucket_count};
+
+        memcpy(gap.name, period->name, sizeof gap.name);
+        struct partition *added = partition_map_append(missing, &gap);
+        if (added == NULL || partition_add_range(added, from, to) != 0)
+            return TG_NOMEM;
+        from = to;
+    }
+    return 0;
+}
+
 int dynamic_policy_missing(const struct dynamic_policy *policy, const struct partition_map *map,
                            const struct time_zone *zone, uint64_t now_us,
                            struct partition_map *missing)
 {
     int64_t now = local_time(zone, now_us);
-    struct partition_index index;
-    int err = partition_index_open(&index, map);
+    struct sweep sweep = {0};
+    int err = partition_index_open(&sweep.index, map);
 
     for (int32_t offset = policy->first; err == 0 && offset <= policy->last; offset++) {
         int64_t from = start_of(policy, now, offset);
+        struct partition_map one = {0};
+
         if (!period_in_calendar(from))
             continue;
-        struct partition *added =
-            period_add_partition(missing, policy->type, policy->prefix, policy->unit, from,
+        struct partition *period =
+            period_add_partition(&one, policy->type, policy->prefix, policy->unit, from,
                                  start_of(policy, now, offset + 1));
-        if (added == NULL)
-            err = TG_NOMEM;
-        else if (partition_index_overlap(&index, added) != NULL)
-            record_close(partition_record, &missing->list[--missing->count]);
-        else
-            added->bucket_count = policy->buckets;
+        if (period != NULL)
+            period->bucket_count = policy->buckets;
+        err = period != NULL ? add_gaps(&sweep, period, missing) : TG_NOMEM;
+        partition_map_close(&one);
     }
-    partition_index_close(&index);
+    partition_index_close(&sweep.index);
     return err;
 }
 

@@ -50,8 +50,8 @@ struct dynamic_policy {
 int dynamic_policy_parse(const struct dynamic_properties *properties,
                          const struct partition_map *map, const struct schema *schema,
                          struct dynamic_policy *policy, struct tg_errmsg *msg);
-/* Append the partitions of the window that overlap none in `map`, or those in `map` that have
- * expired. Return 0 or TG_NOMEM. */
+/* Append the periods of the window, shortened to what `map` does not cover, or the partitions in `map`
+ * that have expired. Return 0 or TG_NOMEM. */
 int dynamic_policy_missing(const struct dynamic_policy *policy, const struct partition_map *map,
                            const struct time_zone *zone, uint64_t now_us,
                            struct partition_map *missing);

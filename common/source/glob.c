@@ -18,6 +18,7 @@ struct match {
     const char *at; /* in the pattern */
     const char *key;
     size_t len;
+    struct offsets hidden; /* where a hidden name starts */
     bool invalid;
 };
 
@@ -31,7 +32,8 @@ static void match_star(struct match *m, const struct offsets *in, struct offsets
     for (size_t i = 0; i <= m->len; i++) {
         out->has[i] = in->has[i] ||
                       (open && (directories ? m->key[i - 1] == '/' : (m->key[i] & 0xC0) != 0x80));
-        open = (open || in->has[i]) && (stars > 1 || m->key[i] != '/');
+        out->has[i] &= directories || !m->hidden.has[i]; /* or *.* would match .crc */
+        open = (open || in->has[i]) && (stars > 1 || m->key[i] != '/') && !m->hidden.has[i];
     }
 }
 
@@ -60,7 +62,8 @@ static void match_class(struct match *m, const struct offsets *in, struct offset
     for (size_t i = 0, end; i < m->len; i = end) {
         for (end = i + 1; (m->key[end] & 0xC0) == 0x80;)
             end++;
-        out->has[end] = in->has[i] && m->key[i] != '/' && listed[(uint8_t)m->key[i]] != negated;
+        out->has[end] = in->has[i] && m->key[i] != '/' && !m->hidden.has[i] &&
+                        listed[(uint8_t)m->key[i]] != negated;
     }
 }
 
@@ -156,5 +159,10 @@ bool glob_matches(const char *pattern, const char *key)
 {
     struct match m = {.at = pattern, .key = key, .len = strlen(key)};
 
-    return m.len <= OBJECT_KEY_BYTES_MAX && run(&m);
+    if (m.len > OBJECT_KEY_BYTES_MAX)
+        return false;
+    for (size_t i = 0; i < m.len; i += strcspn(key + i, "/") + 1)
+        m.hidden.has[i] =
+            key[i] == '.' || (key[i] == '_' && key[i + strcspn(key + i, "/=")] != '=');
+    return run(&m);
 }

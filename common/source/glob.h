@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Patterns for object keys: * ** ? [a-z] [!a] {a,b} {01..12}, and \ to escape. Only ** matches a
- * slash. Pure; the time is proportional to the product of the two lengths. */
+ * slash. No wildcard matches at the start of a hidden name, one that starts with . or _ and is, as in
+ * Spark, not a partition such as _day=1. Writers give such names to their working files.
+ * Pure; the time is proportional to the product of the two lengths. */
 #ifndef TG_COMMON_SOURCE_GLOB_H
 #define TG_COMMON_SOURCE_GLOB_H
 

@@ -23,7 +23,7 @@ static void build_window(const struct query_call *call, struct partition_map *wi
     if (dynamic_policy_parse(&ddl->dynamic, &ddl->partitions, &ddl->schema, &policy, NULL) != 0 ||
         !policy.enabled || time_zone_open(policy.time_zone, &zone) != 0)
         return;
-    TG_CHECK_MEMORY(dynamic_policy_missing(&policy, &(struct partition_map){0}, &zone,
+    TG_CHECK_MEMORY(dynamic_policy_missing(&policy, &ddl->partitions, &zone,
                                            clock_wall_us(call->context.clock), window) == 0);
     time_zone_close(&zone);
 }
@@ -173,7 +173,7 @@ static int parse_added(struct query_call *call, struct tg_errmsg *msg)
     struct ddl *ddl = &call->ddl;
     int err = ddl_parse_added((const char *)call->text.data, call->text.len, ddl, msg);
 
-    if (err == 0 && ddl->bucket_count > 0 &&
+    if (err == 0 && ddl->has_distribution &&
         (ddl->distribution_count != call->draft.distribution_count ||
          memcmp(ddl->distribution, call->draft.distribution,
                 ddl->distribution_count * sizeof *ddl->distribution) != 0))

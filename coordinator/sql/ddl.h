@@ -79,8 +79,9 @@ struct ddl {
     struct schema schema; /* owned */
     uint32_t distribution_count;
     uint32_t distribution[DDL_DISTRIBUTION_MAX];
-    uint32_t bucket_count;
-    uint8_t replication; /* 0 = not given */
+    bool has_distribution; /* DISTRIBUTED BY was given */
+    uint32_t bucket_count; /* in ADD PARTITION, 0 for the table's */
+    uint8_t replication;   /* 0 = not given */
     bool write_all;
     bool occ;
     char sequence_column[NAME_BYTES]; /* "" if none */

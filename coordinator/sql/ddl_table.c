@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 
 #include "coordinator/sql/ddl_column.h"
 #include "coordinator/sql/ddl_index.h"
@@ -241,7 +242,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 
 int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    uint64_t buckets = DDL_BUCKETS_DEFAULT;
+    uint64_t buckets = 0;
 
     sql_lexer_expect(lexer, "BY");
     if (!sql_lexer_take(lexer, "RANDOM") && sql_lexer_expect(lexer, "HASH") == 0)
@@ -256,6 +257,7 @@ int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
             return sql_lexer_fail_at(lexer, TG_INVALID, "a table needs at least one bucket");
     }
     ddl->bucket_count = (uint32_t)buckets;
+    ddl->has_distribution = true;
     return lexer->err;
 }
 
@@ -268,7 +270,7 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
 
     sql_lexer_reject(lexer, "the clause", unsupported);
     if ((is_key_clause && schema->key_model != 0) ||
-        (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->bucket_count > 0))
+        (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->has_distribution))
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
                                  lexer->token.text);
     if (ddl_tuning_take_clause(lexer, ddl))
@@ -309,8 +311,20 @@ static void default_distribution(struct ddl *ddl)
 
     for (uint32_t i = 0; by_key && i < ddl->schema.key_count && i < DDL_DISTRIBUTION_MAX; i++)
         ddl->distribution[ddl->distribution_count++] = i;
-    if (ddl->bucket_count == 0)
-        ddl->bucket_count = DDL_BUCKETS_DEFAULT;
+}
+
+/* Few enough for one load to write every partition, as a backfill does. */
+static uint32_t default_buckets(const struct ddl *ddl)
+{
+    const struct partition_map *map = &ddl->partitions;
+    struct dynamic_policy policy;
+
+    _Static_assert((int)PARTITIONS_MAX <= (int)LOAD_TABLETS_MAX, "one bucket is always few enough");
+    if ((map->automatic && map->unit < PERIOD_MONTH) ||
+        (dynamic_policy_parse(&ddl->dynamic, map, &ddl->schema, &policy, NULL) == 0 &&
+         policy.enabled && policy.unit < PERIOD_MONTH))
+        return 1;
+    return MAX(1u, MIN((uint32_t)DDL_BUCKETS_DEFAULT, LOAD_TABLETS_MAX / MAX(map->count, 1u)));
 }
 
 int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
@@ -341,6 +355,8 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
         default_distribution(ddl);
+    if (ddl->bucket_count == 0)
+        ddl->bucket_count = default_buckets(ddl);
     for (uint32_t i = 0; i < ddl->distribution_count; i++)
         if (schema->key_model != KEY_DUPLICATE && !schema->columns[ddl->distribution[i]].is_key)
             return sql_lexer_fail_at(

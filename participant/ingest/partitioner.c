@@ -113,6 +113,28 @@ static int name_list_partition(const struct partition_map *map, const struct row
     return err;
 }
 
+static int set_bound(struct buf *bound, struct slice key)
+{
+    buf_clear(bound);
+    buf_append(bound, key.data, key.len);
+    return bound->err;
+}
+
+/* Shortens a range to the gap between the partitions around a key that has none. */
+static int shorten(const struct partition_index *index, struct slice key,
+                   struct partition_range *range)
+{
+    const uint32_t at = partition_index_seek(index, key);
+    int err = 0;
+
+    if (at > 0 && slice_compare(index->entries[at - 1].to, buf_slice(&range->from)) > 0)
+        err = set_bound(&range->from, index->entries[at - 1].to);
+    if (err == 0 && at < index->count &&
+        slice_compare(index->entries[at].from, buf_slice(&range->to)) < 0)
+        err = set_bound(&range->to, index->entries[at].from);
+    return err;
+}
+
 /* Appends the partition for the row, whose key is in p->key. Returns NULL if out of memory. */
 static const struct partition *define(const struct partitioner *p, const struct row_batch *batch,
                                       uint32_t row, struct partition_map *create)
@@ -122,9 +144,12 @@ static const struct partition *define(const struct partitioner *p, const struct 
     if (map->kind == PARTITION_RANGE) {
         const struct vector *column = &batch->columns[map->columns[0]];
         int64_t time = period_time_of(column->type, vector_fixed(column, row));
-        return period_add_partition(create, column->type, "p", PERIOD_SECOND,
-                                    period_start(map->unit, time, 0),
-                                    period_start(map->unit, time, 1));
+        struct partition *period = period_add_partition(create, column->type, "p", PERIOD_SECOND,
+                                                        period_start(map->unit, time, 0),
+                                                        period_start(map->unit, time, 1));
+        return period != NULL && shorten(&p->index, buf_slice(&p->key), period->ranges) == 0
+                   ? period
+                   : NULL;
     }
     struct partition *added = partition_map_append(create, &(struct partition){0});
     if (added == NULL || name_list_partition(map, batch, row, added->name) != 0 ||

@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 
+#include "common/base/json.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
 
@@ -74,10 +75,16 @@ static void write_stats(struct output *out)
 {
     buf_printf(&out->text,
                "{\"rows\":%" PRIu64 ",\"tablets_read\":%u,\"tablets_skipped\":%u,"
-               "\"blocks_read\":%" PRIu64 ",\"blocks_skipped\":%" PRIu64 "}\n",
+               "\"blocks_read\":%" PRIu64 ",\"blocks_skipped\":%" PRIu64 ",\"column_ids\":{",
                out->rows_written, out->terms->tablet_count,
                out->point->tablet_count - out->terms->tablet_count, out->stats.blocks_read,
                out->stats.blocks_skipped);
+    for (uint32_t i = 0; i < out->terms->output_count; i++) {
+        buf_append_str(&out->text, i > 0 ? "," : "");
+        json_append_cstr(&out->text, out->terms->output[i].name);
+        buf_printf(&out->text, ":%u", out->terms->ids[i]);
+    }
+    buf_append_str(&out->text, "}}\n");
 }
 
 static int run_rows(struct output *out, const struct table_reader_context *context,

@@ -84,6 +84,13 @@ def test_metrics_count_the_loads_of_a_job(c, s3):
     assert totals() == [loads + 1, loaded + 3]
 
 
+def test_wildcards_skip_working_files(c, s3):
+    s3.objects = {"out/_SUCCESS": b"", "out/.part-0.csv.crc": b"crc", "out/_named": rows([9])}
+    s3.objects |= dict.fromkeys(["out/part-0.csv", "out/_temporary/0/part-0.csv"], rows([1, 2]))
+    load(c, s3, data("out/**", "out/_named"))
+    assert keys(c) == [1, 2, 9]
+
+
 def test_more_objects_than_a_transaction_has_loads(c, s3):
     # Each has a byte order mark and a header, and no final line break.
     s3.objects = {f"a +%é/{n}.csv": f"\ufeffk\tv\n{n}\tv".encode() for n in range(1100)}

@@ -27,6 +27,11 @@ COLUMNS = [
     ("CHARACTER(*) DEFAULT 'x'", "CHAR(1)", "x", "x"),
     (r"VARCHAR(*) DEFAULT 'a\\_\tb'", "VARCHAR(65533)", "a\\_\tb", r"a\\_\tb"),
     ("TEXT /* comment */ DEFAULT NULL", "STRING", None, r"\\N"),
+    ("FLOAT(24) DEFAULT 0.5", "FLOAT", "0.5", "0.5"),
+    ("FLOAT(25) DEFAULT 16777217", "DOUBLE", "16777217", "16777217"),
+    ("FLOAT(53) DEFAULT 0.123456789012", "DOUBLE", "0.123456789012", "0.123456789012"),
+    ("FLOAT(6, 2) DEFAULT 9999.99", "FLOAT", "9999.99", "9999.99"),
+    ("FLOAT(10, 2) DEFAULT 12345678.91", "DOUBLE", "12345678.91", "12345678.91"),
     ("JSONB DEFAULT '[]'", "JSON", "[]", r"\[\]"),
 ]
 
@@ -39,6 +44,9 @@ def test_definitions_round_trip(cluster):
     c.sql("DROP TABLE t", "d")
     c.sql(shown[0][1], "d")
     assert c.sql("SHOW CREATE TABLE t", "d")["data"] == shown
+
+    for bad in "FLOAT(54)", "DOUBLE(2, 3)", "INT(10, 2)", "DATE(3)", "JSON(9)":
+        c.sql(f"ALTER TABLE t ADD COLUMN bad {bad}", "d", fails=True)
 
     described = c.sql("DESC t", "d")["data"][1:]
     assert [(row[1], row[4]) for row in described] == [column[1:3] for column in COLUMNS]

@@ -142,6 +142,11 @@ def test_diff_shows_a_dropped_column(c):
     c.load_ok("narrowed", b"1\t2\t3\n")
     c.sql("ALTER TABLE d.narrowed DROP COLUMN b")
     assert tool(c, "diff d.narrowed 1").splitlines()[2:] == ["-columns: k,a,b", "+columns: k,a"]
+    c.sql("ALTER TABLE d.narrowed ADD COLUMN b INT")
+    for arguments in "1 3", "3 1", "--stat 1":
+        output = tool(c, f"diff d.narrowed {arguments}")
+        assert output.count("was replaced") == 1 and "column b was replaced" in output
+    assert "replaced" not in tool(c, "diff d.narrowed 2 3")
 
 
 def test_cluster_on_other_ports_says_how_to_connect(c):

@@ -159,6 +159,28 @@ def test_types_and_catalog(c, db):
         assert c.sql(statement)["data"] == [list(row) for row in rows]
 
 
+def test_nul_in_literals(db):
+    values = ["a\0b", "a\0c", "a", "\0", "\0001"]
+    for k, value in enumerate(values):
+        query(db, "INSERT INTO t VALUES (%s, %s)", (k, value))
+    query(db, "CREATE INDEX i ON t (v)")
+    for k, value in enumerate(values):
+        assert query(db, "SELECT k, v FROM t WHERE v = %s", (value,)) == [(k, value)]
+    assert query(db, "SELECT 'a\\0b', length('a\0b'), 'a\\0' LIKE 'a'") == [("a\0b", 3, 0)]
+    assert query(db, r"SELECT max(v = 'a\0b'), max(v = 'a\0x') FROM t") == [(1, 0)]
+    query(db, "DELETE FROM t WHERE v IN (%s, %s)", ("a\0b", "\0"))
+    assert query(db, "SELECT k FROM t ORDER BY k") == [(1,), (2,), (4,)]
+    for statement in (
+        r"SELECT 1 AS 'a\0b'",
+        r"SELECT 1 'a\0b'",
+        r"SELECT convert_tz(now(), 'UTC\0x', 'UTC')",
+        r"ALTER TABLE t ADD COLUMN c STRING DEFAULT 'a\0b'",
+        r"CREATE USER u IDENTIFIED BY 'a\0b'",
+        r"SHOW TABLES LIKE 't\0'",
+    ):
+        assert error_of(query, db, statement), statement
+
+
 def test_settings_take_effect(db):
     query(db, "INSERT INTO t VALUES (1, 'a'), (2, 'b')")
     query(db, "set autocommit=ON, sql_mode = concat(@@sql_mode,',STRICT_TRANS_TABLES')")

@@ -77,7 +77,7 @@ ERRORS = {
     "RANGE(i) (PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (2))": "overlap",
     "RANGE(i) (PARTITION a VALUES LESS THAN (2), PARTITION A VALUES LESS THAN (3))": "Duplicate",
     "RANGE(i) (FROM (0) TO (2000000000) INTERVAL 1)": "more than 4096 partitions",
-    "RANGE(i) (FROM (0) TO (4000) INTERVAL 1)": "32768 tablets",
+    "RANGE(i) (FROM (0) TO (4000) INTERVAL 1) DISTRIBUTED BY RANDOM BUCKETS 10": "32768 tablets",
     "LIST(i) (PARTITION a VALUES IN (1, '01'))": "overlap",
     "LIST(i) (PARTITION a)": "default partition is not supported",
     "LIST(d) () PROPERTIES ('dynamic_partition.end' = '1')": "need PARTITION BY RANGE",
@@ -249,7 +249,8 @@ def test_auto_partitions_while_a_participant_is_down(cluster):
     ]
     assert get(c, "_scan?format=csv").text().count("\n") == 300003
     c.sql("ALTER TABLE d.t ADD PARTITION half VALUES LESS THAN ('2024-04-15')")
-    assert_load_failed(c.load("t", lines(["2024-04-20"]), **via), "overlaps another partition")
+    c.load_ok("t", lines(["2024-04-20"]), **via)
+    assert 'p20240401000000 [("2024-04-15"), ("2024-05-01"))' in partitions(c)
     c.start_stopped()
     c.wait_healthy()
     c.wait_equal_tablets()
@@ -281,3 +282,36 @@ def test_dynamic_partitions(cluster):
     assert keys(c, "_scan?order=key&version=1") == ["2000-01-01", soon]
     c.sql("CREATE DATABASE copy")
     c.sql(c.sql("SHOW CREATE TABLE d.t")["data"][0][1], "copy")
+
+
+def test_periods_that_overlap_are_shortened(cluster):
+    c = start(cluster)
+    today = datetime.datetime.now(datetime.UTC).date()
+    days = [str(today + datetime.timedelta(n)) for n in range(28)]
+    dynamic = "PROPERTIES ('dynamic_partition.time_unit' = '{}', 'dynamic_partition.end' = '3')"
+    c.sql(f"CREATE TABLE d.t (k DATE) PARTITION BY RANGE(k) () {dynamic.format('DAY')}")
+    c.sql("ALTER TABLE d.t SET ('dynamic_partition.time_unit' = 'MONTH')")
+    wait_until("months are added", lambda: len(partitions(c)) > 5)
+    c.load_ok("t", lines(days))
+
+    given = f"(PARTITION given VALUES [('{days[2]}'), ('{days[4]}')))"
+    for scheme in (
+        f"PARTITION BY RANGE(k) {given} {dynamic.format('YEAR')}",
+        f"AUTO PARTITION BY RANGE(date_trunc(k, 'year')) {given}",
+    ):
+        c.sql("DROP TABLE d.t")
+        c.sql(f"CREATE TABLE d.t (k DATE) {scheme}")
+        c.load_ok("t", lines(days))
+        assert keys(c) == days
+
+
+def test_default_buckets_allow_a_backfill(cluster):
+    c = start(cluster)
+    days = [datetime.date(2022, 1, 1) + datetime.timedelta(n) for n in range(730)]
+    for name, scheme in {
+        "t": "AUTO PARTITION BY RANGE(date_trunc(k, 'day')) ()",
+        "u": "PARTITION BY RANGE(k) (FROM ('2022-01-01') TO ('2024-01-01') INTERVAL 1 DAY)",
+    }.items():
+        c.sql(f"CREATE TABLE d.{name} (k DATE, n INT) {scheme} DISTRIBUTED BY HASH(n) BUCKETS AUTO")
+        body = lines(f"{day}\t{n}" for day in days for n in range(100))
+        assert c.load_ok(name, body)["NumberLoadedRows"] == 73000

@@ -14,7 +14,7 @@ static void matching(void **state)
 {
     static const char *const cases[][3] = {
         /* pattern, a match, a mismatch */
-        {"a/*.csv", "a/.csv", "a/b/c.csv"},
+        {"a/b*.csv", "a/b.csv", "a/b/c.csv"},
         {"a/*/*", "a/b/c", "a/b"},
         {"a/**", "a/b/c", "ab"},
         {"a/**/c", "a/c", "a/bc"},
@@ -31,6 +31,15 @@ static void matching(void **state)
         {"f{08..12}", "f08", "f8"},
         {"{1..3,7}0", "70", "40"},
         {"{0..10}", "0", "11"},
+        /* Working files. */
+        {"out/**", "out/a_b/c.d", "out/_temporary/0/part-0.csv"},
+        {"out/**", "out/_day=1/a", "out/.hive-staging=1/a"},
+        {"**/*.csv", "a/b.csv", "a/_tmp/b.csv"},
+        {"**.crc", "a/b.crc", "a/.crc"},
+        {"*.*", "part-0.csv", ".part-0.csv.crc"},
+        {"?a[!x]", "ba_", "_ab"},
+        {"a/_*/*", "a/_b/c", "a/_b/_c"},
+        {"**/{_a,.b}", "c/.b", "_c/_a"},
         {"\\*,}", "*,}", "a,}"},
     };
 

@@ -297,7 +297,7 @@ static void test_start_before_the_calendar(void **state)
 {
     (void)state;
     create(TWO_DAYS, DYNAMIC(time_unit, MONTH) DYNAMIC(start, -90000) DYNAMIC(end, 1));
-    assert_result(plan_at(b.now_us), "p_20400228 p_20400229 p204003");
+    assert_result(plan_at(b.now_us), "p_20400228 p_20400229 p204002 p204003");
 }
 
 static void test_clock_jump_drops_nothing(void **state)
