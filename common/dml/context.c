@@ -138,6 +138,7 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
     struct expr *e = NULL;
 
     if (p != NULL) {
+        expr_program_track_losses(p, false);
         expr_begin(p, 1);
         e = expr_assign(p, expr_bind(p, node, no_column, NULL), text->type, false);
         value = expr_eval(p, e);
@@ -153,6 +154,7 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
         if (dml_check(ctx, reason.err) && reason.len > 0)
             dml_fail(ctx, TG_INVALID, "%.*s", (int)reason.len, (const char *)reason.data);
         buf_close(&reason);
+        ctx->rounded_constants += loss.kind == EXPR_LOSS_DIGITS;
         dml_check(ctx, vector_append_row(text, value, 0));
     }
     expr_program_close(p);

@@ -26,6 +26,7 @@ struct dml_context {
     uint64_t pattern_cost; /* of all its programs */
     int err;
     struct tg_errmsg msg;
+    uint64_t rounded_constants; /* results of dml_constant that lost digits in a conversion */
 };
 
 /* Sets env.zone from the session, which may read a file. Close the context even on failure. */

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Conversions between types. The rarer ones go through text, and so agree with loads and reads. */
+#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -30,6 +31,29 @@ static void print_batch(struct expr *e, uint32_t rows)
     }
 }
 
+/* Arithmetic reads text as DOUBLE, which keeps at most DBL_DECIMAL_DIG significant digits. */
+static void mark_long_numbers(struct expr *e, uint8_t *marks, uint32_t rows)
+{
+    const struct vector *from = e->args[0]->column;
+
+    for (uint32_t row = 0, begin = 0; row < rows; begin = from->ends[row++]) {
+        uint32_t digits = 0, significant = 0;
+
+        if (from->ends[row] - begin <= DBL_DECIMAL_DIG)
+            continue;
+        for (uint32_t i = begin; i < from->ends[row] && (from->bytes[i] | 0x20) != 'e'; i++) {
+            if (from->bytes[i] >= '1' && from->bytes[i] <= '9')
+                significant = ++digits;
+            else if (from->bytes[i] == '0' && digits > 0)
+                digits++;
+        }
+        if (significant > DBL_DECIMAL_DIG) {
+            marks[row] = 1;
+            e->has_losses = true;
+        }
+    }
+}
+
 static void parse_batch(struct expr *e, uint32_t rows)
 {
     const struct vector *from = e->args[0]->column;
@@ -54,6 +78,8 @@ static void parse_batch(struct expr *e, uint32_t rows)
         return;
     }
     e->has_losses |= (flags & CONVERT_ROUNDED) != 0;
+    if (marks != NULL && e->family == CLASS_REAL)
+        mark_long_numbers(e, marks, rows);
     for (uint32_t row = 0; (to->has_nulls || from->has_nulls) && row < rows; row++) {
         uint8_t state = expr_state_at(from, row);
         if (state == EXPR_VALUE && vector_is_null(to, row))
@@ -227,7 +253,9 @@ static inline uint8_t time_to_time(struct expr *e, const struct expr_value *v,
                              ? US_PER_DAY
                              : (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale);
     int64_t time = (int64_t)v[0].i;
-    const int64_t rest = (int64_t)type_datetime_us(time) % unit;
+    const int64_t us = (int64_t)type_datetime_us(time);
+    /* Most times are whole seconds, and a division by a constant is cheap. */
+    const int64_t rest = unit == US_PER_DAY ? us : us % US_PER_SECOND == 0 ? 0 : us % unit;
 
     if (e->type.kind == TYPE_DATE || 2 * rest < unit)
         time -= rest;

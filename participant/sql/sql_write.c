@@ -107,6 +107,7 @@ static void format_values(struct write *w)
 
     w->ctx->err = time_zone_open_recorded(table_zones_for_stamps(&w->table.snapshot.point.zones),
                                           &w->stamp_zone, &w->ctx->msg);
+    w->ctx->rounded_constants = 0;
     choose_insert_columns(w);
     for (uint32_t i = 0; i < w->count; i++)
         row_buffer_add_column(w->ctx, &row, (struct column_type){.kind = TYPE_STRING});
@@ -197,7 +198,7 @@ static void report(struct write *w, const struct load_result *result, struct msg
     case LOAD_SUCCESS:
     case LOAD_PUBLISH_TIMEOUT:
         reply->affected_rows = result->loaded_rows;
-        reply->changed_values = result->conversions.total;
+        reply->changed_values = result->conversions.total + w->ctx->rounded_constants;
         reply->txn = result->txn;
         reply->visible = result->status == LOAD_SUCCESS;
         memcpy(reply->label, result->label, sizeof reply->label);

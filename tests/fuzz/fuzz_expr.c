@@ -51,10 +51,31 @@ static void check_printing(const struct sql_node *root)
     buf_close(&text);
 }
 
+/* A malformed result has a cause that can be described. */
+static void check_losses(struct expr *e, const struct vector *result)
+{
+    struct buf text = BUF_INIT;
+
+    for (uint32_t row = 0; row < result->rows; row++) {
+        const struct expr_loss loss = expr_find_loss(e, row);
+        char scratch[TYPE_TEXT_MAX];
+
+        TG_CHECK(loss.kind == EXPR_LOSS_VALUE || expr_state_at(result, row) != EXPR_MALFORMED);
+        if (loss.kind != EXPR_LOSS_NONE)
+            expr_loss_input(loss, scratch);
+        if (loss.kind == EXPR_LOSS_VALUE)
+            expr_loss_print(loss, &text);
+    }
+    TG_CHECK(text.len == 0 || utf8_valid(text.data, text.len));
+    buf_close(&text);
+}
+
 static void run(const struct sql_node *root, const char *value)
 {
     const struct column_type string = {.kind = TYPE_STRING};
     struct expr_program *p = expr_program_open(&(struct expr_env){0});
+
+    expr_program_track_losses(p, false);
     struct expr *input = expr_input(p, string);
     struct expr *e = expr_assign(p, expr_bind(p, root, resolve, input), string, false);
     struct vector column;
@@ -69,6 +90,8 @@ static void run(const struct sql_node *root, const char *value)
     TG_CHECK((result == NULL) == (expr_program_error(p, NULL) != 0));
     TG_CHECK(result == NULL || (vector_compare(result, 0, result, 2) == 0 &&
                                 utf8_valid(result->bytes, result->bytes_len)));
+    if (result != NULL)
+        check_losses(e, result);
     check_pruning(p, root, input, &column);
     vector_close(&column);
     expr_program_close(p);

@@ -98,6 +98,8 @@ def test_load(c, value, headers, body, stored, counts):
         ("ARRAY<INT>", "s", "[1.5]", [1], "rounded"),
         ("INT", "s", "1.5", 1, "rounded"),
         ("INT", "s * 100", "0.29", 28, "rounded"),
+        ("STRING", "s + 0", "123456789012.123456", "123456789012.12346", "rounded"),
+        ("STRING", "s + 0", "0.000000000000000012500000e18", "12.5", None),
         ("DATETIME", "from_unixtime(s)", "0.75", "1970-01-01 00:00:01", "rounded"),
         ("DATE", "str_to_date(s, '%Y-%m-%d')", "2024-01-023", "2024-01-02", "rounded"),
         ("STRING", "cast(s AS CHAR(2))", "abc", "ab", "truncated"),
@@ -170,6 +172,7 @@ def test_every_load_counts_changes(c):
     insert = f"INSERT INTO {table} VALUES "
     assert c.sql(insert + "(1, 1.5, '2025-03-31T20:00:00-08:00')", "d")["changed_values"] == 2
     assert c.scan(table) == [["1", "1", "2025-03-31"]]
+    assert c.sql(insert + "(1, cast(1.5 AS INT), NULL)", "d")["changed_values"] == 1
     for value in ("ifnull(cast('x' AS INT), 0)", "1 / 0"):
         c.sql(insert + f"(2, {value}, NULL)", "d", fails=True)
 
