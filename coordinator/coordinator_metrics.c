@@ -86,6 +86,9 @@ static void set_raft_metrics(const struct raft_node_stats *raft)
                         raft->bytes_proposed);
     metrics_set_counter("tidegate_raft_snapshots_taken_total", "snapshots taken",
                         raft->snapshots_taken);
+    metrics_set_counter("tidegate_raft_snapshots_refused_total",
+                        "snapshots not written because they could not be restored",
+                        raft->snapshots_refused);
     metrics_set_counter("tidegate_raft_links_refused_total", "inbound Raft connections rejected",
                         raft->links_refused);
     metrics_set_counter("tidegate_raft_stalls_total",

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/base/private_dir.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc_pool.h"
 
@@ -40,43 +41,11 @@ static int read_nonce(const char *path, uint64_t id, uint64_t *nonce, struct tg_
     return 0;
 }
 
-static int sync_dir(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    int rc = fd < 0 ? -1 : fsync(fd);
-
-    if (fd >= 0)
-        close(fd);
-    return rc;
-}
-
-static int write_nonce(const char *data_dir, const char *path, uint64_t id, uint64_t nonce,
-                       struct tg_errmsg *msg)
-{
-    char text[JOIN_TEXT_BYTES];
-    char temp_path[JOIN_PATH_BYTES + 8];
-    int len = snprintf(text, sizeof text, "%" PRIu64 " %016" PRIx64 "\n", id, nonce);
-
-    snprintf(temp_path, sizeof temp_path, "%s.new", path);
-    int fd = open(temp_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool ok = fd >= 0 && write(fd, text, (size_t)len) == len && fsync(fd) == 0;
-    int saved_errno = errno;
-
-    if (fd >= 0 && close(fd) != 0)
-        ok = false;
-    if (ok && (rename(temp_path, path) != 0 || sync_dir(data_dir) != 0)) {
-        ok = false;
-        saved_errno = errno;
-    }
-    return ok ? 0
-              : tg_fail(msg, saved_errno == ENOSPC ? TG_NOSPACE : TG_IO,
-                        "could not write \"%s\": %s", path, strerror(saved_errno));
-}
-
 int join_nonce(const char *data_dir, uint64_t id, struct random_source *random, uint64_t *nonce,
                struct tg_errmsg *msg)
 {
     char path[JOIN_PATH_BYTES];
+    char text[JOIN_TEXT_BYTES];
 
     snprintf(path, sizeof path, "%s/join", data_dir);
     int err = read_nonce(path, id, nonce, msg);
@@ -85,7 +54,11 @@ int join_nonce(const char *data_dir, uint64_t id, struct random_source *random, 
     do
         *nonce = random_u64(random);
     while (*nonce == 0);
-    return write_nonce(data_dir, path, id, *nonce, msg);
+    snprintf(text, sizeof text, "%" PRIu64 " %016" PRIx64 "\n", id, *nonce);
+    int code = private_dir_write(data_dir, "join", text);
+    return code == 0 ? 0
+                     : tg_fail(msg, code == ENOSPC ? TG_NOSPACE : TG_IO,
+                               "could not write \"%s\": %s", path, strerror(code));
 }
 
 /* ---- waiting ---- */

@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
+#include "coordinator/consensus/raft_fsm.h"
 #include "coordinator/coordinator.h"
 #include "coordinator/recover.h"
 
@@ -32,6 +33,19 @@ static bool take_flag(int *argc, char **argv, const char *flag)
     return false;
 }
 
+/* Removes flag and its value from argv. Returns the value, "" if there is none, or NULL. */
+static const char *take_value(int *argc, char **argv, const char *flag)
+{
+    for (int i = 1; i + 1 < *argc; i++)
+        if (strcmp(argv[i], flag) == 0) {
+            const char *value = argv[i + 1];
+            memmove(&argv[i], &argv[i + 2], (size_t)(*argc - i - 1) * sizeof *argv);
+            *argc -= 2;
+            return value;
+        }
+    return take_flag(argc, argv, flag) ? "" : NULL;
+}
+
 static bool wants_example(int argc, char **argv)
 {
     return argc == 2 && strcmp(argv[1], "--print-example-config") == 0;
@@ -53,6 +67,8 @@ int main(int argc, char **argv)
     setenv("UV_THREADPOOL_SIZE", "16", 0);
     bool recover = take_flag(&argc, argv, RECOVER_FLAG);
     bool accept_loss = recover && take_flag(&argc, argv, RECOVER_ACCEPT);
+    const char *shown = recover ? NULL : take_value(&argc, argv, RECOVER_SHOW);
+    const char *rejected = recover || shown ? NULL : take_value(&argc, argv, RECOVER_REJECT);
     if (wants_example(argc, argv)) {
         config_print_example(table, coordinator_option_count, &text);
         return print(&text);
@@ -67,7 +83,11 @@ int main(int argc, char **argv)
                        "\n  --print-example-config\n        Print an annotated "
                        "configuration file and exit.\n"
                        "  " RECOVER_FLAG " [" RECOVER_ACCEPT "]\n        After losing "
-                       "a majority, make this coordinator the only member (docs/operations.md).\n");
+                       "a majority, make this coordinator the only member (docs/operations.md).\n"
+                       "  " RECOVER_SHOW " INDEX\n        Describe an entry of the log of this "
+                       "stopped coordinator.\n"
+                       "  " RECOVER_REJECT " MARK\n        Never apply an entry that stops the "
+                       "coordinators (docs/operations.md).\n");
         return print(&text);
     }
     if (err == 0 && version) {
@@ -83,5 +103,10 @@ int main(int argc, char **argv)
         return 2;
     }
     log_set_level(level);
+    if (shown != NULL)
+        return recover_show_entry(&options, shown);
+    if (rejected != NULL)
+        return recover_reject_entry(&options, rejected);
+    raft_fsm_report_crashes();
     return recover ? recover_run(&options, accept_loss) : coordinator_run(&options);
 }

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate-coordinator --recover-alone. */
+/* Opens the data directory of a stopped coordinator, and talks to the operator. */
 #include "coordinator/recover.h"
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
-#include "coordinator/consensus/raft_recover.h"
+#include "coordinator/consensus/raft_reject.h"
 #include "coordinator/data_dir.h"
 
 static const struct coordinator_address *own_address(const struct coordinator_options *options,
@@ -40,32 +41,120 @@ static void explain(const struct raft_recover *recover)
          "Never restart any other coordinator on its old directory: the cluster would split.");
 }
 
-int recover_run(const struct coordinator_options *options, bool accepted)
+static int fail(int err, const struct tg_errmsg *msg)
 {
-    struct coordinator_address list[COORDINATORS_MAX];
-    char raft_dir[DATA_DIR_RAFT_BYTES];
+    fprintf(stderr, "tidegate-coordinator: %s\n",
+            msg->text[0] != '\0' ? msg->text : tg_strerror(err));
+    return 1;
+}
+
+/* Completes `recover` and runs it with the data directory locked. Returns the exit status. */
+static int run(const struct coordinator_options *options, struct raft_recover *recover)
+{
+    static struct coordinator_address list[COORDINATORS_MAX];
+    static char raft_dir[DATA_DIR_RAFT_BYTES];
     struct tg_errmsg msg = {{0}};
     uint32_t count;
     int lock = -1;
     int err = coordinator_options_addresses(options, list, &count, &msg);
-    struct raft_recover recover = {
-        .id = options->coordinator_id, .dir = raft_dir, .write = accepted};
 
+    recover->id = options->coordinator_id;
+    recover->dir = raft_dir;
     if (err == 0)
         err = data_dir_open(options->data_dir, &lock, raft_dir, &msg);
     if (err == 0)
         err = data_dir_claim(lock, options->coordinator_id, false, &msg);
     if (err == 0) {
-        recover.address = own_address(options, list, count)->raft;
-        err = raft_recover_alone(&recover, &msg);
+        recover->address = own_address(options, list, count)->raft;
+        err = raft_recover_alone(recover, &msg);
     }
     if (lock >= 0)
         close(lock);
-    if (err != 0) {
-        fprintf(stderr, "tidegate-coordinator: %s\n",
-                msg.text[0] != '\0' ? msg.text : tg_strerror(err));
+    return err != 0 ? fail(err, &msg) : 0;
+}
+
+int recover_run(const struct coordinator_options *options, bool accepted)
+{
+    struct raft_recover recover = {.write = accepted};
+
+    if (run(options, &recover) != 0)
         return 1;
-    }
     explain(&recover);
     return accepted ? 0 : 1;
+}
+
+/* ---- Log entries that cannot be applied ---- */
+
+struct entry_command {
+    struct raft_recover recover; /* a dry run */
+    struct raft_mark mark;
+};
+
+static int show_entry(void *data, const struct raft_stored_log *log, struct tg_errmsg *msg)
+{
+    struct entry_command *command = data;
+    struct raft_mark *mark = &command->mark;
+    char text[RAFT_MARK_TEXT_BYTES];
+    struct buf out = BUF_INIT;
+    struct raft_marks marks;
+    int err = raft_marks_load(command->recover.dir, &marks, msg);
+
+    if (err == 0)
+        err = raft_reject_show(log, mark->index, mark, &out, msg);
+    if (err != 0)
+        return err;
+    if (raft_reject_check(log, &marks, *mark, msg) != 0)
+        buf_printf(&out, "It cannot be rejected: %s\n", msg->text);
+    else
+        buf_printf(&out,
+                   "It can be rejected: %s\n"
+                   "To discard all of its commands, stop every coordinator and run this on each:\n"
+                   "  tidegate-coordinator --config FILE " RECOVER_REJECT " %s\n",
+                   msg->text, raft_mark_print(*mark, text));
+    err = buf_cstr(&out) != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
+    if (err == 0)
+        fputs(buf_cstr(&out), stdout);
+    buf_close(&out);
+    return err;
+}
+
+int recover_show_entry(const struct coordinator_options *options, const char *index)
+{
+    struct entry_command command = {.recover = {.inspect = show_entry, .data = &command}};
+    struct tg_errmsg msg;
+    char *end;
+
+    command.mark.index = strtoull(index, &end, 10);
+    if (end == index || *end != '\0')
+        return fail(tg_fail(&msg, TG_INVALID, RECOVER_SHOW " needs a log index"), &msg);
+    return run(options, &command.recover);
+}
+
+static int reject_entry(void *data, const struct raft_stored_log *log, struct tg_errmsg *msg)
+{
+    const struct entry_command *command = data;
+    struct raft_marks marks;
+    int err = raft_marks_load(command->recover.dir, &marks, msg);
+
+    if (err == 0)
+        err = raft_reject_check(log, &marks, command->mark, msg);
+    if (err == 0)
+        err = raft_marks_add(&marks, command->mark, log->first_index, msg);
+    if (err == 0)
+        err = raft_marks_store(command->recover.dir, &marks, msg);
+    if (err != 0)
+        return tg_wrap(msg, err, "could not reject entry %" PRIu64, command->mark.index);
+    printf("coordinator %" PRIu64 " rejects entry %" PRIu64 ": %s\n"
+           "Start the coordinators once all have this mark.\n",
+           command->recover.id, command->mark.index, msg->text);
+    return 0;
+}
+
+int recover_reject_entry(const struct coordinator_options *options, const char *mark)
+{
+    struct entry_command command = {.recover = {.inspect = reject_entry, .data = &command}};
+    struct tg_errmsg msg;
+    int err = raft_mark_parse(mark, &command.mark, &msg);
+
+    return err != 0 ? fail(err, &msg) : run(options, &command.recover);
 }

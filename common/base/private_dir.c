@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Permissions of data directories. */
+/* Permissions of data directories, and small files in them. */
 #include "common/base/private_dir.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/base/log.h"
 
@@ -41,4 +43,25 @@ void private_dir_tighten(const char *dir, const char *const *entries)
     for (; *entries != NULL; entries++)
         if (snprintf(path, sizeof path, "%s/%s", dir, *entries) < (int)sizeof path)
             (void)nftw(path, tighten, OPEN_DIRS_MAX, FTW_PHYS);
+}
+
+int private_dir_write(const char *dir, const char *name, const char *text)
+{
+    char temporary[NAME_MAX + 1];
+    int parent = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    size_t len = strlen(text);
+
+    if (parent < 0)
+        return errno;
+    snprintf(temporary, sizeof temporary, "%s.new", name);
+    int fd = openat(parent, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    ssize_t written = fd < 0 ? -1 : write(fd, text, len);
+    int code = written < 0 ? errno : (size_t)written < len ? ENOSPC : 0;
+    if (code == 0 &&
+        (fsync(fd) != 0 || renameat(parent, temporary, parent, name) != 0 || fsync(parent) != 0))
+        code = errno;
+    if (fd >= 0)
+        close(fd);
+    close(parent);
+    return code;
 }

@@ -12,4 +12,7 @@ void private_dir_set_umask(void);
  * root of a mounted volume often belongs to another user. Call it before starting to serve. */
 void private_dir_tighten(const char *dir, const char *const *entries);
 
+/* Replaces the file `name` in `dir` with the text, atomically and durably. Returns 0 or an errno. */
+int private_dir_write(const char *dir, const char *name, const char *text);
+
 #endif

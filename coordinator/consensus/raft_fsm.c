@@ -3,7 +3,9 @@
 #include "coordinator/consensus/raft_fsm.h"
 
 #include <limits.h>
+#include <signal.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
@@ -95,6 +97,56 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
     return 0;
 }
 
+int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg)
+{
+    struct state state;
+    struct slice body;
+    uint64_t index;
+    int err = raft_fsm_check_snapshot(bytes, &body, &index, msg);
+    if (err != 0 || (err = state_init(&state)) != 0)
+        return err;
+    err = state_decode(&state, body, msg);
+    state_close(&state);
+    return err;
+}
+
+/* ---- entries that cannot be applied ---- */
+
+#define SHOW_ENTRY_HINT                                                                          \
+    "if this repeats, see \"A log entry stops the coordinators\" in docs/operations.md and run " \
+    "tidegate-coordinator --show-entry %lu"
+
+static _Thread_local volatile uint64_t applying_index; /* 0 between entries */
+static struct sigaction earlier_actions[NSIG];
+
+/* On return the fault recurs and reaches the earlier handler, such as a sanitizer's. */
+static void raft_fsm_on_crash(int number, siginfo_t *info, void *context)
+{
+    unsigned long index = (unsigned long)applying_index;
+    char text[256];
+
+    (void)context;
+    if (index != 0) {
+        int len =
+            snprintf(text, sizeof text,
+                     "crashed while applying log index %lu; " SHOW_ENTRY_HINT "\n", index, index);
+        (void)!write(STDERR_FILENO, text, (size_t)len);
+    }
+    sigaction(number, &earlier_actions[number], NULL);
+    if (info->si_code <= 0) /* sent by a process, so it would not recur */
+        raise(number);
+}
+
+void raft_fsm_report_crashes(void)
+{
+    static const int numbers[] = {SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV};
+    const struct sigaction action = {.sa_sigaction = raft_fsm_on_crash,
+                                     .sa_flags = SA_SIGINFO | SA_ONSTACK};
+
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        sigaction(numbers[i], &action, &earlier_actions[numbers[i]]);
+}
+
 /* ---- libraft callbacks ---- */
 
 static void raft_fsm_fail(struct raft_fsm_shell *shell, const char *reason)
@@ -138,9 +190,17 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     uint32_t count = 0;
     struct apply_result *results = shell->results(shell->data, index, &results_max);
     struct tg_errmsg msg = {""};
-    int err = batch_apply(shell->state, slice_of(buf->base, buf->len), results, results_max, &count,
-                          &msg);
+    struct slice entry = slice_of(buf->base, buf->len);
+    int err = 0;
+    applying_index = index;
+    if (raft_marks_reject(&shell->marks, index, entry))
+        log_warn("raft", "skipped rejected entry index=%lu", (unsigned long)index);
+    else
+        err = batch_apply(shell->state, entry, results, results_max, &count, &msg);
+    applying_index = 0;
     if (err != 0) {
+        if (err == TG_CORRUPT)
+            tg_fail(&msg, err, "%s; " SHOW_ENTRY_HINT, msg.text, (unsigned long)index);
         tg_wrap(&msg, err, "log index %lu", (unsigned long)index);
         raft_fsm_fail(shell, msg.text);
         return 0;

@@ -19,6 +19,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "coordinator/consensus/raft_marks.h"
 #include "coordinator/state/state.h"
 
 enum {
@@ -33,6 +34,7 @@ struct raft_fsm_shell {
     struct raft_fsm fsm; /* for raft_init */
     struct state *state;
     struct raft *raft;
+    struct raft_marks marks; /* entries to skip */
     uint64_t snapshot_bytes; /* log bytes between snapshots */
     uint32_t snapshot_entries;
     uint64_t bytes_since_snapshot;
@@ -54,11 +56,17 @@ struct raft_fsm_shell {
  * data. */
 void raft_fsm_init(struct raft_fsm_shell *shell, struct state *state, uint64_t snapshot_bytes);
 
+/* Makes a crash while an entry is applied name that entry on stderr. Call once, early in main(). */
+void raft_fsm_report_crashes(void);
+
 /* Encodes a snapshot into out, which must be empty. Errors: TG_NOMEM, TG_TOO_LARGE. */
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out);
 /* Replaces the state, or leaves it unchanged on error: TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM. */
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,
                              struct tg_errmsg *msg);
+
+/* Decodes a snapshot and discards the state. Errors as above. May be called from any thread. */
+int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg);
 
 /* Like state_check_format, for the first bytes of a snapshot file. */
 int raft_fsm_check_format(struct slice prefix, struct tg_errmsg *msg);

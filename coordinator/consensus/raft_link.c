@@ -15,10 +15,15 @@ enum {
     RAFT_LINK_IDENTITY_MAGIC = 0x49524754, /* "TGRI" */
     RAFT_LINK_ACK_MAGIC = 0x56524754,      /* "TGRV" */
     RAFT_LINK_VERSION = 2,
+    RAFT_LINK_VERSION_MARKS = 3, /* used only with marks, so that 0.1.0 refuses just those */
     RAFT_LINK_PROVED_BYTES = 2 * AUTH_NONCE_BYTES + 16 + ADDRESS_BYTES,
     RAFT_LINK_ADDRESS_OFFSET = 24,
     RAFT_LINK_PROOF_OFFSET = RAFT_LINK_ADDRESS_OFFSET + ADDRESS_BYTES
 };
+
+#define RAFT_LINK_MARKS_DIFFER                                                           \
+    "the coordinators have rejected different log entries; see \"A log entry stops the " \
+    "coordinators\" in docs/operations.md"
 
 /* ---- lifecycle ---- */
 
@@ -105,12 +110,14 @@ static void raft_link_send(struct raft_link *link, struct buf *out)
 static void raft_link_prove(const struct raft_link *link, uint64_t from, uint64_t to,
                             const void *address, unsigned char proof[AUTH_PROOF_BYTES])
 {
-    uint8_t proved[RAFT_LINK_PROVED_BYTES];
+    uint8_t proved[RAFT_LINK_PROVED_BYTES + RAFT_MARKS_TEXT_BYTES];
+    size_t marks_len = strlen(link->marks);
     memcpy(proved, link->hello.nonces, 2 * AUTH_NONCE_BYTES);
     store_u64le(proved + 2 * AUTH_NONCE_BYTES, from);
     store_u64le(proved + 2 * AUTH_NONCE_BYTES + 8, to);
     memcpy(proved + 2 * AUTH_NONCE_BYTES + 16, address, ADDRESS_BYTES);
-    auth_prove(link->secret, "raft identity", proved, sizeof proved, proof);
+    memcpy(proved + RAFT_LINK_PROVED_BYTES, link->marks, marks_len);
+    auth_prove(link->secret, "raft identity", proved, RAFT_LINK_PROVED_BYTES + marks_len, proof);
 }
 
 static void raft_link_send_identity(struct raft_link *link)
@@ -119,11 +126,13 @@ static void raft_link_send_identity(struct raft_link *link)
     unsigned char proof[AUTH_PROOF_BYTES];
     raft_link_prove(link, link->from, link->to, link->address, proof);
     buf_append_u32le(&out, RAFT_LINK_IDENTITY_MAGIC);
-    buf_append_u32le(&out, RAFT_LINK_VERSION);
+    buf_append_u32le(&out, link->marks[0] != '\0' ? RAFT_LINK_VERSION_MARKS : RAFT_LINK_VERSION);
     buf_append_u64le(&out, link->from);
     buf_append_u64le(&out, link->to);
     buf_append(&out, link->address, sizeof link->address);
     buf_append(&out, proof, sizeof proof);
+    if (link->marks[0] != '\0')
+        buf_append(&out, link->marks, sizeof link->marks);
     raft_link_send(link, &out);
     buf_close(&out);
 }
@@ -137,7 +146,9 @@ static int raft_link_verify_identity(struct raft_link *link, const char **reason
     *reason = "invalid identity message";
     if (load_u32le(m) != RAFT_LINK_IDENTITY_MAGIC)
         return TG_CORRUPT;
-    if (load_u32le(m + 4) != RAFT_LINK_VERSION)
+    if (load_u32le(m + 4) == RAFT_LINK_VERSION_MARKS)
+        memcpy(link->marks, m + RAFT_LINK_IDENTITY_BYTES, sizeof link->marks - 1);
+    else if (load_u32le(m + 4) != RAFT_LINK_VERSION)
         return TG_UNSUPPORTED;
     raft_link_prove(link, from, to, m + RAFT_LINK_ADDRESS_OFFSET, proof);
     *reason = "invalid HMAC in identity message";
@@ -149,8 +160,10 @@ static int raft_link_verify_identity(struct raft_link *link, const char **reason
     link->from = from;
     link->to = to;
     memcpy(link->address, m + RAFT_LINK_ADDRESS_OFFSET, ADDRESS_BYTES);
-    *reason = "unexpected coordinator id; check the coordinators option";
-    return link->check_identity(link, from, to);
+    int err = link->check_identity(link, from, to);
+    *reason = err == TG_CONFLICT ? RAFT_LINK_MARKS_DIFFER
+                                 : "unexpected coordinator id; check the coordinators option";
+    return err;
 }
 
 static void raft_link_handle_identity(struct raft_link *link)
@@ -173,6 +186,8 @@ static void raft_link_handle_ack(struct raft_link *link)
     int err = (int)load_u32le(link->message + 4);
     if (load_u32le(link->message) != RAFT_LINK_ACK_MAGIC)
         raft_link_abort(link, TG_CORRUPT, "invalid response to identity message");
+    else if (err == TG_CONFLICT)
+        raft_link_abort(link, err, RAFT_LINK_MARKS_DIFFER);
     else if (err != 0)
         raft_link_abort(link, TG_REFUSED,
                         "peer rejected the coordinator ids; check the coordinators option");
@@ -180,17 +195,26 @@ static void raft_link_handle_ack(struct raft_link *link)
         raft_link_hand_over(link);
 }
 
+/* The length of the expected message, as far as its first bytes tell. */
+static size_t raft_link_message_bytes(const struct raft_link *link)
+{
+    if (!link->accepting)
+        return RAFT_LINK_ACK_BYTES;
+    return load_u32le(link->message + 4) == RAFT_LINK_VERSION_MARKS ? sizeof link->message
+                                                                    : RAFT_LINK_IDENTITY_BYTES;
+}
+
 /* Receives the identity or the acknowledgement. The peer must not send anything after it yet. */
 static void raft_link_receive_message(struct raft_link *link, const uint8_t *bytes, size_t len)
 {
-    size_t want = link->accepting ? RAFT_LINK_IDENTITY_BYTES : RAFT_LINK_ACK_BYTES;
-    if (len > want - link->message_len) {
+    if (len > 0 && len <= sizeof link->message - link->message_len)
+        memcpy(link->message + link->message_len, bytes, len);
+    link->message_len += len;
+    size_t want = raft_link_message_bytes(link);
+    if (link->message_len > want) {
         raft_link_abort(link, TG_CORRUPT, "unexpected data after handshake message");
         return;
     }
-    if (len > 0)
-        memcpy(link->message + link->message_len, bytes, len);
-    link->message_len += len;
     if (link->message_len < want)
         return;
     if (link->accepting)

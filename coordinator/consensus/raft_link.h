@@ -11,6 +11,7 @@
 #include "common/model/ids.h"
 #include "common/net/stream.h"
 #include "common/rpc/rpc_hello.h"
+#include "coordinator/consensus/raft_marks.h"
 
 enum {
     RAFT_LINK_IDENTITY_BYTES = 24 + ADDRESS_BYTES + AUTH_PROOF_BYTES,
@@ -25,10 +26,12 @@ struct raft_link {
     /* Called once, after which the link frees itself. The callee takes ownership of stream (from
      * raft_malloc), which is NULL on failure. Never called from within a raft_link function. */
     void (*on_end)(struct raft_link *link, struct uv_stream_s *stream);
-    int (*check_identity)(struct raft_link *link, uint64_t from, uint64_t to); /* 0 or TG_REFUSED */
+    /* Returns 0, TG_REFUSED, or TG_CONFLICT if the marks differ. */
+    int (*check_identity)(struct raft_link *link, uint64_t from, uint64_t to);
     struct raft_uv_connect *request;
     uint64_t from, to;           /* set by the owner when connecting, by the peer when accepting */
     char address[ADDRESS_BYTES]; /* likewise: the Raft address of `from` */
+    char marks[RAFT_MARKS_TEXT_BYTES]; /* likewise: its marks, from raft_marks_print */
 
     /* Set on failure. */
     int err;
@@ -43,7 +46,8 @@ struct raft_link {
     uv_timer_t timer;
     uint64_t timeout_ms; /* for the handshake */
     struct rpc_hello hello;
-    uint8_t message[RAFT_LINK_IDENTITY_BYTES]; /* partial identity or acknowledgement */
+    uint8_t message[RAFT_LINK_IDENTITY_BYTES +
+                    RAFT_MARKS_TEXT_BYTES]; /* partial identity or acknowledgement */
     size_t message_len;
 };
 

@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/thread_pool.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
 #include "coordinator/consensus/libraft_compat/raft_memory.h"
@@ -34,16 +35,36 @@ enum {
     NODE_APPEND_FATAL_MS = 20000,
     NODE_DRAIN_MS_MAX = 500, /* how long shutdown waits for writes to drain */
     NODE_DRAIN_POLL_MS = 2,  /* polling interval of that wait */
+    /* Checking a snapshot builds a second state, for which a large one may leave no memory. */
+    NODE_CHECKED_SNAPSHOT_BYTES_MAX = 32 * 1024 * 1024,
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
     NODE_SEGMENT_BYTES_MIN = 512 * 1024,
     /* libraft stores the capacity of three segments, in KiB, in 16 bits. */
     NODE_SEGMENT_BYTES_MAX = 16 * 1024 * 1024
 };
 
+/* A snapshot that waits to be written until a worker has decoded it. */
+struct snapshot_check {
+    struct thread_pool_job job;
+    struct loop_call checked;
+    struct raft_io_snapshot_put *request; /* NULL if there is none */
+    const struct raft_snapshot *snapshot;
+    unsigned trailing;
+    raft_io_snapshot_put_cb cb;
+    int err;
+    struct tg_errmsg msg;
+};
+
 struct raft_node {
     struct raft_core core;
     struct raft_io io;
     struct raft_trace trace;
+    int (*write_snapshot)(struct raft_io *io, unsigned trailing,
+                          struct raft_io_snapshot_put *request,
+                          const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
+    struct thread_pool *checker;
+    struct snapshot_check check;
+    uint64_t snapshots_refused;
     struct loop *loop;
     struct raft_node_options options;
     char *dir;
@@ -70,7 +91,7 @@ void raft_node_options_init(struct raft_node_options *options)
     options->election_timeout_ms = 600;
     options->heartbeat_ms = 60;
     options->close_timeout_ms = 5000;
-    options->window = 1;
+    options->window = RAFT_NODE_WINDOW;
     options->snapshot_bytes = 32 * 1024 * 1024;
     options->segment_bytes = 8 * 1024 * 1024;
     options->disk_reserve_bytes = 256 * 1024 * 1024;
@@ -93,6 +114,60 @@ static void node_wake(void *data)
     loop_turn_hook_arm(node->loop, &node->hook);
 }
 
+/* ---- checking snapshots ---- */
+
+static void node_on_snapshot_checked(struct loop_call *call)
+{
+    struct raft_node *node = call->data;
+    struct snapshot_check *check = &node->check;
+    struct raft_io_snapshot_put *request = check->request;
+    int rc = RAFT_CORRUPT;
+    check->request = NULL;
+    if (check->err == 0 || check->err == TG_NOMEM) {
+        rc = node->write_snapshot(&node->io, check->trailing, request, check->snapshot, check->cb);
+    } else {
+        node->snapshots_refused++;
+        log_error("raft",
+                  "refused a snapshot that could not be restored index=%lu reason=%s hint=%s",
+                  (unsigned long)check->snapshot->index, log_quote(check->msg.text),
+                  "\"the log is kept and grows; report this as a bug\"");
+    }
+    if (rc != 0)
+        check->cb(request, rc);
+}
+
+static void node_check_snapshot(void *data)
+{
+    struct raft_node *node = data;
+    struct snapshot_check *check = &node->check;
+    const struct raft_buffer *bytes = &check->snapshot->bufs[0];
+    check->err = raft_fsm_try_snapshot(slice_of(bytes->base, bytes->len), &check->msg);
+    loop_post(node->loop, &check->checked);
+}
+
+/* A snapshot replaces the log, so one that does not decode would lose the state at the next start. One
+ * that the leader sent, which has no trailing entries, was checked there. */
+static int node_put_snapshot(struct raft_io *io, unsigned trailing,
+                             struct raft_io_snapshot_put *request,
+                             const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb)
+{
+    struct raft_node *node = raft_core_of(io->data)->options.data;
+    TG_CHECK(node->check.request == NULL);
+    if (trailing == 0 || snapshot->bufs[0].len > NODE_CHECKED_SNAPSHOT_BYTES_MAX)
+        return node->write_snapshot(io, trailing, request, snapshot, cb);
+    node->check =
+        (struct snapshot_check){.job = {.run = node_check_snapshot, .data = node},
+                                .checked = {.run = node_on_snapshot_checked, .data = node},
+                                .request = request,
+                                .snapshot = snapshot,
+                                .trailing = trailing,
+                                .cb = cb};
+    if (thread_pool_submit(node->checker, &node->check.job) == 0)
+        return 0;
+    node->check.request = NULL;
+    return node->write_snapshot(io, trailing, request, snapshot, cb);
+}
+
 /* ---- turns ---- */
 
 static void node_set_due(struct raft_node *node)
@@ -111,8 +186,9 @@ static void node_turn(struct loop_turn_hook *hook)
 {
     struct raft_node *node = hook->data;
     if (node->closing) {
-        if (raft_guard_is_writing(&node->core.guard) &&
-            clock_monotonic_ms(node->core.options.clock) < node->close_by_ms)
+        if (node->check.request != NULL ||
+            (raft_guard_is_writing(&node->core.guard) &&
+             clock_monotonic_ms(node->core.options.clock) < node->close_by_ms))
             loop_timer_start(node->due, NODE_DRAIN_POLL_MS, 0);
         else
             node_shutdown(node);
@@ -280,6 +356,22 @@ static const char *node_own_address(const struct raft_node_options *options)
     return NULL;
 }
 
+/* A joining server has applied nothing, so it can take the marks of the cluster. They must be durable
+ * before it receives the first entry. */
+static void node_on_other_marks(void *data, const struct raft_marks *marks)
+{
+    struct raft_node *node = data;
+    struct tg_errmsg msg;
+    if (!node->options.join || raft_last_index(&node->core.raft) != 0 || marks->count == 0)
+        return;
+    if (raft_marks_store(node->dir, marks, &msg) != 0) {
+        node_fatal(node, msg.text);
+        return;
+    }
+    node->core.shell.marks = *marks;
+    log_info("raft", "adopted rejected entries count=%u", marks->count);
+}
+
 static int node_open_transport(struct raft_node *node, struct tg_errmsg *msg)
 {
     const struct raft_node_options *options = &node->options;
@@ -288,6 +380,9 @@ static int node_open_transport(struct raft_node *node, struct tg_errmsg *msg)
         .listen_address =
             options->listen_address != NULL ? options->listen_address : node_own_address(options),
         .own_address = node_own_address(options),
+        .marks = &node->core.shell.marks,
+        .on_other_marks = node_on_other_marks,
+        .data = node,
     };
     int err = raft_transport_open(node->loop, &transport, &node->transport, msg);
     if (err == 0)
@@ -318,6 +413,8 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
         if (rc != 0)
             return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)",
                            node->dir, node->io.errmsg, raft_err_name(rc));
+        node->write_snapshot = node->io.snapshot_put;
+        node->io.snapshot_put = node_put_snapshot;
         raft_trace_init(&node->trace, node_fatal, node);
         raft_uv_set_tracer(&node->io, &node->trace.tracer);
         raft_uv_set_auto_recovery(&node->io, false);
@@ -375,6 +472,7 @@ static int node_open_timers(struct raft_node *node, struct tg_errmsg *msg)
 
 static void node_free(struct raft_node *node)
 {
+    thread_pool_close(node->checker);
     raft_core_close(&node->core);
     raft_transport_close(node->transport);
     loop_timer_close(node->watch);
@@ -458,6 +556,11 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
     err = raft_dir_prepare(dir, msg);
     if (err == 0)
         err = options->join ? 0 : raft_dir_admit(dir, options->bootstrap, &bootstrap, msg);
+    if (err == 0)
+        err = raft_marks_load(dir, &node->core.shell.marks, msg);
+    if (err == 0)
+        err = thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1},
+                               &node->checker);
     if (err == 0)
         err = node_open_timers(node, msg);
     if (err == 0)
@@ -563,6 +666,7 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->entries_applied = core->shell.entries_applied;
     stats->bytes_applied = core->shell.bytes_applied;
     stats->snapshots_taken = core->shell.snapshots_taken;
+    stats->snapshots_refused = node->snapshots_refused;
     stats->snapshots_restored = core->shell.snapshots_restored;
     stats->links_accepted = links->accepted;
     stats->links_connected = links->connected;

@@ -14,7 +14,7 @@
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/consensus/proposer.h"
 
-enum { RAFT_NODE_SERVERS_MAX = COORDINATORS_MAX };
+enum { RAFT_NODE_SERVERS_MAX = COORDINATORS_MAX, RAFT_NODE_WINDOW = 1 };
 
 struct raft_node_server {
     uint64_t id;                 /* nonzero */
@@ -84,7 +84,7 @@ struct raft_node_stats {
     uint64_t times_led;
     uint64_t batches_proposed, commands_proposed, bytes_proposed;
     uint64_t entries_applied, bytes_applied;
-    uint64_t snapshots_taken, snapshots_restored;
+    uint64_t snapshots_taken, snapshots_refused, snapshots_restored;
     uint64_t links_accepted, links_connected, links_refused;
     uint64_t append_ms;      /* age of the oldest local log write in flight, or 0 */
     enum proposer_disk disk; /* local disk */

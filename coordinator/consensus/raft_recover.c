@@ -12,6 +12,7 @@
 #include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
+#include "coordinator/consensus/raft_node.h"
 
 /* More than the lost entries can have used: a month of 100 loads a second. */
 enum { SKIPPED_IDS = 1 << 28 };
@@ -110,10 +111,20 @@ static int read_log_end(struct raft_recover *recover, struct raft_io *io, struct
         recover->last_term = entries[count - 1].term;
     else if (snapshot != NULL)
         recover->last_term = snapshot->term;
+    struct raft_stored_log log = {
+        .first_index = start, .entries = entries, .count = count, .window = RAFT_NODE_WINDOW};
+    if (snapshot != NULL) {
+        TG_CHECK(snapshot->n_bufs == 1);
+        log.snapshot_index = snapshot->index;
+        log.snapshot = slice_of(snapshot->bufs[0].base, snapshot->bufs[0].len);
+    }
+    int err = recover->last_term > 0
+                  ? 0
+                  : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
+    if (err == 0 && recover->inspect != NULL)
+        err = recover->inspect(recover->data, &log, msg);
     free_loaded(snapshot, entries, count);
-    return recover->last_term > 0
-               ? 0
-               : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
+    return err;
 }
 
 static void on_appended(struct raft_io_append *request, int status)

@@ -139,6 +139,31 @@ void raft_transport_set_servers(struct raft_transport *transport,
     transport->next_id = next_id;
 }
 
+static const char *raft_transport_marks(const struct raft_transport *transport,
+                                        char text[RAFT_MARKS_TEXT_BYTES])
+{
+    static const struct raft_marks none;
+    return raft_marks_print(transport->options.marks != NULL ? transport->options.marks : &none,
+                            text);
+}
+
+static int raft_transport_check_marks(const struct raft_transport *transport,
+                                      const struct raft_link *link)
+{
+    const struct raft_transport_options *options = &transport->options;
+    char own[RAFT_MARKS_TEXT_BYTES];
+    struct raft_marks theirs;
+    if (strcmp(raft_transport_marks(transport, own), link->marks) != 0 &&
+        options->on_other_marks != NULL && raft_marks_parse(link->marks, &theirs, NULL) == 0)
+        options->on_other_marks(options->data, &theirs);
+    if (strcmp(raft_transport_marks(transport, own), link->marks) == 0)
+        return 0;
+    if (log_throttle_allow("raft marks", link->address, loop_now_ms(transport->loop)))
+        log_error("raft", "rejected entries differ peer=%lu here=\"%s\" there=%s",
+                  (unsigned long)link->from, own, log_quote(link->marks));
+    return TG_CONFLICT;
+}
+
 static int raft_transport_check_identity(struct raft_link *link, uint64_t from, uint64_t to)
 {
     const struct raft_transport *transport = link->owner;
@@ -149,7 +174,7 @@ static int raft_transport_check_identity(struct raft_link *link, uint64_t from, 
                      (unsigned long)from, (unsigned long)to, (unsigned long)transport->id);
         return TG_REFUSED;
     }
-    return 0;
+    return raft_transport_check_marks(transport, link);
 }
 
 static void raft_transport_record_failure(struct raft_transport *transport,
@@ -176,6 +201,7 @@ static void raft_transport_record_failure(struct raft_transport *transport,
         stats->refused_auth++;
         break;
     case TG_REFUSED:
+    case TG_CONFLICT:
         stats->refused_identity++;
         break;
     case TG_TIMEOUT:
@@ -257,8 +283,10 @@ static struct raft_link *raft_transport_new_link(struct raft_transport *transpor
     if (link == NULL)
         return NULL;
     link->owner = transport;
-    if (!accepting)
+    if (!accepting) {
         memcpy(link->address, transport->own_address, sizeof link->address);
+        raft_transport_marks(transport, link->marks);
+    }
     link->on_end = raft_transport_on_link;
     link->check_identity = raft_transport_check_identity;
     link->next = transport->links;

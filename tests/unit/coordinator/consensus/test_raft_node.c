@@ -84,6 +84,28 @@ static void test_failover_catch_up_and_restart(void **state)
     raft_cluster_close(&cluster);
 }
 
+static void test_snapshot_that_does_not_decode_keeps_the_log(void **state)
+{
+    (void)state;
+    struct raft_cluster cluster;
+    struct tg_errmsg msg = {""};
+    unsigned committed = 0;
+    raft_cluster_open(&cluster, 1024);
+    unsigned leader = raft_cluster_elect(&cluster);
+    struct raft_core *core = (struct raft_core *)raft_node_consensus(cluster.nodes[leader].raft);
+    core->state.members.dropped_high = UINT32_MAX; /* out of range, as by a defect in apply */
+    for (; raft_cluster_stats(&cluster, leader).snapshots_taken < 3; committed++)
+        raft_cluster_commit(&cluster, 1);
+    assert_true(raft_cluster_stats(&cluster, leader).snapshots_refused >= 2);
+
+    raft_cluster_node_close(&cluster, leader);
+    assert_int_equal(raft_cluster_node_open(&cluster, leader, &msg), 0);
+    assert_int_equal(raft_cluster_stats(&cluster, leader).snapshots_restored, 0);
+    raft_cluster_elect(&cluster);
+    assert_equal_states(&cluster, committed);
+    raft_cluster_close(&cluster);
+}
+
 static void on_barrier(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
@@ -345,6 +367,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_failover_catch_up_and_restart),
+        cmocka_unit_test(test_snapshot_that_does_not_decode_keeps_the_log),
         cmocka_unit_test(test_barrier_and_follower_rejection),
         cmocka_unit_test(test_leadership_transfer),
         cmocka_unit_test(test_empty_directory_needs_bootstrap),

@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Log entries that cannot be applied: keeping them out, and getting past them."""
+
+import re
+import struct
+import time
+from pathlib import Path
+
+import tide
+
+STATEMENT = "ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)"
+# What version 0.1.0 logged for it, with padding.
+COMMAND = bytes.fromhex(
+    "c0a4726f6f747397a164a17400cf27077bebdc3c4279cf3d40874a9473b261919197009c01a16309140a00c3c203"
+    "c0c007c2c2c2a0a0a000"
+)
+
+
+def offline(node, *args, status=0):
+    return tide.run("tidegate-coordinator", "--config", node.conf, *args, status=status)
+
+
+def log_end(node):
+    output = offline(node, "--recover-alone", status=1)
+    index, term = re.search(r"ends at index (\d+) of term (\d+)", output).groups()
+    return int(term), int(index)
+
+
+def crc32(data):
+    """libraft's variant: most significant bit first, without inversion."""
+    crc = 0
+    for byte in data:
+        crc ^= byte << 24
+        for _ in range(8):
+            crc = crc << 1 ^ (0x104C11DB7 if crc >> 31 else 0)
+    return crc
+
+
+def append_command(nodes):
+    """Adds COMMAND to the most recent of the stopped nodes' logs, as a new libraft segment."""
+    (term, index), node = max(((log_end(n), n) for n in nodes), key=lambda pair: pair[0])
+    entry = struct.pack("<B3xIQQ", 1, 1, time.time_ns() // 1000, 0) + COMMAND
+    header = struct.pack("<QQB3xI", 1, term, 1, len(entry))
+    segment = struct.pack("<QII", 1, crc32(header), crc32(entry)) + header + entry
+    Path(node.data, "raft", f"{index + 1:016}-{index + 1:016}").write_bytes(segment)
+    return node, index + 1
+
+
+def start_with_row(cluster, coordinators, options=()):
+    c = cluster(coordinators, 1, options)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.load_ok("t", b"1\n")
+    return c
+
+
+def test_cluster_that_the_first_release_left_dead_starts(cluster):
+    c = start_with_row(cluster, 1, ["hold_feature_level=true"])
+    node = c.coordinators[0]
+    assert node.metric("tidegate_feature_level") == 1
+    assert "the current time can only be the default of" in c.sql(STATEMENT, fails=True)
+    node.stop()
+    append_command([node])
+    node.start()
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    assert c.scan("t") == [["1"], ["2"]]
+    assert "refused invalid command in the log type=ALTER_COLUMNS" in node.log()
+
+
+def test_operator_rejects_an_entry(cluster):
+    c = start_with_row(cluster, 3)
+    late = c.follower()
+    others = [n for n in c.coordinators if n is not late]
+    for node in (late, *others):
+        node.stop()
+    first, index = append_command(others)
+    for node in others:
+        node.start(wait=False)
+    assert first.wait_exit() == 70
+    assert f"tidegate-coordinator --show-entry {index}" in first.log()
+    for node in others:
+        node.kill()
+
+    shown = offline(first, "--show-entry", index)
+    assert 'ALTER_COLUMNS by="root" db="d" table="t"' in shown, shown
+    assert "the value of default_scale is 7, not in 0..6" in shown, shown
+    mark = re.search(r"--reject-entry (\S+)", shown)[1]
+    assert "is not a mark" in offline(first, "--reject-entry", f"1{mark}", status=1)
+    for node in others:
+        offline(node, "--reject-entry", mark)
+    for node in others:
+        node.start(wait=False)
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    late.start(wait=False)
+    late.wait_log(f'here="" there="{mark}"')
+    c.leader().wait_log("the coordinators have rejected different log entries")
+
+    late.stop()
+    assert log_end(late)[1] < index
+    assert "has not received it yet" in offline(late, "--reject-entry", mark)
+    late.start()
+    c.tool("add-coordinator")
+    c.wait_equal_states()
+    assert c.scan("t") == [["1"], ["2"]]
+    for node in c.coordinators:
+        assert f"skipped rejected entry index={index}" in node.log(), node
+    added = c.coordinators[-1]
+    added.stop()
+    assert "it is already marked" in offline(added, "--reject-entry", mark)
