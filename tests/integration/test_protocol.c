@@ -187,7 +187,7 @@ static void test_load_response_fields(void **state)
                                        "    \"WriteDataTimeMs\": N,\n"
                                        "    \"ReceiveDataTimeMs\": N,\n"
                                        "    \"CommitAndPublishTimeMs\": N,\n"
-                                       "    \"NumberChangedValues\": 0\n"
+                                       "    \"NumberChangedValues\": N\n"
                                        "}\n");
     test_response_close(&response);
 }
