@@ -26,9 +26,18 @@ const char *index_method_name(enum index_method method)
 
 bool index_applies(const struct index_def *index, const struct schema *schema)
 {
-    for (uint32_t i = 0; i < index->column_count; i++)
-        if (schema_find_id(schema, index->columns[i]) < 0)
+    enum { SEARCHES_MAX = 8 }; /* cost about as much as locating all columns */
+    const bool is_wide = index->column_count > SEARCHES_MAX;
+    int16_t places[COLUMN_IDS_MAX];
+
+    if (is_wide)
+        schema_locate_ids(schema, places);
+    for (uint32_t i = 0; i < index->column_count; i++) {
+        const uint32_t id = index->columns[i];
+
+        if ((is_wide && id < COLUMN_IDS_MAX ? places[id] : schema_find_id(schema, id)) < 0)
             return false;
+    }
     return true;
 }
 

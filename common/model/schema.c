@@ -354,6 +354,14 @@ int schema_find_id(const struct schema *schema, uint32_t column_id)
     return -1;
 }
 
+void schema_locate_ids(const struct schema *schema, int16_t places[COLUMN_IDS_MAX])
+{
+    memset(places, -1, COLUMN_IDS_MAX * sizeof *places);
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].id < COLUMN_IDS_MAX)
+            places[schema->columns[i].id] = (int16_t)i;
+}
+
 const struct schema_column *schema_auto_column(const struct schema *schema)
 {
     for (uint32_t i = 0; i < schema->column_count; i++) {

@@ -128,6 +128,8 @@ void schema_print_type(const struct schema_column *column, struct buf *out);
 /* Index by name, ASCII case-insensitive; -1 if none. */
 int schema_find(const struct schema *schema, const char *name, size_t len);
 int schema_find_id(const struct schema *schema, uint32_t column_id);
+/* For looking up many ids of a table's columns: sets places[id] to the index, or -1. */
+void schema_locate_ids(const struct schema *schema, int16_t places[COLUMN_IDS_MAX]);
 /* Estimated memory. Commands use it, so it must not change. */
 uint64_t schema_bytes(const struct schema *schema);
 /* The AUTO_INCREMENT column, or NULL. */

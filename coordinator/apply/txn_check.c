@@ -163,27 +163,30 @@ int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
     return 0;
 }
 
-static int compare_writes(const void *a, const void *b)
-{
-    tablet_id left = ((const struct tablet_writes *)a)->tablet->id;
-    tablet_id right = ((const struct tablet_writes *)b)->tablet->id;
-    return (left > right) - (left < right);
-}
-
 /* Sorts the list and merges the entries of each tablet. Returns the new length. */
-static uint32_t merge_writes(struct tablet_writes *list, uint32_t count)
+static uint32_t merge_writes(const struct table *table, struct tablet_writes *list, uint32_t count)
 {
+    struct tablet_writes *all =
+        state_alloc(table->tablet_count, sizeof *all); /* as table->tablets */
+    const struct partition *partition = NULL;
     uint32_t merged = 0;
-    qsort(list, count, sizeof *list, compare_writes);
     for (uint32_t i = 0; i < count; i++) {
-        if (merged == 0 || list[merged - 1].tablet != list[i].tablet)
-            list[merged++] = list[i];
-        else
-            list[merged - 1].rowsets += list[i].rowsets;
-        list[merged - 1].sealed &= list[i].sealed;
-        list[merged - 1].planned |= list[i].planned;
-        list[merged - 1].replace |= list[i].replace;
+        if (partition == NULL || partition->id != list[i].tablet->partition)
+            partition = tablet_partition(list[i].tablet);
+        struct tablet_writes *sum = &all[partition->first_tablet + list[i].tablet->bucket];
+        if (sum->tablet == NULL) {
+            *sum = list[i];
+            continue;
+        }
+        sum->rowsets += list[i].rowsets;
+        sum->sealed &= list[i].sealed;
+        sum->planned |= list[i].planned;
+        sum->replace |= list[i].replace;
     }
+    for (uint32_t i = 0; i < table->tablet_count; i++)
+        if (all[i].tablet != NULL)
+            list[merged++] = all[i];
+    free(all);
     return merged;
 }
 
@@ -238,7 +241,8 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
                 .tablet = tablet, .rowsets = 1, .sealed = sealed, .planned = planned};
         }
     }
-    return (overwrites || txn->load_count > 1) && count > 0 ? merge_writes(*written, count) : count;
+    return (overwrites || txn->load_count > 1) && count > 0 ? merge_writes(table, *written, count)
+                                                            : count;
 }
 
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)

@@ -167,6 +167,22 @@ static int check_placement(const struct table *table, const struct txn_load *loa
     return 0;
 }
 
+/* A commit visits every rowset of its transaction. */
+static int check_rowset_count(const struct state *state, const struct txn *txn, uint32_t added,
+                              struct tg_errmsg *msg)
+{
+    uint32_t count = added;
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        count += txn->loads[i].tablet_count;
+    if (state->feature_level >= 2 && count > TXN_ROWSETS_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "the loads of transaction [%" PRIu64
+                       "] write over %d rowsets, one for each load "
+                       "and tablet; use fewer and larger loads, or split the transaction",
+                       txn->id, TXN_ROWSETS_MAX);
+    return 0;
+}
+
 int apply_load_done(struct state *state, const struct command_load_done *command,
                     struct apply_result *result)
 {
@@ -197,6 +213,8 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         err = message->finish == LOAD_FINISH_COMMIT
                   ? load_job_check_batch(state, &command->batch, msg)
                   : tg_fail(msg, TG_INVALID, "a batch of a job must commit at once");
+    if (err == 0)
+        err = check_rowset_count(state, txn, message->tablet_count, msg);
     if (err == 0)
         err = check_report(state, txn, load, table, message, &tablets, msg);
     if (err != 0)

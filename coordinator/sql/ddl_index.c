@@ -137,6 +137,7 @@ int ddl_index_parse_bloom_columns(struct sql_lexer *lexer, struct ddl *ddl, cons
 
 struct renaming {
     const struct schema *schema;
+    const int16_t *places; /* for id_to_name; see schema_locate_ids */
     char id[sizeof "4294967295"];
     int err;
     struct tg_errmsg *msg;
@@ -157,7 +158,8 @@ static const char *name_to_id(void *ctx, const char *name)
 static const char *id_to_name(void *ctx, const char *id)
 {
     const struct renaming *r = ctx;
-    int at = schema_find_id(r->schema, (uint32_t)strtoul(id, NULL, 10));
+    const unsigned long number = strtoul(id, NULL, 10);
+    const int at = number < COLUMN_IDS_MAX ? r->places[number] : -1;
 
     return at >= 0 ? r->schema->columns[at].name : id;
 }
@@ -181,7 +183,11 @@ static int rename_terms(const char *terms, sql_renamer *renamer, struct renaming
 void ddl_index_print_terms(const struct index_def *index, const struct schema *schema,
                            struct buf *out)
 {
-    out->err = rename_terms(index->terms, id_to_name, &(struct renaming){.schema = schema}, out);
+    int16_t places[COLUMN_IDS_MAX];
+
+    schema_locate_ids(schema, places);
+    out->err = rename_terms(index->terms, id_to_name,
+                            &(struct renaming){.schema = schema, .places = places}, out);
 }
 
 /* Sets the index's columns. */

@@ -11,7 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/time_text.h"
 
-enum { VERSIONS_PER_TABLE_MAX = 1024 };
+enum { VERSIONS_PER_TABLE_MAX = 1024, DEFINITIONS_BYTES_MAX = 4 * 1024 * 1024 };
 
 /* A table that has a version after the lower bound. */
 struct changed {
@@ -115,11 +115,14 @@ static size_t limit_tables(struct changed *list, size_t count,
 {
     size_t kept = 0;
     size_t tablets = 0;
+    uint64_t bytes = 0; /* the response copies the schemas and indexes */
 
     qsort(list, count, sizeof *list, by_time);
     for (; kept < count && list[kept].first_us <= reply->until_us; kept++) {
         tablets += list[kept].table->tablet_count;
-        if (kept + TABLES_PER_TXN_MAX >= READ_TABLES_MAX || tablets >= TABLE_TABLETS_MAX)
+        bytes += list[kept].table->definition_bytes;
+        if (kept + TABLES_PER_TXN_MAX >= READ_TABLES_MAX || tablets >= TABLE_TABLETS_MAX ||
+            bytes >= DEFINITIONS_BYTES_MAX)
             lower_end(reply, list[kept].first_us);
     }
     TG_CHECK(kept <= READ_TABLES_MAX);

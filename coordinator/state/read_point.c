@@ -178,9 +178,12 @@ static bool revives_column(const struct table *table, version_t before, version_
         return false;
     const struct schema *old = table_schema_at(table, before);
     const struct schema *schema = table_schema_at(table, version);
-    for (uint32_t i = 0; schema != old && i < schema->column_count; i++)
-        if (schema->columns[i].id < old->next_column_id &&
-            schema_find_id(old, schema->columns[i].id) < 0)
+    if (schema == old)
+        return false;
+    int16_t places[COLUMN_IDS_MAX];
+    schema_locate_ids(old, places);
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].id < old->next_column_id && places[schema->columns[i].id] < 0)
             return true;
     return false;
 }

@@ -31,14 +31,6 @@ const struct schema *table_schema_at(const struct table *table, version_t versio
     return schema_of(table, position_of(table, version));
 }
 
-/* Sets places[id] to the index of the column plus one, or 0 if the schema lacks it. */
-static void locate_columns(const struct schema *schema, uint16_t places[COLUMN_IDS_MAX])
-{
-    memset(places, 0, COLUMN_IDS_MAX * sizeof *places);
-    for (uint32_t i = 0; i < schema->column_count; i++)
-        places[schema->columns[i].id] = (uint16_t)(i + 1);
-}
-
 /* `at` is the column's index in the past schema, or -1. */
 static int widen_to_fit(struct schema_column *column, const struct past_schema *past, int at,
                         struct tg_errmsg *msg)
@@ -59,7 +51,7 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
 static int widen_between(const struct past_schema *list, uint32_t begin, uint32_t end,
                          struct schema *copy, struct tg_errmsg *msg)
 {
-    uint16_t places[COLUMN_IDS_MAX];
+    int16_t places[COLUMN_IDS_MAX];
     /* The rows of a schema that has dropped the column still have its values, in the type of a
      * schema before the range. */
     bool dropped[COLUMNS_MAX] = {0};
@@ -67,20 +59,19 @@ static int widen_between(const struct past_schema *list, uint32_t begin, uint32_
     int err = 0;
 
     for (uint32_t i = begin; i < end; i++) {
-        locate_columns(&list[i].schema, places);
+        schema_locate_ids(&list[i].schema, places);
         for (uint32_t j = 0; j < copy->column_count; j++) {
             const uint32_t id = copy->columns[j].id;
 
-            dropped[j] |= id < list[i].schema.next_column_id && places[id] == 0;
+            dropped[j] |= id < list[i].schema.next_column_id && places[id] < 0;
             any_dropped |= dropped[j];
         }
     }
     for (uint32_t i = any_dropped ? 0 : begin; err == 0 && i < end; i++) {
-        locate_columns(&list[i].schema, places);
+        schema_locate_ids(&list[i].schema, places);
         for (uint32_t j = 0; err == 0 && j < copy->column_count; j++)
             if (i >= begin || dropped[j])
-                err =
-                    widen_to_fit(&copy->columns[j], &list[i], places[copy->columns[j].id] - 1, msg);
+                err = widen_to_fit(&copy->columns[j], &list[i], places[copy->columns[j].id], msg);
     }
     return err;
 }

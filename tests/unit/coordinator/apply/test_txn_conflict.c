@@ -186,6 +186,39 @@ static void test_names_to_overwrite_are_limited(void **state)
     state_builder_close(&b);
 }
 
+static void test_rowsets_of_a_transaction_are_limited(void **state)
+{
+    static struct load_report_tablet tablets[BUCKETS_MAX];
+    struct state_builder_table wide = {
+        .db = "d", .table = "t", .buckets = BUCKETS_MAX, .replication = 3};
+    (void)state;
+    assert_int_equal(state_builder_table(&b, &wide), 0);
+    const struct table *table = state_builder_find(&b, "d", "t");
+    for (uint32_t i = 0; i < BUCKETS_MAX; i++)
+        tablets[i] =
+            (struct load_report_tablet){.tablet = table->tablets[i]->id, .rows = 1, .sealed = 7};
+    b.state.feature_level = 2;
+    txn_id txn = begin_explicit();
+    for (int rowsets = BUCKETS_MAX; rowsets <= TXN_ROWSETS_MAX + BUCKETS_MAX;
+         rowsets += BUCKETS_MAX) {
+        assert_int_equal(state_builder_load_start(&b, 1, txn, "d", "t"), 0);
+        const struct txn_load *load =
+            txn_find_load(txn_table_find(&b.state.txns, txn), b.last.rowset);
+        struct command done = {.type = COMMAND_LOAD_DONE,
+                               .load_done.message = {.node = 1,
+                                                     .epoch = load->key.epoch,
+                                                     .request_id = load->key.request,
+                                                     .txn = txn,
+                                                     .rowset = load->rowset,
+                                                     .placement_epoch = load->placement_epoch,
+                                                     .finish = LOAD_FINISH_NONE,
+                                                     .tablet_count = BUCKETS_MAX,
+                                                     .tablets = tablets}};
+        assert_int_equal(state_builder_apply(&b, &done), rowsets <= TXN_ROWSETS_MAX ? 0 : TG_LIMIT);
+    }
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -194,6 +227,7 @@ int main(void)
         TEST(test_occ_protects_overwritten_tablets),
         TEST(test_largest_instant_fits_a_page),
         TEST(test_commit_cost_does_not_multiply_loads_by_tablets),
+        cmocka_unit_test_setup(test_rowsets_of_a_transaction_are_limited, setup),
         cmocka_unit_test_setup(test_names_to_overwrite_are_limited, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
