@@ -39,7 +39,7 @@ def mysql_query(text):
 def count_before_a_probe(node, sockets, requests, metric):
     """Has all sockets' requests arrive at once, and after them two for the metrics. Returns how far
     the metric has risen by the second."""
-    before = node.metrics().get(metric, 0)
+    before = node.metric(metric)
     with connect(node.http) as probe:
         node.signal(signal.SIGSTOP)
         try:
@@ -57,6 +57,7 @@ def test_connections_take_turns(cluster):
     c = cluster(1, 1)
     served = 'tidegate_http_request_duration_seconds_count{route="/"}'
     for node in c.nodes():
+        node.get("/")  # creates the metric
         with contextlib.ExitStack() as stack:
             sockets = [stack.enter_context(connect(node.http)) for _ in range(100)]
             requests = request_header("GET", "/", {}, None) * 1000
