@@ -13,6 +13,7 @@
 enum {
     PARTITIONS_MAX = 4096, /* of a table, including dropped ones that are still retained */
     PARTITION_COLUMNS_MAX = 16,
+    DISTRIBUTION_COLUMNS_MAX = 64,
     PARTITION_VALUES_MAX = 4096, /* of a LIST partition */
     PARTITION_KEY_BYTES_MAX = 1024,
     PARTITION_KEY_END = 0xFF

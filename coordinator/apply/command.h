@@ -23,12 +23,7 @@
 #include "coordinator/state/load_jobs.h"
 #include "coordinator/state/request_key.h"
 
-enum {
-    BATCH_COMMANDS_MAX = 4096,
-    BATCH_BYTES_MAX = 256 * 1024,
-    COMMAND_REASON_BYTES = 256,
-    COMMAND_DISTRIBUTION_MAX = 64
-};
+enum { BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024, COMMAND_REASON_BYTES = 256 };
 
 /* ---- Cluster and membership ---- */
 
@@ -127,7 +122,7 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(CHARS(NAME_BYTES), table)                                                               \
     F(BOOL, if_not_exists)                                                                    \
     F(RECORD(schema), schema)                                                                 \
-    F(ARRAY(UINT(uint32_t), distribution_count, COMMAND_DISTRIBUTION_MAX), distribution)      \
+    F(ARRAY(UINT(uint32_t), distribution_count, DISTRIBUTION_COLUMNS_MAX), distribution)      \
     F(UINT(uint32_t), bucket_count)                                                           \
     F(UINT(uint8_t), replication)                                                             \
     F(BOOL, write_all) /* write_quorum = all */                                               \

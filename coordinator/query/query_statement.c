@@ -111,7 +111,7 @@ static int copy_table(struct query_call *call, struct tg_errmsg *msg)
         return err;
     call->draft.table = table->id;
     if (call->ddl.kind == DDL_ADD_PARTITIONS) {
-        TG_CHECK(table->distribution_count <= DDL_DISTRIBUTION_MAX);
+        TG_CHECK(table->distribution_count <= DISTRIBUTION_COLUMNS_MAX);
         call->draft.distribution_count = table->distribution_count;
         memcpy(call->draft.distribution, table->distribution,
                table->distribution_count * sizeof *table->distribution);

@@ -16,7 +16,7 @@
 #include "common/model/schema.h"
 #include "common/model/schema_change.h"
 
-enum { DDL_DISTRIBUTION_MAX = 64, DDL_BUCKETS_DEFAULT = 10, DDL_PATTERN_BYTES = 256 };
+enum { DDL_BUCKETS_DEFAULT = 10, DDL_PATTERN_BYTES = 256 };
 
 enum ddl_kind {
     DDL_CREATE_DATABASE,
@@ -78,7 +78,7 @@ struct ddl {
     /* CREATE TABLE */
     struct schema schema; /* owned */
     uint32_t distribution_count;
-    uint32_t distribution[DDL_DISTRIBUTION_MAX];
+    uint32_t distribution[DISTRIBUTION_COLUMNS_MAX];
     bool has_distribution; /* DISTRIBUTED BY was given */
     uint32_t bucket_count; /* in ADD PARTITION, 0 for the table's */
     uint8_t replication;   /* 0 = not given */

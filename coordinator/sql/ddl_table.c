@@ -247,7 +247,7 @@ int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, "BY");
     if (!sql_lexer_take(lexer, "RANDOM") && sql_lexer_expect(lexer, "HASH") == 0)
         ddl->distribution_count =
-            parse_column_list(lexer, &ddl->schema, ddl->distribution, DDL_DISTRIBUTION_MAX);
+            parse_column_list(lexer, &ddl->schema, ddl->distribution, DISTRIBUTION_COLUMNS_MAX);
     bool has_buckets = sql_lexer_take(lexer, "BUCKETS");
     if (has_buckets && sql_lexer_take(lexer, "AUTO")) {
         ddl_no_effect(ddl, "BUCKETS AUTO");
@@ -309,7 +309,7 @@ static void default_distribution(struct ddl *ddl)
 {
     bool by_key = ddl->schema.key_model != KEY_DUPLICATE || ddl->occ;
 
-    for (uint32_t i = 0; by_key && i < ddl->schema.key_count && i < DDL_DISTRIBUTION_MAX; i++)
+    for (uint32_t i = 0; by_key && i < ddl->schema.key_count && i < DISTRIBUTION_COLUMNS_MAX; i++)
         ddl->distribution[ddl->distribution_count++] = i;
 }
 

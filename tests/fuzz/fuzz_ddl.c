@@ -77,7 +77,7 @@ static void check(const struct ddl *ddl)
 {
     TG_CHECK(memchr(ddl->db, 0, sizeof ddl->db) != NULL);
     TG_CHECK(memchr(ddl->table, 0, sizeof ddl->table) != NULL);
-    TG_CHECK(ddl->distribution_count <= DDL_DISTRIBUTION_MAX);
+    TG_CHECK(ddl->distribution_count <= DISTRIBUTION_COLUMNS_MAX);
     if (ddl->kind == DDL_CREATE_TABLE) {
         struct buf bytes = BUF_INIT;
         struct cursor cursor;

@@ -34,6 +34,7 @@ static const char *const grammar[][2] = {
     {"text", "x||{64 x}|{255 x}|{512 x}|{4096 x}|{65535 x}|{256 \xc3\xa9}|a\\0b|\xff"},
     {"time", "'2024-01-01'|'2024-03-01 10:00:00'|'0000-01-01'|'9999-12-31 23:59:59.999999'|"
              "'2024-01-01 00:00:00.5'"},
+    {"zone", "+14:00|UTC|America/Argentina/ComodRivadavia|$text;"},
     {"unit", "DAY|SECOND|HOUR|WEEK|MONTH|YEAR"},
 
     {"key_type", "INT|BIGINT|TINYINT|LARGEINT|DATE|DATETIME($digits;)|VARCHAR($number;)|VARCHAR|"
@@ -62,7 +63,7 @@ static const char *const grammar[][2] = {
                  "'clustering_loads'='$number;'|'replication_num'='$digits;'|"
                  "'function_column.sequence_col'='$column;'|"
                  "'function_column.sequence_type'='$key_type;'|'bloom_filter_columns'='$column;'|"
-                 "'row_ttl.column'='b','row_ttl.seconds'='$number;'|'row_ttl.time_zone'='+14:00'|"
+                 "'row_ttl.column'='b','row_ttl.seconds'='$number;'|'row_ttl.time_zone'='$zone;'|"
                  "$dynamic;|$dynamic;|$property;,$property;"},
     {"dynamic", "'dynamic_partition.time_unit'='$unit;','dynamic_partition.end'='$digits;',"
                 "'dynamic_partition.prefix'='{47 p}','dynamic_partition.buckets'='$buckets;'"},
@@ -116,7 +117,8 @@ static const char *const grammar[][2] = {
 
     {"user", "CREATE USER `{64 w}` IDENTIFIED BY '$text;'|DROP USER w|GRANT ALL ON d.`{64 t}` TO w|"
              "GRANT ADMIN_PRIV ON *.* TO w|REVOKE LOAD_PRIV ON d.t FROM w"},
-    {"other", "SHOW CREATE TABLE $table;|DROP TABLE u|DROP TABLE $table; FORCE|"
+    {"other", "SHOW CREATE TABLE $table;|SET GLOBAL time_zone = '$zone;'|DROP TABLE u|DROP TABLE "
+              "$table; FORCE|"
               "ALTER TABLE t RENAME `{64 u}`|CREATE DATABASE `{64 e}`|SHOW TIMELINE FROM $table;"},
 };
 
