@@ -11,6 +11,7 @@
 #   make ci            the rest of CI (root); STAGES="lint asan" selects stages
 #   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
 #   make test-sources  load jobs against a real Kafka broker and S3 server, with kills
+#   make test-upgrade  build the previous release, and upgrade a cluster from it under load
 #   make format        format the C and Python sources
 #   make bench         benchmarks
 #   make clean         remove the builds, keeping dependencies; distclean removes those too
@@ -49,7 +50,7 @@ PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo playground check test ci test-engines format bench clean \
 	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
-.PHONY: install deb test-package test-sources bench-peers bench-growth
+.PHONY: install deb test-package test-sources test-upgrade bench-peers bench-growth
 .NOTPARALLEL:
 .SILENT:
 
@@ -103,6 +104,9 @@ test-engines: setup-test all
 test-sources: setup-test all
 	scripts/setup java sources
 	$(PYTHON) -m pytest tests/sources $(ARGS)
+
+test-upgrade: setup-test all
+	$(PYTHON) -m pytest tests/upgrade $(ARGS)
 
 format: setup-test
 	find common coordinator participant client tests bench cmake -name '*.[ch]' \

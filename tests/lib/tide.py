@@ -290,7 +290,7 @@ class Node:
         self.thrift = entry.get("thrift")
         self.pid = entry.get("pid")
         self.child = None  # set if start(), not the command-line tool, started the process
-        self.programs = BIN  # where start() finds the server
+        self.programs = cluster.programs  # where start() finds the server
         self.folder = os.path.join(cluster.folder, self.name)
         self.conf = os.path.join(self.folder, f"{role}.conf")
         self.data = os.path.join(self.folder, "data")
@@ -420,7 +420,8 @@ class Cluster:
 
     `coordinator` and `participant` are lists of "option=value"; `env` is added to the environment
     of every node. File systems mounted in `top`/mounts are unmounted on close. With `tls`,
-    request() and connect() use TLS for the nodes' HTTP addresses."""
+    request() and connect() use TLS for the nodes' HTTP addresses. `programs` is the directory of the
+    build to start."""
 
     source_ip = None  # local address for the harness's own status requests
 
@@ -433,7 +434,9 @@ class Cluster:
         start=True,
         env=None,
         tls=TLS,
+        programs=BIN,
     ):
+        self.programs = programs
         self.top = os.path.realpath(tempfile.mkdtemp(prefix="tidegate-test-"))
         self.folder = os.path.join(self.top, "c")
         self.manifest = Path(self.folder, "cluster.json")
@@ -502,7 +505,7 @@ class Cluster:
             write_atomically(self.manifest, json.dumps(manifest))
         try:
             return run(
-                "tidegate",
+                os.path.join(self.programs, "tidegate"),
                 command,
                 verb,
                 "--dir",

@@ -1,0 +1,310 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Upgrades from the previous release, as docs/upgrading.md describes them.
+
+The previous release is the reference. What it returned before the upgrade must be returned at every
+step, and the statements that it ran must give the same rows when later builds run them."""
+
+import contextlib
+import datetime
+import itertools
+import json
+import re
+import threading
+from urllib.parse import quote
+
+import pytest
+
+import background
+import kafka_mock
+import routine_load
+import tide
+from features import MODELS, Features
+from object_server import ObjectServer, with_s3
+
+LEVEL = 2
+READER = tide.basic_auth("reader", "secret")
+NOW = datetime.datetime.now(datetime.timezone(datetime.timedelta(hours=8)))  # 0.1.0's time zone
+TYPES = {
+    "BOOLEAN": "1",
+    "TINYINT": "-128",
+    "SMALLINT": "32767",
+    "BIGINT": "-9223372036854775808",
+    "LARGEINT": "170141183460469231731687303715884105727",
+    "FLOAT": "1.5",
+    "DOUBLE": "1e-300",
+    "DECIMAL(38,10)": "1234567890123456789012345678.0123456789",
+    "DATE": "2024-02-29",
+    "DATETIME(6)": "2024-02-29T23:59:59.999999Z",
+    "CHAR(3)": "abc",
+    "VARCHAR(20)": "東京都",
+    "STRING": "x" * 3000,
+    "JSON": '{"a":[1,null]}',
+    "VARIANT": '{"b":"c"}',
+    "IPV4": "10.0.0.1",
+    "IPV6": "2001:db8::1",
+    "ARRAY<INT>": "[1,null,3]",
+    "MAP<STRING,INT>": '{"a":1}',
+    "STRUCT<a:INT,b:STRING>": '{"a":1,"b":"x"}',
+}
+TABLES = {
+    "types": f"(k INT, {', '.join(f'c{n} {name}' for n, name in enumerate(TYPES))}) "
+    "DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 2",
+    "updated": "(k INT, s INT, a STRING, b STRING DEFAULT 'b') UNIQUE KEY(k) "
+    "DISTRIBUTED BY HASH(k) BUCKETS 2 PROPERTIES ('function_column.sequence_col' = 's', "
+    "'enable_unique_key_merge_on_write' = 'true')",
+    "sums": "(k INT, total BIGINT SUM, last STRING REPLACE_IF_NOT_NULL) AGGREGATE KEY(k) "
+    "DISTRIBUTED BY HASH(k) BUCKETS 1",
+    "indexed": "(k INT, s STRING, INDEX i (lower(s))) DUPLICATE KEY(k) "
+    "DISTRIBUTED BY HASH(k) BUCKETS 1",
+    "altered": "(k INT, v VARCHAR(3), gone INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1",
+    "listed": "(k INT NOT NULL, v INT) DUPLICATE KEY(k) AUTO PARTITION BY LIST (k) () "
+    "DISTRIBUTED BY HASH(v) BUCKETS 1",
+    "daily": "(k INT, day DATE) DUPLICATE KEY(k) PARTITION BY RANGE(day) () "
+    "DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('dynamic_partition.time_unit' = 'DAY', "
+    "'dynamic_partition.start' = '-2', 'dynamic_partition.end' = '1', "
+    "'dynamic_partition.create_history_partition' = 'true')",
+    "expiring": "(k INT, seen DATETIME) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 "
+    "PROPERTIES ('row_ttl.column' = 'seen', 'row_ttl.seconds' = '7200')",
+    "fetched": "(k INT, v STRING) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1",
+}
+
+
+def call(c, method, path):
+    response = tide.request(c.address(), method, path).json()
+    assert response["code"] == 0, f"{path}: {response}"
+    return response["data"]
+
+
+def populate(c, db, s3):
+    """Creates a database with data of every kind."""
+
+    def load(table, *rows, **headers):
+        body = "".join("\t".join(map(str, row)) + "\n" for row in rows)
+        c.load_ok(table, body.encode(), headers, db=db)
+
+    def hours_ago(hours):
+        return f"{NOW - datetime.timedelta(hours=hours):%Y-%m-%d %H:%M:%S}"
+
+    c.sql(f"CREATE DATABASE {db}")
+    for name, definition in TABLES.items():
+        c.sql(f"CREATE TABLE {name} {definition}", db)
+    c.sql(f"GRANT SELECT_PRIV ON {db}.types TO reader")
+
+    load("types", (1, *TYPES.values()), (2, *["\\N"] * len(TYPES)), label="used")
+    load("updated", (1, 5, "a", "x"), (2, 5, "a", "x"), (3, 5, "a", "x"))
+    call(c, "POST", f"/api/{db}/updated/_savepoint?name=first")
+    call(c, "POST", f"/api/{db}/updated/_hold?name=consumer")
+    load("updated", (1, 4, "late", "late"), (2, 6, "new", "y"))
+    load("updated", (2, "partial"), (4, "partial"), columns="k,a", partial_columns="true")
+    load("updated", (3, 9), columns="k,s", merge_type="DELETE")
+    for n in range(3):
+        load("sums", (1, 10, n), (2, n, "\\N"))
+    load("indexed", *((k, f"Name{k}") for k in range(9000)))  # a bulk version
+    load("altered", (1, "abc", 1))
+    for change in (
+        "MODIFY COLUMN v VARCHAR(20)",
+        "DROP COLUMN gone",
+        "ADD COLUMN added INT DEFAULT '7'",
+    ):
+        c.sql(f"ALTER TABLE altered {change}", db)
+    load("altered", (2, "abcdefgh", 2))
+    c.sql("TRUNCATE TABLE altered", db)
+    call(c, "POST", f"/api/{db}/altered/_restore?version=5")
+    load("listed", (1, 1), (2, 2))
+    load("listed", (3, 3), overwrite="true")
+    load("daily", (1, NOW.date()))
+    # Read as UTC, neither row would have expired.
+    load("expiring", (1, hours_ago(0)), (2, hours_ago(4)))
+    c.sql(
+        f"LOAD LABEL {db}.{db} (DATA INFILE ('s3://b/*.tsv') INTO TABLE fetched) {with_s3(s3.url)}"
+    )
+    show = f"SHOW LOAD FROM {db}"
+    tide.wait_until("the Broker Load ends", lambda: "FINISHED" in c.sql(show)["data"][0])
+    for table in ("updated", "sums", "indexed"):
+        call(c, "POST", f"/api/{db}/{table}/_compact")
+    load("sums", (1, 1, "unflushed"))
+
+
+def read(node, db, table, route, **options):
+    response = tide.request(node.http, "GET", f"/api/{db}/{table}/{route}", **options)
+    assert response.status == 200, f"{db}.{table} {route} on {node}: {response.text()}"
+    return response
+
+
+def latest_rows(node, db):
+    return {table: sorted(read(node, db, table, "_scan").text().splitlines()) for table in TABLES}
+
+
+def observe(c, node, db):
+    """Everything that a client can read of the database, without the times of its versions."""
+    seen = latest_rows(node, db)
+    for table in TABLES:
+        latest = int(read(node, db, table, "_scan?limit=1").headers["x-tidegate-version"])
+        routes = [f"_scan?version={version}" for version in range(1, latest + 1)]
+        for route in (*routes, "_changes?after=0", "_changes?after=0&mode=cdc"):
+            text = re.sub(r'"_time_us":\d+', "", read(node, db, table, route).text())
+            seen[table, route] = sorted(text.splitlines())
+    for table, route in (
+        ("updated", "_scan?savepoint=first"),
+        ("updated", "_get?key=2"),
+        ("indexed", "_scan?where=" + quote("lower(s) = 'name8000'")),
+        ("types", "_scan?columns=k&where=" + quote("c9 = '2024-02-29T23:59:59.999999Z'")),
+    ):
+        seen[table, route] = sorted(read(node, db, table, route).text().splitlines())
+        assert seen[table, route], route
+    seen["select"] = c.sql("SELECT count(*), sum(total), max(last) FROM sums", db)["data"]
+    seen["hold"] = call(c, "GET", f"/api/{db}/updated/_hold?name=consumer")["version"]
+    seen["label"] = c.load("types", b"", {"label": "used"}, db=db)["ExistingJobStatus"]
+    seen["grants"] = [
+        tide.request(node.http, "GET", f"/api/{db}/{table}/_scan", auth=READER).status
+        for table in ("types", "sums")
+    ]
+    return seen
+
+
+@contextlib.contextmanager
+def table_features(c):
+    """Changes and checks one table of each key model meanwhile."""
+    workloads = [Features(c, "d", {}, (), number) for number in range(len(MODELS))]
+    stop = threading.Event()
+    for workload in workloads:
+        c.sql(workload.model.ddl, "d")
+        workload.start(stop)
+    try:
+        yield
+    finally:
+        stop.set()
+    for workload in workloads:
+        assert workload.finish(tide.DEADLINE_S) == []
+        assert len(workload.model.versions) > 10, workload.counts
+
+
+@pytest.fixture
+def s3():
+    with ObjectServer() as server:
+        server.objects.update({"a.tsv": b"1\ta\n", "b.tsv": b"2\tb\n"})
+        yield server
+
+
+@pytest.fixture
+def broker():
+    with contextlib.closing(kafka_mock.Broker()) as mock:
+        mock.create_topic("streamed")
+        yield mock
+
+
+def test_rolling_upgrade(release, cluster, s3, broker):
+    old, new = release, tide.BIN
+    c = cluster(3, 3, coordinator=["snapshot_bytes=64k"], programs=old)
+    c1, c2, c3 = c.coordinators
+    p1, p2, p3 = c.participants
+    c.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    populate(c, "before", s3)
+    expected = observe(c, p1, "before")
+    assert (len(expected["expiring"]), expected["grants"]) == (1, [200, 403])
+
+    job = routine_load.start(c, broker.address, "streamed")
+    for table in ("t", "prepared"):
+        c.create_table(table, "k INT", buckets=3)
+    c.create_table("numbered", "id BIGINT NOT NULL AUTO_INCREMENT, v INT", key="UNIQUE")
+    c.load_ok("numbered", b"1\t-1\n2\t-2\n")
+    prepared = c.load_ok("prepared", b"1\n", {"two_phase_commit": "true"})["TxnId"]
+    steps = itertools.count()
+
+    def restart(node, version):
+        node.stop()
+        node.programs = version
+        node.start()
+        loads.wait_progress()
+        c.wait_healthy()
+        broker.produce("streamed", routine_load.messages([next(steps)]))
+        assert observe(c, node, "before") == expected, f"after restarting {node}"
+
+    def check_new_database(db, leader):
+        c.make_leader(leader)
+        populate(c, db, s3)
+        for node in (p1, p3):
+            assert observe(c, node, db) == expected, f"{db} on {node}"
+        assert all(node.alive() for node in c.nodes())
+
+    def levels():
+        return {node.metric("tidegate_feature_level") for node in c.coordinators}
+
+    with background.Loads(c, "t") as loads, table_features(c):
+        c1.set_option("hold_feature_level", "true")
+        for node in (p1, c1):
+            restart(node, new)
+        check_new_database("old_leader", c3)
+        check_new_database("new_leader", c1)
+        for node in (p2, c2, c3, p3):
+            restart(node, new)
+        check_new_database("held", c2)
+        assert levels() == {1}
+
+        for node in (c2, p1):  # they must be able to read what the new build wrote
+            restart(node, old)
+        c.make_leader(c2)
+        assert observe(c, p1, "held") == expected
+        for node in (c2, p1):
+            restart(node, new)
+
+        c1.set_option("hold_feature_level", "false")
+        restart(c1, new)
+        tide.wait_until("the feature level rises", lambda: levels() == {LEVEL})
+        check_new_database("raised", c3)
+
+        for node in (p2, c2):
+            node.stop()
+            offset = node.log_size()
+            node.programs = old
+            node.start(wait=False)
+            assert node.wait_exit() > 0
+            assert re.search("at feature level|incompatible version", node.log(offset))
+            restart(node, new)
+
+    # A participant that stops aborts the loads that it is receiving.
+    loads.verify(allow_failed=True)
+    job.wait_keys(range(next(steps)))
+    assert c.scan("prepared") == []
+    c.commit(prepared)
+    assert c.scan("prepared") == [["1"]]
+    c.load_ok("numbered", b"3\n", {"columns": "v"})
+    assert sorted(int(v) for _, v in c.scan("numbered")) == [-2, -1, 3]
+    c.wait_equal_states()
+    c.wait_equal_tablets()
+
+
+def test_backup_restores_into_a_new_cluster(release, cluster, s3, tmp_path):
+    old, new = cluster(programs=release), cluster()
+    old.sql("CREATE USER reader IDENTIFIED BY 'secret'")
+    populate(old, "d", s3)
+    tide.run(f"{release}/tidegate", "backup", "create", "--url", old.address(), "-D", "d", tmp_path)
+    tide.run("tidegate", "backup", "restore", "--url", new.address(), tmp_path)
+    assert latest_rows(new.participants[0], "d") == latest_rows(old.participants[0], "d")
+    assert new.load("types", b"", {"label": "used"})["ExistingJobStatus"] == "FINISHED"
+    assert "+08:00" in new.sql("SHOW CREATE TABLE d.daily")["data"][0][1]
+
+
+def test_cluster_stopped_by_an_unreadable_command_starts(release, cluster):
+    c = cluster(3, 1, programs=release)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.load_ok("t", b"1\n")
+    statement = "ALTER TABLE d.t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)"
+    leader = c.leader()
+    with contextlib.suppress(*tide.NETWORK_ERRORS):
+        body = json.dumps({"stmt": statement})
+        tide.request(leader.http, "POST", "/api/query/default_cluster", body)
+    leader.wait_exit()
+    assert "could not decode command" in leader.log()
+
+    for node in c.nodes():
+        node.kill()
+    for node in c.nodes():
+        node.programs = tide.BIN
+        node.start(wait=False)
+    c.wait_healthy()
+    c.sql(statement, fails=True)
+    c.load_eventually("t", b"2\n", {"label": "after"})
+    assert c.scan("t") == [["1"], ["2"]]
+    c.wait_equal_states()
