@@ -116,6 +116,8 @@ static void joined(void *data)
     if (p->stopping)
         return;
     p->api.joined = true;
+    process_list_set_node(guard_processes(p->api.login.guard), atomic_load(&p->identity.node),
+                          (uint32_t)random_u64(random_system()));
     user_sync_start(&p->user_sync, p->loop, p->coordinators, p->api.login.guard, false,
                     atomic_load(&p->identity.node));
     log_info("participant", "serving node=%u http=%s rpc=%s", atomic_load(&p->identity.node),
@@ -392,6 +394,7 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
     };
 
     snprintf(dir, sizeof dir, "%s/error_log", p->options->data_dir);
+    options.processes = guard_processes(p->api.login.guard);
     return api_load_open(&options, &p->api.load, msg);
 }
 
@@ -593,6 +596,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .loads = api_load_context(p->api.load),
         .reads = p->api.read,
         .sql = p->sql,
+        .processes = guard_processes(p->api.login.guard),
         .tasks = p->tasks,
         .loop = p->loop,
         .clock = clock_system(),

@@ -3,14 +3,24 @@
 #include "common/base/thread_pool.h"
 
 #include <sched.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/cond.h"
 #include "common/base/err.h"
+#include "common/base/fair_share.h"
 
 struct worker {
     struct thread_pool *pool;
     pthread_t thread;
+};
+
+/* Exists while the user has jobs. */
+struct thread_pool_user {
+    uint64_t id;
+    unsigned jobs; /* queued or running */
+    unsigned running;
+    struct thread_pool_user *next;
 };
 
 struct thread_pool {
@@ -21,6 +31,9 @@ struct thread_pool {
     struct thread_pool_job *head;
     struct thread_pool_job **tail;
     unsigned jobs; /* queued or running */
+    unsigned running;
+    struct thread_pool_user *users; /* those other than user 0 */
+    struct thread_pool_user nobody;
     unsigned blocked;
     unsigned threads;
     bool closing;
@@ -34,6 +47,63 @@ static unsigned thread_limit(const struct thread_pool *pool)
     unsigned spares = pool->options.spares_max;
 
     return pool->options.threads_max + (pool->blocked < spares ? pool->blocked : spares);
+}
+
+/* The next five functions are called with the lock held. */
+
+/* Returns NULL if out of memory. */
+static struct thread_pool_user *open_account(struct thread_pool *pool, uint64_t id)
+{
+    struct thread_pool_user *user = &pool->nobody;
+
+    if (id != 0)
+        LL_SEARCH_SCALAR(pool->users, user, id, id);
+    if (user == NULL && (user = calloc(1, sizeof *user)) != NULL) {
+        user->id = id;
+        LL_PREPEND(pool->users, user);
+    }
+    return user;
+}
+
+static void close_account_if_idle(struct thread_pool *pool, struct thread_pool_user *user)
+{
+    if (user == &pool->nobody || user->jobs > 0)
+        return;
+    LL_DELETE(pool->users, user);
+    free(user);
+}
+
+static void forget_job(struct thread_pool *pool, struct thread_pool_user *user)
+{
+    pool->jobs--;
+    user->jobs--;
+    close_account_if_idle(pool, user);
+}
+
+/* Returns the link to the job that is to run next, or NULL if none may start now. */
+static struct thread_pool_job **next_job(struct thread_pool *pool)
+{
+    struct thread_pool_job **best = &pool->head;
+
+    if (*best == NULL)
+        return NULL;
+    if ((*best)->account->jobs < pool->jobs)
+        for (struct thread_pool_job **link = best; *link != NULL && (*best)->account->running > 0;
+             link = &(*link)->next)
+            if ((*link)->account->running < (*best)->account->running)
+                best = link;
+    return fair_share_room(thread_limit(pool), pool->running, (*best)->account->running) > 0 ? best
+                                                                                             : NULL;
+}
+
+static struct thread_pool_job *unlink_job(struct thread_pool *pool, struct thread_pool_job **link)
+{
+    struct thread_pool_job *job = *link;
+
+    *link = job->next;
+    if (*link == NULL)
+        pool->tail = link;
+    return job;
 }
 
 static void join_worker(struct worker *worker)
@@ -60,27 +130,39 @@ static bool wait_for_job(struct thread_pool *pool)
     return pool->head != NULL;
 }
 
+static int grow(struct thread_pool *pool, unsigned wanted);
+
+/* Releases the lock meanwhile. */
+static void run_job(struct thread_pool *pool, struct thread_pool_job *job)
+{
+    struct thread_pool_user *user = job->account;
+
+    pool->running++;
+    user->running++;
+    if (pool->users != NULL)
+        (void)grow(pool, 0); /* the next job may be entitled to the reserve */
+    pthread_mutex_unlock(&pool->lock);
+    job->run(job->data);
+    pthread_mutex_lock(&pool->lock);
+    pool->running--;
+    user->running--;
+    forget_job(pool, user);
+}
+
 static void *worker_main(void *data)
 {
     struct worker *self = data;
     struct thread_pool *pool = self->pool;
 
     pthread_mutex_lock(&pool->lock);
-    while (pool->threads <= thread_limit(pool)) {
-        struct thread_pool_job *job = pool->head;
+    for (;;) {
+        struct thread_pool_job **link = next_job(pool);
 
-        if (job == NULL) {
-            if (pool->closing || (!wait_for_job(pool) && pool->threads > pool->options.threads_min))
-                break;
-            continue;
-        }
-        pool->head = job->next;
-        if (pool->head == NULL)
-            pool->tail = &pool->head;
-        pthread_mutex_unlock(&pool->lock);
-        job->run(job->data);
-        pthread_mutex_lock(&pool->lock);
-        pool->jobs--;
+        if (link != NULL)
+            run_job(pool, unlink_job(pool, link));
+        else if (pool->threads > thread_limit(pool) || pool->closing ||
+                 (!wait_for_job(pool) && pool->threads > pool->options.threads_min))
+            break;
     }
     struct worker *previous = pool->last_exited;
     pool->last_exited = self;
@@ -93,10 +175,12 @@ static void *worker_main(void *data)
     return NULL;
 }
 
-/* Starts threads until there are `wanted`, or as many as allowed. Called with the lock held. */
+/* Starts threads until there are `wanted`, or as many as allowed, and then one for a job that may use
+ * the reserve. Called with the lock held. */
 static int grow(struct thread_pool *pool, unsigned wanted)
 {
-    while (pool->threads < wanted && pool->threads < thread_limit(pool)) {
+    while ((pool->threads < wanted && pool->threads < thread_limit(pool)) ||
+           (pool->threads == pool->running && next_job(pool) != NULL)) {
         struct worker *worker = malloc(sizeof *worker);
         pthread_attr_t attr;
 
@@ -163,23 +247,38 @@ void thread_pool_close(struct thread_pool *pool)
     free(pool);
 }
 
+static bool has_room(const struct thread_pool *pool, const struct thread_pool_user *user,
+                     unsigned queue_max)
+{
+    const uint64_t limit = (uint64_t)thread_limit(pool) + queue_max;
+
+    return queue_max == 0 ? pool->jobs < limit : fair_share_room(limit, pool->jobs, user->jobs) > 0;
+}
+
 static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsigned queue_max)
 {
     int err = 0;
 
     pthread_mutex_lock(&pool->lock);
+    struct thread_pool_user *user = open_account(pool, job->user);
     if (pool->closing)
         err = TG_CLOSED;
-    else if (pool->jobs >= (uint64_t)thread_limit(pool) + queue_max)
+    else if (user != NULL && !has_room(pool, user, queue_max))
         err = TG_BUSY;
-    else if (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0))
+    else if (user == NULL ||
+             (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0)))
         err = TG_NOMEM; /* otherwise the job can wait for an existing thread */
     if (err == 0) {
+        job->account = user;
         job->next = NULL;
         *pool->tail = job;
         pool->tail = &job->next;
         pool->jobs++;
+        if (++user->jobs < pool->jobs)
+            (void)grow(pool, 0); /* it may be entitled to the reserve */
         pthread_cond_signal(&pool->work);
+    } else if (user != NULL) {
+        close_account_if_idle(pool, user);
     }
     pthread_mutex_unlock(&pool->lock);
     return err;
@@ -195,22 +294,30 @@ int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job)
     return enqueue(pool, job, 0);
 }
 
-struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
+/* Removes the first queued job that is `wanted` or has this `run` function. */
+static struct thread_pool_job *
+remove_job(struct thread_pool *pool, const struct thread_pool_job *wanted, void (*run)(void *data))
 {
     struct thread_pool_job **link = &pool->head;
 
     pthread_mutex_lock(&pool->lock);
-    while (*link != NULL && (*link)->run != run)
+    while (*link != NULL && *link != wanted && (*link)->run != run)
         link = &(*link)->next;
     struct thread_pool_job *job = *link;
-    if (job != NULL) {
-        *link = job->next;
-        if (*link == NULL)
-            pool->tail = link;
-        pool->jobs--;
-    }
+    if (job != NULL)
+        forget_job(pool, unlink_job(pool, link)->account);
     pthread_mutex_unlock(&pool->lock);
     return job;
+}
+
+struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
+{
+    return remove_job(pool, NULL, run);
+}
+
+bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_job *job)
+{
+    return remove_job(pool, job, NULL) != NULL;
 }
 
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)

@@ -2,6 +2,9 @@
 /* A bounded pool of worker threads with a FIFO queue. Threads start on demand and exit when idle.
  * Each kind of work has its own instance, so that one kind cannot starve another.
  *
+ * If jobs name their users, the next to run is the oldest job of the user who runs the fewest, and both
+ * the threads and the queue have the reserve of fair_share.h.
+ *
  * All functions are thread-safe, and only thread_pool_close blocks. */
 #ifndef TG_COMMON_BASE_THREAD_POOL_H
 #define TG_COMMON_BASE_THREAD_POOL_H
@@ -30,7 +33,10 @@ struct thread_pool_options {
 struct thread_pool_job {
     void (*run)(void *data);
     void *data;
-    struct thread_pool_job *next; /* private */
+    uint64_t user; /* from fair_share_user(), or 0 */
+    /* Private. */
+    struct thread_pool_user *account;
+    struct thread_pool_job *next;
 };
 
 struct thread_pool;
@@ -52,6 +58,10 @@ int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job);
 /* Removes and returns the oldest queued job with this `run` function, or NULL. The pool will not run
  * it. Takes time linear in the length of the queue. */
 struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data));
+
+/* Removes the job from the queue, so that the pool will not run it. Returns false if it has started. Also
+ * linear. */
+bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_job *job);
 
 /* A running job calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */

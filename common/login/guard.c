@@ -21,6 +21,7 @@ struct guard {
     struct user root;
     uint8_t hash_key[crypto_shorthash_KEYBYTES];
     struct metric *failures, *throttled;
+    struct process_list processes;
 
     pthread_mutex_t lock; /* for the following */
     struct users users;
@@ -185,6 +186,26 @@ int guard_check(struct guard *guard, const char *user, uint32_t need, const char
         err = users_check(&guard->users, user, need, db, table, msg);
     pthread_mutex_unlock(&guard->lock);
     return err;
+}
+
+struct process_list *guard_processes(struct guard *guard)
+{
+    return guard != NULL ? &guard->processes : NULL;
+}
+
+static bool user_exists(void *data, const char *name)
+{
+    struct guard *guard = data;
+
+    pthread_mutex_lock(&guard->lock);
+    const bool exists = strcmp(name, ROOT_USER) == 0 || users_find(&guard->users, name) != NULL;
+    pthread_mutex_unlock(&guard->lock);
+    return exists;
+}
+
+void guard_end_dropped(struct guard *guard)
+{
+    process_list_end_dropped(&guard->processes, user_exists, guard);
 }
 
 uint64_t guard_confirm(struct guard *guard, struct users *users, uint64_t asked_ms)

@@ -12,6 +12,7 @@
 
 #include "common/access/users.h"
 #include "common/base/clock.h"
+#include "common/login/process_list.h"
 
 struct guard;
 
@@ -31,6 +32,11 @@ int guard_check_session(struct guard *guard, const char *user, uint64_t id, stru
 /* See users_check(). */
 int guard_check(struct guard *guard, const char *user, uint32_t need, const char *db,
                 const char *table, struct tg_errmsg *msg);
+
+/* The requests that the node's clients are running; NULL for a NULL guard. The list is not thread-safe. */
+struct process_list *guard_processes(struct guard *guard);
+/* Ends the requests of users who are not in the copy. Event loop only. */
+void guard_end_dropped(struct guard *guard);
 
 /* Records the leader's response to a request sent at asked_ms. Takes the contents of `users`, which
  * is NULL if nothing has changed. Returns the version of the copy. */

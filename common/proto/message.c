@@ -8,6 +8,7 @@
 #include "common/proto/msg_coordinator.h"
 #include "common/proto/msg_load_history.h"
 #include "common/proto/msg_member.h"
+#include "common/proto/msg_process.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_query.h"
 #include "common/proto/msg_read.h"
@@ -276,6 +277,12 @@ MESSAGE_DEFINE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 MESSAGE_DEFINE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 MESSAGE_DEFINE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);
+
+/* ---- msg_process.h ---- */
+
+MESSAGE_DEFINE(msg_process, MSG_PROCESS_FIELDS);
+PART_DEFINE(process_row, PROCESS_ROW_FIELDS);
+MESSAGE_DEFINE(msg_process_reply, MSG_PROCESS_REPLY_FIELDS);
 
 /* ---- msg_load_history.h ---- */
 

@@ -43,6 +43,8 @@ enum { MESSAGE_VERSION = 2 };
     X(SQL_CLOSE, 72, msg_sql_cursor_record, NULL)                                     \
     X(LOAD_STATS, 75, NULL, msg_load_stats_reply_record)                              \
     X(LOAD_ERRORS, 76, NULL, msg_load_errors_reply_record)                            \
+    X(PROCESS_LIST, 77, msg_process_record, msg_process_reply_record)                 \
+    X(PROCESS_KILL, 78, msg_process_record, msg_process_reply_record)                 \
     /* Between participants. */                                                       \
     X(REPLICATE, 60, msg_replicate_record, NULL)                                      \
     X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)          \

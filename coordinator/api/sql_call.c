@@ -7,9 +7,11 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "common/dml/result_encoder.h"
 #include "coordinator/api/api_request.h"
+#include "coordinator/api/process_call.h"
 #include "coordinator/api/sql_local.h"
 
 enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
@@ -274,7 +276,8 @@ static void on_resumed(struct loop_call *step)
 
 static void submit(struct sql_call *call, void (*work)(void *data))
 {
-    call->work = (struct thread_pool_job){.run = work, .data = call};
+    call->work = (struct thread_pool_job){
+        .run = work, .data = call, .user = fair_share_user(call->open.session.user)};
     int err = thread_pool_submit(call->api->sql_workers, &call->work);
     if (err != 0) {
         dml_fail(&call->ctx, err, "too many statements are waiting; retry later");
@@ -350,6 +353,35 @@ static void parse(void *data)
     post(call, continue_select);
 }
 
+/* ---- On all nodes ---- */
+
+static void on_processes(void *data, int err, const char *message, struct slice json)
+{
+    struct sql_call *call = data;
+
+    if (err != 0)
+        dml_fail(&call->ctx, err, "%s", message);
+    finish(call, (struct sql_outcome){.json = json});
+}
+
+/* Returns false if the statement is neither SHOW PROCESSLIST nor KILL. */
+static bool run_on_processes(struct sql_call *call)
+{
+    struct session_statement statement;
+    struct tg_errmsg msg = {{0}};
+    const int err = session_statement_parse(buf_slice(&call->open.text), &statement, &msg);
+
+    buf_close(&statement.select);
+    if (statement.kind != STATEMENT_SHOW_PROCESSLIST && statement.kind != STATEMENT_KILL_QUERY &&
+        statement.kind != STATEMENT_KILL_CONNECTION)
+        return false;
+    if (err != 0)
+        on_processes(call, err, msg.text, slice_of(NULL, 0));
+    else
+        process_call_start(call->api, call->open.session.user, &statement, on_processes, call);
+    return true;
+}
+
 /* ---- The receiver's side ---- */
 
 static void on_started(struct loop_call *step)
@@ -359,6 +391,8 @@ static void on_started(struct loop_call *step)
     if (finish_if_stopped(call))
         return;
     call->kind = dml_kind_of(buf_slice(&call->open.text));
+    if (call->kind == DML_NONE && run_on_processes(call))
+        return;
     if (call->kind == DML_NONE)
         run_on_leader(call);
     else if (call->kind == DML_SELECT)

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that set cluster-wide properties. */
+/* Commands that set cluster-wide properties and users. */
 #include <string.h>
 
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/load_jobs.h"
+#include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/replica.h"
 #include "coordinator/state/table_schemas.h"
@@ -62,6 +64,23 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
                            "participant %u does not support feature level %u",
                            state->members.list[i].node, command->level);
     state->feature_level = command->level;
+    return 0;
+}
+
+int apply_user_change(struct state *state, const struct command_user_change *command,
+                      struct apply_result *result)
+{
+    /* Grants stay possible, because someone may need one in order to drop a table. */
+    const bool grows = command->change.action == USER_CREATE &&
+                       users_find(&state->users, command->change.name) == NULL;
+    int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
+    if (err == 0)
+        err = user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
+    if (err != 0)
+        return err;
+    result->time_us = state_take_time(state);
+    if (command->change.action == USER_DROP && state->feature_level >= 2)
+        load_jobs_suspend_owner(state, command->change.name);
     return 0;
 }
 

@@ -184,6 +184,23 @@ int apply_load_job_cancel(struct state *state, const struct command_job_step *co
     return 0;
 }
 
+void load_jobs_suspend_owner(struct state *state, const char *owner)
+{
+    char reason[NAME_BYTES + 32];
+
+    snprintf(reason, sizeof reason, "its owner '%s' was dropped", owner);
+    /* Backward, because a cancelled job leaves the list. */
+    for (uint32_t i = state->load_jobs.count; i-- > 0;) {
+        struct load_job *job = &state->load_jobs.list[i];
+
+        if (job->state != LOAD_JOB_RUNNING || strcmp(job->owner, owner) != 0)
+            continue;
+        job->failed = true;
+        set_state(state, job, job->kind == ROUTINE_LOAD ? LOAD_JOB_PAUSED : LOAD_JOB_CANCELLED,
+                  reason);
+    }
+}
+
 /* ---- Routine Load ---- */
 
 int apply_load_job_position(struct state *state, const struct command_job_step *command,

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The compare-and-set of a Routine Load's offsets, which is part of a load's commit. */
+/* What other commands do to jobs. The compare-and-set of a Routine Load's offsets is part of a load's
+ * commit. */
 #ifndef TG_COORDINATOR_APPLY_LOAD_JOBS_H
 #define TG_COORDINATOR_APPLY_LOAD_JOBS_H
 
@@ -11,5 +12,8 @@ int load_job_check_batch(const struct state *state, const struct job_batch *batc
                          struct tg_errmsg *msg);
 /* The batch must have passed the check. */
 void load_job_add_batch(struct state *state, const struct job_batch *batch);
+
+/* Pauses the user's running Routine Loads and cancels their Broker Loads, which cannot pause. */
+void load_jobs_suspend_owner(struct state *state, const char *owner);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes users, and checks their access to transactions and holds. */
+/* Checks the access of users to transactions and holds. */
 #include "coordinator/apply/users.h"
 
 #include <inttypes.h>
@@ -8,23 +8,7 @@
 
 #include "common/proto/msg_archive.h"
 #include "coordinator/apply/handlers.h"
-#include "coordinator/apply/txn_check.h"
 #include "coordinator/state/txn_access.h"
-
-int apply_user_change(struct state *state, const struct command_user_change *command,
-                      struct apply_result *result)
-{
-    /* Grants stay possible, because someone may need one in order to drop a table. */
-    const bool grows = command->change.action == USER_CREATE &&
-                       users_find(&state->users, command->change.name) == NULL;
-    int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
-    if (err == 0)
-        err =
-            user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
-    if (err == 0)
-        result->time_us = state_take_time(state);
-    return err;
-}
 
 static bool is_client(const char *user)
 {

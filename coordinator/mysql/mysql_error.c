@@ -27,6 +27,7 @@ static const struct rule {
     enum mysql_error code;
     const char *phrase;
 } rules[] = {
+    {TG_NOT_FOUND, ER_NO_SUCH_THREAD, "unknown thread id"},
     {TG_NOT_FOUND, ER_BAD_DB_ERROR, "unknown database"},
     {TG_NOT_FOUND, ER_DB_DROP_EXISTS, "can't drop database"},
     {TG_NOT_FOUND, ER_NO_SUCH_TABLE, "unknown table"},

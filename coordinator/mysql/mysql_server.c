@@ -32,6 +32,8 @@ struct connection {
     uint64_t since_ms;  /* when the last write started or ended */
     uint64_t accepted_ms;
     uint64_t packet_ms; /* since when a packet has been incomplete, or 0 */
+    uint64_t active_ms; /* when the last statement started or ended */
+    struct process process; /* listed from the login on */
     char peer[HOST_BYTES];
     struct connection *prev, *next;
 };
@@ -69,6 +71,7 @@ static void free_if_closed(struct mysql_server *server)
 static void forget_call(struct connection *c)
 {
     c->call = NULL;
+    c->active_ms = loop_now_ms(c->server->loop);
     metric_gauge_add(c->server->running, -1);
 }
 
@@ -81,6 +84,7 @@ static void on_socket_closed(void *data)
         sql_call_cancel(c->call);
         forget_call(c);
     }
+    process_remove(&c->process);
     mysql_session_close(&c->session);
     buf_close(&c->sending);
     DL_DELETE(server->connections, c);
@@ -143,6 +147,8 @@ static void advance(void *data)
                  c->session.in.capacity + output->capacity + c->sending.capacity +
                      stream_buffered(&c->stream),
                  output->len > 0 || c->sending.len > 0 || c->packet_ms != 0);
+    if (c->session.phase == MYSQL_READY && c->process.list == NULL)
+        process_add(guard_processes(c->server->options.guard), &c->process);
     if (is_closing(c) || c->sending.len > 0)
         return;
     if (output->len > 0 || output->err != 0)
@@ -278,35 +284,43 @@ static void start_statement(void *data, const struct sql_session *session, struc
     metric_add(c->server->started, 1);
     metric_gauge_add(c->server->running, 1);
     c->has_rows = false;
+    c->active_ms = loop_now_ms(c->server->loop);
     c->call = sql_call_start(c->server->api, session, text, &receiver);
 }
 
 /* Leaves the connection's next command to on_written, so that KILLs cannot nest. */
-static void interrupt(struct connection *c)
+static void interrupt(struct connection *c, const char *reason)
 {
-    cancel(c, TG_CANCELED, "Query execution was interrupted");
+    struct tg_errmsg msg;
+
+    tg_fail(&msg, TG_CANCELED, "Query execution was interrupted: %s", reason);
+    cancel(c, TG_CANCELED, msg.text);
     if (c->sending.len == 0 && c->session.out.bytes.len > 0 && !is_closing(c))
         send_output(c);
 }
 
-static bool kill_connection(void *data, uint64_t id, bool query_only)
+static void kill_connection(struct process *process, bool query_only, const char *reason)
 {
-    const struct connection *self = data;
-    const char *user = self->session.sql.user;
-    const bool is_admin =
-        guard_check(self->server->options.guard, user, PRIV_ADMIN, "", "", NULL) == 0;
+    struct connection *c = process->data;
 
-    for (struct connection *c = self->server->connections; c != NULL; c = c->next) {
-        if (c->session.id != id || (!is_admin && strcmp(c->session.sql.user, user) != 0))
-            continue;
-        if (!query_only)
-            disconnect(c);
-        else if (c->call != NULL)
-            interrupt(c);
-        return true;
-    }
-    return false;
+    if (!query_only)
+        disconnect(c);
+    else if (c->call != NULL)
+        interrupt(c, reason);
 }
+
+/* The statement is not shown, because it may contain a password. */
+static void describe_connection(const struct process *process, struct process_row *row)
+{
+    const struct connection *c = process->data;
+
+    PROCESS_ROW_SET(row->host, c->peer);
+    PROCESS_ROW_SET(row->db, c->session.sql.db);
+    PROCESS_ROW_SET(row->command, c->call != NULL ? "Query" : "Sleep");
+    row->elapsed_ms = loop_now_ms(c->server->loop) - c->active_ms;
+}
+
+static const struct process_ops PROCESS_OPS = {describe_connection, kill_connection};
 
 /* ---- The listener ---- */
 
@@ -332,7 +346,7 @@ static void on_connection(uv_stream_t *listener, int status)
     struct connection *c = calloc(1, sizeof *c);
     TG_CHECK_MEMORY(c != NULL);
     c->server = server;
-    c->accepted_ms = loop_now_ms(server->loop);
+    c->accepted_ms = c->active_ms = loop_now_ms(server->loop);
     stream_init(&c->stream, server->loop, &stream_handlers, c);
     inbound_open(&c->client, &server->clients, advance, disconnect, c);
     DL_APPEND(server->connections, c);
@@ -351,7 +365,6 @@ static void on_connection(uv_stream_t *listener, int status)
     uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
     tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
     struct mysql_host host = {.start = start_statement,
-                              .kill = kill_connection,
                               .time_zone = cluster_zone,
                               .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
                               .allow_plain = server->options.allow_plain,
@@ -359,6 +372,8 @@ static void on_connection(uv_stream_t *listener, int status)
                               .guard = server->options.guard,
                               .peer = c->peer};
     server->last_id = server->last_id % INT32_MAX + 1;
+    c->process = (struct process){
+        .ops = &PROCESS_OPS, .data = c, .user = c->session.sql.user, .id = server->last_id};
     mysql_session_init(&c->session, server->last_id, &host, random_system());
     advance(c);
 }

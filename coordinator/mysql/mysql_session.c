@@ -281,6 +281,9 @@ static void execute(struct mysql_session *s, struct slice text)
         respond_error(s, ER_EMPTY_QUERY, "Query was empty");
         break;
     case STATEMENT_READ:
+    case STATEMENT_KILL_QUERY:
+    case STATEMENT_KILL_CONNECTION:
+    case STATEMENT_SHOW_PROCESSLIST:
         start(s, text);
         break;
     case STATEMENT_WRITE:
@@ -303,15 +306,6 @@ static void execute(struct mysql_session *s, struct slice text)
         break;
     case STATEMENT_ROLLBACK:
         rollback(s);
-        break;
-    case STATEMENT_KILL_QUERY:
-    case STATEMENT_KILL_CONNECTION:
-        if (s->host.kill(s->host.data, statement->connection,
-                         statement->kind == STATEMENT_KILL_QUERY))
-            respond_ok(s);
-        else
-            respond_error(s, ER_NO_SUCH_THREAD, "this coordinator has no connection %" PRIu64,
-                          statement->connection);
         break;
     case STATEMENT_SHOW_VARIABLES:
         show_variables(s);

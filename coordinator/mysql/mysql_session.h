@@ -22,8 +22,6 @@ struct mysql_host {
     /* Starts a statement, whose result goes to mysql_session_columns, _rows and _done after this
      * returns. One statement runs at a time. */
     void (*start)(void *data, const struct sql_session *session, struct slice text);
-    /* Returns false if there is no such connection that the user may end. */
-    bool (*kill)(void *data, uint64_t connection, bool query_only);
     /* Switches to TLS, of which `received` is the start. NULL if the server has no certificate. */
     void (*start_tls)(void *data, struct slice received);
     /* Optional. The cluster's time zone, which is asked for before each statement. */

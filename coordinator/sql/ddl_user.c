@@ -5,8 +5,7 @@
 #include <string.h>
 #include <strings.h>
 
-/* name [@ '%'] */
-static int parse_user(struct sql_lexer *lexer, char name[NAME_BYTES])
+int ddl_parse_user_name(struct sql_lexer *lexer, char name[NAME_BYTES])
 {
     const struct sql_token *token = &lexer->token;
 
@@ -84,7 +83,7 @@ static int parse_grant(struct sql_lexer *lexer, struct user_change *change)
     sql_lexer_expect(lexer, "ON");
     parse_object(lexer, &change->grant);
     sql_lexer_expect(lexer, change->action == USER_GRANT ? "TO" : "FROM");
-    return parse_user(lexer, change->name);
+    return ddl_parse_user_name(lexer, change->name);
 }
 
 int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl *ddl)
@@ -97,7 +96,7 @@ int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl 
         return ddl_end_target(lexer, ddl) != 0 ? lexer->err : parse_grant(lexer, change);
     lexer->has_secret = true;
     change->if_exists = ddl_take_if_exists(lexer, action == USER_CREATE);
-    if (parse_user(lexer, change->name) != 0 || action == USER_DROP)
+    if (ddl_parse_user_name(lexer, change->name) != 0 || action == USER_DROP)
         return lexer->err;
     if (!sql_lexer_take(lexer, "IDENTIFIED") || !sql_lexer_take(lexer, "BY"))
         return sql_lexer_fail(lexer, "IDENTIFIED BY 'password'");
@@ -111,7 +110,7 @@ int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl)
     ddl->user.action = USER_SET_PASSWORD;
     lexer->has_secret = true;
     if (sql_lexer_take(lexer, "FOR"))
-        parse_user(lexer, ddl->user.name);
+        ddl_parse_user_name(lexer, ddl->user.name);
     sql_lexer_expect(lexer, "=");
     if (!sql_lexer_take(lexer, "PASSWORD"))
         return parse_password(lexer, true, &ddl->user.password);
@@ -125,6 +124,6 @@ int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_SHOW_GRANTS;
     sql_lexer_expect(lexer, "GRANTS");
-    return !ddl->full && sql_lexer_take(lexer, "FOR") ? parse_user(lexer, ddl->user.name)
+    return !ddl->full && sql_lexer_take(lexer, "FOR") ? ddl_parse_user_name(lexer, ddl->user.name)
                                                       : lexer->err;
 }

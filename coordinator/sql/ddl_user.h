@@ -14,4 +14,7 @@ int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl);
 /* SHOW [ALL] */
 int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl);
 
+/* name [@ '%'] */
+int ddl_parse_user_name(struct sql_lexer *lexer, char name[NAME_BYTES]);
+
 #endif

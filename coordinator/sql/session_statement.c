@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SET, USE, KILL, transaction control, SHOW VARIABLES and SHOW WARNINGS. */
+/* SET, USE, KILL, transaction control, and SHOW PROCESSLIST, VARIABLES and WARNINGS. */
 #include "coordinator/sql/session_statement.h"
 
 #include <stdio.h>
 #include <string.h>
 
 #include "common/expr/sql_lexer.h"
+#include "coordinator/sql/ddl_user.h"
 #include "coordinator/sql/variables.h"
 
 /* ---- SET ---- */
@@ -188,13 +189,19 @@ static void parse_kill(struct sql_lexer *lexer, struct session_statement *out)
         out->kind = STATEMENT_KILL_QUERY;
     else
         sql_lexer_take(lexer, "CONNECTION");
-    sql_lexer_uint(lexer, "a connection id", UINT32_MAX, &out->connection);
+    if (sql_lexer_take(lexer, "USER"))
+        ddl_parse_user_name(lexer, out->user);
+    else
+        sql_lexer_uint(lexer, "an id from SHOW PROCESSLIST", UINT64_MAX, &out->id);
 }
 
 static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
 {
-    take_session(lexer);
-    if (sql_lexer_take(lexer, "WARNINGS")) {
+    if (!sql_lexer_take(lexer, "FULL"))
+        take_session(lexer);
+    if (sql_lexer_take(lexer, "PROCESSLIST")) {
+        out->kind = STATEMENT_SHOW_PROCESSLIST;
+    } else if (sql_lexer_take(lexer, "WARNINGS")) {
         out->kind = STATEMENT_SHOW_WARNINGS;
     } else if (sql_lexer_take(lexer, "VARIABLES")) {
         out->kind = STATEMENT_SHOW_VARIABLES;

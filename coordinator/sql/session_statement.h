@@ -20,6 +20,7 @@ enum session_statement_kind {
     STATEMENT_ROLLBACK,
     STATEMENT_KILL_QUERY,
     STATEMENT_KILL_CONNECTION,
+    STATEMENT_SHOW_PROCESSLIST,
     STATEMENT_SHOW_VARIABLES,
     STATEMENT_SHOW_WARNINGS
 };
@@ -27,7 +28,8 @@ enum session_statement_kind {
 struct session_statement {
     enum session_statement_kind kind;
     char db[NAME_BYTES];             /* USE */
-    uint64_t connection;             /* KILL */
+    uint64_t id;                     /* KILL */
+    char user[NAME_BYTES];           /* KILL USER */
     char pattern[DDL_PATTERN_BYTES]; /* SHOW VARIABLES */
     /* SET: the names of existing variables, and a SELECT whose columns are their new values. */
     uint32_t name_count;

@@ -240,6 +240,7 @@ struct upload {
     char db[HTTP_PARAM_BYTES];
     char table[HTTP_PARAM_BYTES];
     char user[NAME_BYTES];
+    char peer[NAME_BYTES];
     char base_url[LOAD_BASE_URL_BYTES];
 };
 
@@ -426,6 +427,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
     struct load_request request = {.db = upload->db,
                                    .table = upload->table,
                                    .user = upload->user,
+                                   .peer = upload->peer,
                                    .options = &upload->options,
                                    .source = &upload->source,
                                    .size_hint = has_length ? http->content_length : 0,
@@ -444,6 +446,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
     body_queue_init(&upload->queue, api->options.clock, request.size_hint, post_resume, upload);
+    memcpy(upload->peer, http->peer, sizeof http->peer);
     memcpy(upload->user, params->user, sizeof upload->user);
     memcpy(upload->db, params->value[0], sizeof upload->db);
     memcpy(upload->table, params->value[1], sizeof upload->table);
@@ -593,6 +596,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     a->context = (struct load_context){.calls = &a->calls,
                                        .clock = options->clock,
                                        .live = options->requests,
+                                       .processes = options->processes,
                                        .history = &a->history,
                                        .identity = options->identity,
                                        .loop = options->loop,

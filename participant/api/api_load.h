@@ -29,6 +29,7 @@ struct api_load_options {
     struct peer_clients *peers;
     struct store *store;
     struct live_requests *requests;
+    struct process_list *processes; /* may be NULL */
     const struct node_identity *identity;
     const char *error_log_dir;    /* created if missing */
     uint64_t loads_max;           /* concurrent loads */

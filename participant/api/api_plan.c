@@ -87,6 +87,12 @@ static void destroy(struct sql_cursor *cursor)
     free(r);
 }
 
+static void describe(const struct sql_cursor *cursor, struct process_row *row)
+{
+    (void)cursor;
+    PROCESS_ROW_SET(row->command, "Connector plan");
+}
+
 static void on_close(void *data)
 {
     struct plan_request *r = data;
@@ -107,7 +113,7 @@ static void on_body(void *data, const uint8_t *bytes, size_t len)
 
 static void on_end(void *data)
 {
-    static const struct sql_cursor_ops OPS = {run, respond, destroy};
+    static const struct sql_cursor_ops OPS = {run, respond, destroy, describe};
     struct plan_request *r = data;
 
     if (r->body.len > QUERY_TEXT_MAX)

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/fair_share.h"
 #include "common/base/json.h"
 #include "participant/api/read_stream.h"
 
@@ -177,10 +178,13 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
         read->request.now_us = clock_wall_us(clock_system());
     read->guard = kind == READ_CHANGES || kind == READ_DB_CHANGES ? guard : NULL;
     memcpy(read->user, params->user, sizeof read->user);
+    read_stream_list(read->stream, guard_processes(guard), read->user, read->request.db,
+                     api_respond_error);
     struct read_sink sink = {.describe = set_headers,
                              .write = write_chunk,
                              .drain = drain,
                              .stop = read_stream_stop(read->stream),
+                             .user = fair_share_user(read->user),
                              .data = read};
     struct read_job *job = read_start(service, &read->request, &sink, on_done);
     read_stream_on_blocked(read->stream, on_blocked, job);

@@ -33,6 +33,10 @@ struct read_stream {
     struct chunk *pending;                        /* loop only */
     bool (*on_blocked)(void *data, bool blocked); /* worker only */
     void *blocked_data;
+    struct process process; /* loop only, like the next four */
+    void (*respond)(struct http_exchange *exchange, int err, const char *message);
+    bool responded; /* with a complete response */
+    char user[NAME_BYTES], db[NAME_BYTES];
     char headers[HEADERS_BYTES];
     char content_type[CONTENT_TYPE_BYTES];
     atomic_bool stop;
@@ -89,6 +93,7 @@ static void on_close(void *data)
     struct read_stream *s = data;
 
     s->exchange = NULL;
+    process_remove(&s->process);
     stop_reader(s);
     release(s);
 }
@@ -107,6 +112,45 @@ struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *ex
     cond_init(&s->progress);
     http_exchange_on_close(exchange, on_close, s);
     return s;
+}
+
+static void describe(const struct process *process, struct process_row *row)
+{
+    const struct read_stream *s = process->data;
+    const struct http_request *request = http_exchange_request(s->exchange);
+
+    PROCESS_ROW_SET(row->host, request->peer);
+    PROCESS_ROW_SET(row->db, s->db);
+    PROCESS_ROW_SET(row->command, "Read");
+    PROCESS_ROW_SET(row->state, s->begun || s->responded ? "sending" : "running");
+    PROCESS_ROW_SET(row->info, request->target);
+}
+
+static void kill_read(struct process *process, bool query_only, const char *reason)
+{
+    struct read_stream *s = process->data;
+
+    (void)query_only;
+    if (s->begun || s->responded) {
+        http_exchange_abort(s->exchange);
+        return;
+    }
+    http_exchange_on_close(s->exchange, NULL, NULL);
+    s->respond(s->exchange, TG_CANCELED, reason);
+    on_close(s);
+}
+
+void read_stream_list(struct read_stream *s, struct process_list *list, const char *user,
+                      const char *db,
+                      void (*respond)(struct http_exchange *exchange, int err, const char *message))
+{
+    static const struct process_ops OPS = {describe, kill_read};
+
+    memcpy(s->user, user, strnlen(user, NAME_BYTES - 1));
+    memcpy(s->db, db, strnlen(db, NAME_BYTES - 1));
+    s->respond = respond;
+    s->process = (struct process){.ops = &OPS, .data = s, .user = s->user};
+    process_add(list, &s->process);
 }
 
 const atomic_bool *read_stream_stop(const struct read_stream *stream)
@@ -166,6 +210,7 @@ static void on_chunk(struct loop_call *post)
     struct read_stream *s = chunk->stream;
     const enum chunk_kind kind = chunk->kind;
 
+    s->responded |= kind != CHUNK_TEXT;
     if (s->exchange == NULL) {
         mark_sent(s, chunk->text.len);
     } else if (kind == CHUNK_FAIL) {

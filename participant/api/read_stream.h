@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/http/http_server.h"
+#include "common/login/process_list.h"
 #include "common/net/loop.h"
 
 enum {
@@ -22,6 +23,12 @@ struct read_stream;
 
 /* Takes over the exchange's on_close callback. Returns NULL if out of memory. Loop only. */
 struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *exchange);
+/* Lists the read until the exchange closes. If it is killed, `respond` sends the error, or the connection
+ * is closed if output has begun. Copies the strings. Loop only. */
+void read_stream_list(struct read_stream *stream, struct process_list *list, const char *user,
+                      const char *db,
+                      void (*respond)(struct http_exchange *exchange, int err,
+                                      const char *message));
 /* Returns a flag that is set when the exchange closes. */
 const atomic_bool *read_stream_stop(const struct read_stream *stream);
 

@@ -253,6 +253,26 @@ static void handle_load_history(const struct rpc_handlers *handlers, struct rpc_
     rpc_request_reply_take(request, header.err, &header, &payload);
 }
 
+static void handle_processes(const struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_process filter;
+    struct msg_process_reply reply = {0};
+    struct buf header = BUF_INIT;
+    int err = msg_process_decode(rpc_request_header(request), &filter);
+
+    if (err == 0 && rpc_request_type(request) == MSG_PROCESS_LIST)
+        err = process_list_show(handlers->processes, &filter, &reply);
+    else if (err == 0)
+        reply.selected = process_list_kill(handlers->processes, &filter, true);
+    msg_process_reply_encode(&reply, &header);
+    if (err != 0 || (err = header.err) != 0)
+        rpc_request_fail(request, err, tg_strerror(err));
+    else
+        rpc_request_reply(request, 0, buf_slice(&header), slice_of(NULL, 0));
+    buf_close(&header);
+    msg_process_reply_close(&reply);
+}
+
 void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
 {
     struct rpc_handlers *handlers = ctx;
@@ -284,6 +304,10 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     case MSG_LOAD_STATS:
     case MSG_LOAD_ERRORS:
         handle_load_history(handlers, request);
+        break;
+    case MSG_PROCESS_LIST:
+    case MSG_PROCESS_KILL:
+        handle_processes(handlers, request);
         break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);

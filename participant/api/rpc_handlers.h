@@ -30,6 +30,7 @@ struct rpc_handlers {
     struct load_context *loads;
     struct read_service *reads;
     struct sql_service *sql;
+    struct process_list *processes;
     struct task_service *tasks;
     atomic_bool stopping; /* set before those four are closed */
     const struct node_identity *identity;

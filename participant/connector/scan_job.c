@@ -168,11 +168,19 @@ static void destroy(struct sql_cursor *cursor)
     free(s);
 }
 
+static void describe(const struct sql_cursor *cursor, struct process_row *row)
+{
+    const struct scan_job *s = (const struct scan_job *)cursor;
+
+    PROCESS_ROW_SET(row->command, "Connector read");
+    process_row_set(row->info, sizeof row->info, buf_slice(&s->plan.sql));
+}
+
 int scan_job_start(const struct connector_resources *node, const struct thrift_request *request,
                    const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
                    struct tg_errmsg *msg)
 {
-    static const struct sql_cursor_ops OPS = {run, offer, destroy};
+    static const struct sql_cursor_ops OPS = {run, offer, destroy, describe};
     const size_t count = request->tablets.len / sizeof(uint64_t);
 
     if (count == 0 || count > TABLE_TABLETS_MAX)

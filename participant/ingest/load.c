@@ -9,12 +9,15 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_archive.h"
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/load_run.h"
 
@@ -64,6 +67,9 @@ struct load {
     struct thread_pool_job job;
     struct loop_call post;
     struct loop_timer *timer; /* created on first use */
+    struct process process;
+    char kill_reason[2 * NAME_BYTES]; /* "" unless it was killed */
+    struct load *prev, *next;         /* in context->admitted; prev is NULL otherwise */
 };
 
 static void enter(struct load *load, enum load_phase state);
@@ -200,6 +206,8 @@ static void start_abort(struct load *load)
 {
     uint64_t grace_end = now_ms(load) + ABORT_GRACE_MS;
 
+    if (load->kill_reason[0] != 0)
+        tg_fail(&load->run.msg, TG_CANCELED, "[CANCELLED]%s", load->kill_reason);
     if (atomic_load(&load->run.live.stopped) || load->state_deadline_ms < grace_end)
         load->state_deadline_ms = grace_end;
     enter(load, ABORTING);
@@ -488,6 +496,9 @@ static void complete(struct load *load)
 
     if (load->run.live.id != 0)
         live_requests_end(context->live, &load->run.live);
+    if (load->prev != NULL)
+        DL_DELETE(context->admitted, load);
+    process_remove(&load->process);
     r->load_ms = now_ms(load) - load->started_ms;
     log_info("load",
              "end status=%s txn=%" PRIu64 " label=%s table=%s.%s rows=%" PRIu64 " filtered=%" PRIu64
@@ -546,6 +557,55 @@ static void on_stop(struct live_request *live)
         request->interrupt(request->data);
 }
 
+static void describe(const struct process *process, struct process_row *row)
+{
+    static const char *const names[] = {[BEGINNING] = "beginning",  [PREFETCHING] = "writing",
+                                        [WRITING] = "writing",      [EXTENDING] = "writing",
+                                        [REPORTING] = "committing", [PUBLISHING] = "publishing",
+                                        [ABORTING] = "aborting",    [DONE] = "done"};
+    const struct load *load = process->data;
+    const struct load_request *request = &load->request;
+    struct tg_errmsg info;
+
+    tg_fail(&info, 0, "table=%s txn=%" PRIu64 " label=%s", request->table, load->result.txn,
+            load->result.txn != 0 ? load->result.label : request->options->label);
+    PROCESS_ROW_SET(row->host, request->peer != NULL ? request->peer : "");
+    PROCESS_ROW_SET(row->db, request->db);
+    PROCESS_ROW_SET(row->command, "Load");
+    PROCESS_ROW_SET(row->state, names[load->state]);
+    PROCESS_ROW_SET(row->info, info.text);
+}
+
+/* Once the rows are written, the transaction may be PRECOMMITTED, and only its client may abort that. */
+static void kill_load(struct process *process, bool query_only, const char *reason)
+{
+    struct load *load = process->data;
+
+    (void)query_only;
+    if (load->written_ms != 0)
+        return;
+    copy_text(load->kill_reason, sizeof load->kill_reason, reason);
+    live_requests_stop(load->run.context->live, load->run.live.id);
+    load_input_ready(load);
+}
+
+static bool has_slot(const struct load *load)
+{
+    const struct load_context *context = load->run.context;
+    const unsigned others = atomic_load(&context->active) - 1;
+    unsigned held = 0, total = 0;
+
+    if (others < context->loads_max)
+        return true;
+    for (const struct load *other = context->admitted; other != NULL; other = other->next) {
+        total++;
+        held += load->request.system ? other->request.system
+                                     : strcmp(other->request.user, load->request.user) == 0;
+    }
+    return load->request.system ? held < SYSTEM_LOADS_MAX || total < context->loads_max
+                                : fair_share_room(context->loads_max, total, held) > 0;
+}
+
 static int admit(struct load *load)
 {
     struct load_run *run = &load->run;
@@ -555,10 +615,7 @@ static int admit(struct load *load)
 
     if (run->node == 0)
         return tg_fail(&run->msg, TG_BUSY, "[INTERNAL_ERROR]node has not joined the cluster yet");
-    int err = atomic_load(&context->active) >
-                      context->loads_max + (request->system ? SYSTEM_LOADS_MAX : 0u)
-                  ? TG_LIMIT
-                  : live_requests_begin(context->live, &run->live);
+    int err = has_slot(load) ? live_requests_begin(context->live, &run->live) : TG_LIMIT;
     if (err == TG_CLOSED)
         return tg_fail(&run->msg, err, "[INTERNAL_ERROR]node is shutting down");
     if (err != 0)
@@ -607,6 +664,12 @@ struct load *load_start(struct load_context *context, const struct load_request 
     atomic_fetch_add(&context->active, 1);
     load->result.err = admit(load);
     if (load->result.err == 0) {
+        static const struct process_ops OPS = {describe, kill_load};
+
+        DL_APPEND(context->admitted, load);
+        load->process = (struct process){.ops = &OPS, .data = load, .user = request->user};
+        if (strcmp(request->user, SYSTEM_USER) != 0)
+            process_add(context->processes, &load->process);
         enter(load, BEGINNING);
     } else {
         load->post = (struct loop_call){.run = on_rejected, .data = load};
@@ -631,9 +694,10 @@ int load_context_open(struct load_context *context)
 {
     /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
      * between a worker's last post and its return to the pool. */
-    struct thread_pool_options options = {.threads_max = context->loads_max + SYSTEM_LOADS_MAX,
-                                          .queue_max = context->loads_max + SYSTEM_LOADS_MAX,
-                                          .stack_bytes = WORKER_STACK_BYTES};
+    const unsigned loads =
+        context->loads_max + (unsigned)fair_share_reserve(context->loads_max) + SYSTEM_LOADS_MAX;
+    struct thread_pool_options options = {
+        .threads_max = loads, .queue_max = loads, .stack_bytes = WORKER_STACK_BYTES};
     int err = thread_pool_open(&options, &context->workers);
 
     if (err == 0) {

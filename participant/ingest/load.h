@@ -25,6 +25,7 @@
 #include "common/format/error_log.h"
 #include "common/format/load_options.h"
 #include "common/format/load_source.h"
+#include "common/login/process_list.h"
 #include "common/model/load_job.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
@@ -42,10 +43,11 @@ struct load_context {
     struct clock *clock;
     struct live_requests *live;
     const struct node_identity *identity;
+    struct process_list *processes; /* may be NULL */
     struct error_logs *errors;    /* may be NULL */
     struct load_history *history; /* may be NULL; used on the loop */
     struct thread_pool *helpers;  /* may be NULL; runs the load_tasks of large loads */
-    unsigned loads_max;           /* concurrent loads */
+    unsigned loads_max;           /* concurrent loads, shared as in fair_share.h */
     uint64_t memory_bytes;        /* memtable limit of one load */
     uint64_t memory_total_bytes;  /* memtable limit, divided evenly among active loads */
     struct memory_budget *memory; /* of all loads; may be NULL */
@@ -58,6 +60,7 @@ struct load_context {
     struct thread_pool *workers;
     atomic_uint active;
     atomic_ullong memory_refusals; /* loads since startup */
+    struct load *admitted; /* loop only */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* signaled when active drops to 0 */
 };
@@ -104,6 +107,7 @@ struct load_request {
     const char *db;
     const char *table;
     const char *user;
+    const char *peer;             /* the client's address; may be NULL */
     struct load_options *options; /* the load sets their time zones */
     struct load_source *source;   /* read by the worker */
     uint64_t size_hint;           /* input bytes, or 0 if unknown */

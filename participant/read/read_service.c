@@ -531,7 +531,7 @@ static struct read_job *start(struct read_service *service, const struct read_re
                              .done = done,
                              .snapshot = snapshot,
                              .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
-                             .work = {.run = execute, .data = job}};
+                             .work = {.run = execute, .data = job, .user = sink->user}};
     msg_read_point_reply_init(&job->point);
     resolve(job);
     return job;

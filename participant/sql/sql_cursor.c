@@ -2,6 +2,10 @@
 /* The hand-over between a job's worker and the loop. */
 #include "participant/sql/sql_cursor.h"
 
+#include <stdio.h>
+
+#include "common/base/fair_share.h"
+
 enum { QUEUE_MAX = 256, MEMORY_WAIT_MS = 10000, STACK_BYTES = 2 * 1024 * 1024 };
 
 int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool)
@@ -14,11 +18,13 @@ int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool 
     return thread_pool_open(&options, pool);
 }
 
+/* A stopped job's chunk is dropped, because it ends with an error anyway. */
 void sql_cursor_poll(struct sql_cursor *c)
 {
     const bool is_last = c->worker == WORKER_FINISHED;
+    const bool is_wanted = is_last ? !c->is_canceled : !atomic_load(&c->job.stop);
 
-    if (c->worker == WORKER_RUNNING || (!c->is_canceled && !c->ops->take(c, is_last)))
+    if (c->worker == WORKER_RUNNING || (is_wanted && !c->ops->take(c, is_last)))
         return;
     if (is_last) {
         dml_context_close(&c->job.ctx); /* the last output is charged until now */
@@ -27,13 +33,6 @@ void sql_cursor_poll(struct sql_cursor *c)
         c->worker = WORKER_RUNNING;
         completion_signal(&c->taken, 0);
     }
-}
-
-void sql_cursor_cancel(struct sql_cursor *c)
-{
-    c->is_canceled = true;
-    sql_job_cancel(&c->job);
-    sql_cursor_poll(c);
 }
 
 static void on_chunk(struct loop_call *post)
@@ -49,8 +48,58 @@ static void on_finished(struct loop_call *post)
     struct sql_cursor *c = post->data;
 
     c->worker = WORKER_FINISHED;
+    process_remove(&c->process);
+    if (c->job.ctx.err == TG_CANCELED && c->kill_reason[0] != 0)
+        tg_fail(&c->job.ctx.msg, TG_CANCELED, "%s", c->kill_reason);
     sql_cursor_poll(c);
 }
+
+static void post_finished(struct sql_cursor *c)
+{
+    c->post = (struct loop_call){.run = on_finished, .data = c};
+    loop_post(c->job.node->loop, &c->post);
+}
+
+/* A job that still waits for a thread ends without one. */
+static void stop_job(struct sql_cursor *c)
+{
+    sql_job_cancel(&c->job);
+    if (c->worker == WORKER_RUNNING && !atomic_load(&c->has_started) &&
+        thread_pool_withdraw(c->pool, &c->work)) {
+        atomic_store(&c->has_started, true);
+        dml_check(&c->job.ctx, 0);
+        post_finished(c);
+    }
+    sql_cursor_poll(c);
+}
+
+void sql_cursor_cancel(struct sql_cursor *c)
+{
+    c->is_canceled = true;
+    stop_job(c);
+}
+
+static void kill_job(struct process *process, bool query_only, const char *reason)
+{
+    struct sql_cursor *c = process->data;
+
+    (void)query_only;
+    snprintf(c->kill_reason, sizeof c->kill_reason, "%s", reason);
+    stop_job(c);
+}
+
+static void describe(const struct process *process, struct process_row *row)
+{
+    const struct sql_cursor *c = process->data;
+
+    PROCESS_ROW_SET(row->db, c->job.ctx.session->db);
+    PROCESS_ROW_SET(row->state, !atomic_load(&c->has_started) ? "queued"
+                                : c->worker == WORKER_WAITING ? "sending"
+                                                              : "running");
+    c->ops->describe(c, row);
+}
+
+static const struct process_ops PROCESS_OPS = {describe, kill_job};
 
 void sql_cursor_yield(struct sql_cursor *c)
 {
@@ -68,13 +117,13 @@ static void run(void *data)
     struct sql_cursor *c = data;
     struct dml_context *ctx = &c->job.ctx;
 
+    atomic_store(&c->has_started, true);
     ctx->env.now_us = clock_wall_us(clock_system());
     dml_enter(ctx);
     if (dml_check(ctx, 0) && dml_context_open(ctx))
         c->ops->run(c);
     memory_account_enter(NULL);
-    c->post = (struct loop_call){.run = on_finished, .data = c};
-    loop_post(c->job.node->loop, &c->post);
+    post_finished(c);
 }
 
 int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
@@ -88,6 +137,10 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                                              .memory_wait_ms = MEMORY_WAIT_MS}},
                              .ops = ops,
                              .pool = pool,
-                             .work = {.run = run, .data = c}};
-    return thread_pool_submit(pool, &c->work);
+                             .work = {.run = run, .data = c, .user = fair_share_user(session->user)},
+                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
+    const int err = thread_pool_submit(pool, &c->work);
+    if (err == 0)
+        process_add(guard_processes(node->guard), &c->process);
+    return err;
 }

@@ -17,6 +17,8 @@ struct sql_cursor_ops {
     bool (*take)(struct sql_cursor *cursor, bool is_last);
     /* On the loop. */
     void (*destroy)(struct sql_cursor *cursor);
+    /* On the loop. Fills in the command and the info for SHOW PROCESSLIST. */
+    void (*describe)(const struct sql_cursor *cursor, struct process_row *row);
 };
 
 /* The first member of its owner's struct. */
@@ -28,8 +30,11 @@ struct sql_cursor {
     struct thread_pool_job work;
     struct loop_call post;
     struct completion taken;
+    struct process process; /* listed until the worker has finished */
     enum { WORKER_RUNNING, WORKER_WAITING, WORKER_FINISHED } worker;
+    atomic_bool has_started; /* it is no longer in the pool's queue */
     bool is_canceled;
+    char kill_reason[2 * NAME_BYTES];
 };
 
 /* `running` workers compute at once, and `waiting` more may wait for slow clients. */

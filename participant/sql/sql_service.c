@@ -103,6 +103,14 @@ static void destroy(struct sql_cursor *base)
     free(c);
 }
 
+static void describe(const struct sql_cursor *base, struct process_row *row)
+{
+    const struct rpc_cursor *c = (const struct rpc_cursor *)base;
+
+    PROCESS_ROW_SET(row->command, "Query");
+    process_row_set(row->info, sizeof row->info, buf_slice(&c->open.text));
+}
+
 static void on_timer(void *data)
 {
     struct rpc_cursor *c = data;
@@ -155,7 +163,7 @@ static void run_statement(struct sql_cursor *base)
 
 static int open_cursor(struct sql_service *service, struct slice header, struct rpc_cursor **cursor)
 {
-    static const struct sql_cursor_ops OPS = {run_statement, send_output, destroy};
+    static const struct sql_cursor_ops OPS = {run_statement, send_output, destroy, describe};
     struct rpc_cursor *c = calloc(1, sizeof *c);
 
     if (c == NULL)

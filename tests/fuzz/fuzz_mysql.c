@@ -22,12 +22,6 @@ static void start(void *data, const struct sql_session *session, struct slice te
     msg_query_close(&request);
 }
 
-static bool kill_connection(void *data, uint64_t connection, bool query_only)
-{
-    (void)data;
-    return query_only && connection == 1;
-}
-
 /* Returns the statement's quoted strings as one row, so that the input chooses the values of SET. */
 static void finish(struct mysql_session *session, struct slice text)
 {
@@ -52,11 +46,8 @@ static void finish(struct mysql_session *session, struct slice text)
 static struct buf converse(struct slice input, size_t step)
 {
     struct msg_query statement = {.kind = QUERY_STATEMENT};
-    struct mysql_host host = {.start = start,
-                              .kill = kill_connection,
-                              .data = &statement,
-                              .guard = guard_open("", clock_system()),
-                              .peer = "::1"};
+    struct mysql_host host = {
+        .start = start, .data = &statement, .guard = guard_open("", clock_system()), .peer = "::1"};
     struct mysql_session session;
     struct random_seeded random;
     struct buf output = BUF_INIT;

@@ -65,6 +65,28 @@ static void test_close_runs_queued_jobs_in_order(void **state)
         assert_int_equal(positions[i], i);
 }
 
+static void test_other_users_pass_a_full_queue(void **state)
+{
+    (void)state;
+    struct thread_pool_job jobs[12];
+
+    open_pool((struct thread_pool_options){.threads_max = 2, .queue_max = 6});
+    for (int i = 0; i < 12; i++)
+        jobs[i] = (struct thread_pool_job){.run = hold, .user = i < 9 ? 1 : i < 11 ? 2 : 3};
+    for (int i = 0; i < 8; i++)
+        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+    assert_int_equal(thread_pool_submit(pool, &jobs[8]), TG_BUSY);
+    for (int i = 0; i < 2; i++)
+        sem_wait(&started);
+    for (int i = 9; i < 12; i++) {
+        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+        sem_wait(&started);
+        assert_false(thread_pool_withdraw(pool, &jobs[i]));
+    }
+    assert_true(thread_pool_withdraw(pool, &jobs[2])); /* the first user got no more threads */
+    release_and_close(10);
+}
+
 static void test_limits(void **state)
 {
     (void)state;
@@ -161,6 +183,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_close_runs_queued_jobs_in_order),
+        cmocka_unit_test(test_other_users_pass_a_full_queue),
         cmocka_unit_test(test_limits),
         cmocka_unit_test(test_steal),
         cmocka_unit_test(test_spares_replace_blocked_threads),

@@ -1,0 +1,193 @@
+# SPDX-License-Identifier: Apache-2.0
+"""One user cannot keep others waiting, and their requests can be listed and ended."""
+
+import contextlib
+import json
+import socket
+
+import pymysql
+import pytest
+
+import kafka_mock
+import routine_load
+import tide
+
+ROWS = 20000
+LARGE = "SELECT repeat(v, 20) FROM d.large"  # more than the socket buffers hold
+SLOW = "md5(" * 150 + "k" + ")" * 150 + "='x'"  # on d.many, a minute of work without output
+
+
+class User:
+    def __init__(self, c, name):
+        self.c, self.name = c, name
+        self.auth = tide.basic_auth(name, "secret")
+        self.sockets = contextlib.ExitStack()
+        c.sql(f"CREATE USER {name} IDENTIFIED BY 'secret'")
+        c.sql(f"GRANT SELECT_PRIV, LOAD_PRIV ON d.* TO {name}")
+
+    def send(self, node, method, path, headers, body=b""):
+        sock = self.sockets.enter_context(tide.connect(node.http))
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        sock.sendall(tide.request_header(method, path, headers, self.auth) + body)
+        return sock
+
+    def start_upload(self, label, node=0):
+        """Sends one row, and waits until the load has begun."""
+        headers = {"label": label, "Transfer-Encoding": "chunked"}
+        node = self.c.participants[node]
+        sock = self.send(node, "PUT", "/api/d/t/_stream_load", headers, b"2\r\n1\n\r\n")
+        self.c.wait_load_state(label, "PREPARE")
+        return sock
+
+    def start_scan(self, table, query="", node=0):
+        return self.send(self.c.participants[node], "GET", f"/api/d/{table}/_scan{query}", {})
+
+    def start_sql(self, text):
+        body = json.dumps({"stmt": text}).encode()
+        path = "/api/query/default_cluster"
+        return self.send(self.c.coordinators[0], "POST", path, {"Content-Length": len(body)}, body)
+
+    def sql(self, text):
+        return tide.read_response(self.start_sql(text)).json()
+
+    def load(self, body, **headers):
+        address, path = self.c.participants[0].http, "/api/d/t/_stream_load"
+        return tide.request(address, "PUT", path, body, headers, auth=self.auth).json()
+
+    def connect(self):
+        host, port = tide.split_address(self.c.coordinators[0].mysql)
+        connection = pymysql.connect(host=host, port=port, user=self.name, password="secret")
+        self.sockets.callback(connection._force_close)
+        return connection
+
+
+def processes(result):
+    return [dict(zip((c["name"] for c in result["meta"]), row)) for row in result["data"]]
+
+
+def wait_processes(c, *commands):
+    def listed():
+        rows = processes(c.sql("SHOW PROCESSLIST"))
+        return sorted(row["Command"] for row in rows) == sorted(commands) and [rows]
+
+    return tide.wait_until(f"the processes are {commands}", listed)[0]
+
+
+@pytest.fixture
+def start(cluster):
+    with contextlib.ExitStack() as stack:
+
+        def start(participants, *options):
+            c = cluster(1, participants, participant=options)
+            c.sql("CREATE DATABASE d")
+            c.create_table("t", "k INT")
+            c.create_table("large", "k INT, v STRING")
+            c.load_ok("large", "".join(f"{k}\t{k:0600}\n" for k in range(ROWS)))
+            c.create_table("many", "k INT")
+            c.load_ok("many", b"1\n" * 1_000_000)
+            users = [User(c, name) for name in ("ann", "bob")]
+            for user in users:
+                stack.enter_context(user.sockets)
+            return c, *users
+
+        yield start
+
+
+def test_list_and_kill(start):
+    c, ann, bob = start(2)
+    upload = ann.start_upload("open")
+    scan = ann.start_scan("many", f"?where={SLOW}", node=1)
+    select = ann.start_sql(f"SELECT k FROM d.many WHERE {SLOW}")
+    idle = ann.connect()
+    others = bob.start_upload("other", node=1)
+    rows = wait_processes(c, "Load", "Read", "Query", "Sleep", "Load")
+    own = {row["Command"]: row for row in processes(ann.sql("SHOW FULL PROCESSLIST")["data"])}
+    assert [row["User"] for row in own.values()] == ["ann"] * 4
+    assert (own["Load"]["Node"], own["Load"]["db"]) == ("participant-1", "d")
+    assert "label=open" in own["Load"]["Info"]
+    assert (own["Read"]["Node"], own["Read"]["Host"]) == ("participant-2", "127.0.0.1")
+    assert "FROM d.many WHERE md5(" in own["Query"]["Info"]
+    assert own["Sleep"]["Id"] == idle.thread_id()
+
+    for row in own.values():
+        assert "Unknown thread id" in bob.sql(f"KILL {row['Id']}")["data"]
+    assert "ADMIN_PRIV" in bob.sql("KILL USER ann")["data"]
+    assert "Unknown thread id" in c.sql("KILL 0", fails=True)
+    assert len(wait_processes(c, *(row["Command"] for row in rows))) == 5
+
+    assert ann.sql(f"KILL {own['Load']['Id']}")["code"] == 0
+    tide.assert_load_failed(tide.read_response(upload).json(), "killed by user 'ann'")
+    assert c.load_state("open") == "ABORTED"
+    c.sql("KILL USER ann")
+    for sock in (scan, select):
+        assert "killed by user 'root'" in tide.read_response(sock).text()
+    with pytest.raises(pymysql.OperationalError):
+        idle.query("SELECT 1")
+    wait_processes(c, "Load")
+    others.sendall(b"0\r\n\r\n")
+    assert tide.read_response(others).json()["Status"] == "Success"
+
+    c.participants[1].kill()
+    (row,) = wait_processes(c, "Unknown")
+    assert (row["Id"], row["Node"]) == (None, "participant-2")
+    assert "participant 2: it did not respond" in c.sql("KILL USER ann", fails=True)
+
+
+def test_killed_result_is_never_complete(start):
+    c, ann, _ = start(1)
+    streams = [ann.start_scan("large"), ann.start_sql(LARGE)]
+    for sock in streams:
+        assert sock.recv(1, socket.MSG_PEEK)
+    wait_processes(c, "Read", "Query")
+    c.sql("KILL USER ann")
+    wait_processes(c)  # although the client reads nothing
+    for sock in streams:
+        with pytest.raises(tide.NETWORK_ERRORS):
+            tide.read_response(sock)
+
+
+def test_drop_user_ends_requests_but_no_precommitted_transaction(start, runs_kafka_client):
+    c, ann, bob = start(1)
+    with contextlib.closing(kafka_mock.Broker()) as broker:
+        broker.create_topic("j")
+        job = routine_load.start(c, broker.address, "j")
+        job.control("STOP")
+        source = f"'kafka_broker_list' = '{broker.address}', 'kafka_topic' = 'j'"
+        assert ann.sql(f"CREATE ROUTINE LOAD d.j ON j FROM KAFKA ({source})")["code"] == 0
+        prepared = ann.load(b"7\n", two_phase_commit="true")["TxnId"]
+        upload, others = ann.start_upload("open"), bob.start_upload("other")
+        select = ann.start_sql(f"SELECT k FROM d.many WHERE {SLOW}")
+        wait_processes(c, "Load", "Load", "Query")
+
+        c.sql("DROP USER ann")
+        assert job.show()["State"] == "PAUSED"
+        assert "owner 'ann' was dropped" in job.show()["ReasonOfStateChanged"]
+    for sock in (upload, select):
+        assert "user 'ann' has been dropped" in tide.read_response(sock).text()
+    others.sendall(b"0\r\n\r\n")
+    assert tide.read_response(others).json()["Status"] == "Success"
+    c.commit(prepared)
+    assert c.scan("t") == [["1"], ["7"]]
+
+
+def test_one_user_cannot_hold_all_slots_and_workers(start):
+    c, ann, bob = start(1, "loads_max=4", "sql_statements_max=1", "scans_max=1")
+    uploads = [ann.start_upload(f"idle{n}") for n in range(4)]
+    tide.assert_load_failed(ann.load(b"2\n"), "too many loads")
+    assert bob.load(b"3\n")["Status"] == "Success"
+    for sock in uploads:
+        sock.sendall(b"0\r\n\r\n")
+        assert tide.read_response(sock).json()["Status"] == "Success"
+
+    for _ in range(3):
+        ann.start_sql(f"SELECT k FROM d.many WHERE {SLOW}")
+        ann.start_scan("many", f"?where={SLOW}")
+    busy = ["Query", "Read"] * 3
+    wait_processes(c, *busy)
+    assert bob.sql("SELECT count(*) FROM d.t")["data"]["data"] == [[5]]
+    assert tide.read_response(bob.start_scan("large")).text().count("\n") == ROWS
+    rows = processes(ann.sql("SHOW PROCESSLIST")["data"])
+    assert sorted(row["Command"] for row in rows) == sorted(busy)  # none has ended meanwhile
+    queued = next(row for row in rows if row["State"] == "queued")
+    c.sql(f"KILL {queued['Id']}")
+    wait_processes(c, *busy[1:])
