@@ -20,11 +20,12 @@ enum { SPARE_GUARANTEED = 0, SPARE_SMALL = 1, SPARE_LARGE = 2, SPARE_RESERVE = 4
 
 struct memory_account {
     struct memory_account_options options;
-    pthread_mutex_t lock; /* protects the fields below; never held while waiting */
-    size_t used;          /* by all charges */
-    size_t taken;         /* from the budget; at least `used` */
-    size_t floor;         /* the reserve, once it is taken */
-    size_t charges;       /* that refer to the account, which is freed after the last */
+    struct memory_user *user; /* may be NULL */
+    pthread_mutex_t lock;     /* protects the fields below; never held while waiting */
+    size_t used;              /* by all charges */
+    size_t taken;             /* from the budget; at least `used` */
+    size_t floor;             /* the reserve, once it is taken */
+    size_t charges;           /* that refer to the account, which is freed after the last */
     bool closed;
     bool refused;
     struct tg_errmsg refusal;
@@ -39,10 +40,19 @@ struct memory_account *memory_account_open(const struct memory_account_options *
     struct memory_account *a = tg_must_calloc(1, sizeof *a);
 
     a->options = *options;
+    a->user = memory_budget_user(options->budget, options->user);
     for (const struct memory_budget *b = options->budget; b != NULL; b = b->parent)
         a->options.reserve_bytes = MIN(a->options.reserve_bytes, b->limit / 8);
     pthread_mutex_init(&a->lock, NULL);
     return a;
+}
+
+/* Call after charging or releasing the difference. Requires the lock. */
+static void set_taken(struct memory_account *a, size_t taken)
+{
+    if (a->user != NULL)
+        atomic_fetch_add(&a->user->used, (uint64_t)taken - a->taken); /* wraps for a decrease */
+    a->taken = taken;
 }
 
 static void unlock(struct memory_account *a)
@@ -63,6 +73,7 @@ void memory_account_close(struct memory_account *a)
     TG_CHECK(a != current);
     pthread_mutex_lock(&a->lock);
     memory_budget_release(a->options.budget, a->taken);
+    set_taken(a, 0);
     a->closed = true;
     unlock(a);
 }
@@ -125,13 +136,16 @@ static bool try_grow(struct memory_account *a, size_t bytes)
             spare = SPARE_RESERVE;
     }
     /* A thread outside the account, such as the loop with a finished chunk, can neither wait nor fail. */
-    if (want <= o->guaranteed_bytes || a != current)
+    const bool is_forced = want <= o->guaranteed_bytes || a != current;
+    if (is_forced || !memory_budget_charge_leaving(o->budget, want - a->taken, spare)) {
+        if (!is_forced &&
+            (a->user == NULL || want - a->taken > memory_budget_share(o->budget, a->user, spare)))
+            return false;
         memory_budget_force(o->budget, want - a->taken);
-    else if (!memory_budget_charge_leaving(o->budget, want - a->taken, spare))
-        return false;
+    }
     if (reserves)
         a->floor = o->reserve_bytes;
-    a->taken = want;
+    set_taken(a, want);
     a->used += bytes;
     return true;
 }
@@ -198,7 +212,7 @@ static void shrink(struct memory_account *a, size_t bytes)
     if (a->closed || a->taken <= keep)
         return;
     memory_budget_release(a->options.budget, a->taken - keep);
-    a->taken = keep;
+    set_taken(a, keep);
 }
 
 bool memory_charge_set(struct memory_charge *charge, size_t bytes)

@@ -6,7 +6,8 @@
  * it or the account is closed. A refused charge looks like a failed allocation, and the account's owner
  * explains it with memory_account_explain(). Outside an account, nothing is charged.
  *
- * Large accounts leave an eighth of each budget to small ones. A charge that does not fit may wait. It
+ * Large accounts leave an eighth of each budget to small ones, and a user who holds little may use the
+ * reserve of fair_share.h. A charge that does not fit may wait. It
  * gives up early if only other waiting accounts could make room, so waiters do not deadlock. Do not
  * allocate charged memory while holding a lock that other requests need.
  *
@@ -18,6 +19,7 @@
 
 struct memory_account_options {
     struct memory_budget *budget; /* outlives the account; NULL for no limit */
+    uint64_t user;                /* from fair_share_user(), or 0 */
     size_t small_bytes;           /* up to this, the account is small */
     size_t guaranteed_bytes;      /* granted even beyond the limits */
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 
 enum { CGROUP_LIST_BYTES = 8192, CGROUP_PATH_BYTES = 1024, MIB = 1024 * 1024 };
 
@@ -60,6 +61,36 @@ bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t byt
         return false;
     *held = bytes;
     return true;
+}
+
+struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t user)
+{
+    if (budget == NULL || user == 0)
+        return NULL;
+    while (budget->parent != NULL)
+        budget = budget->parent;
+    for (uint64_t i = 0; i < MEMORY_USERS_MAX; i++) {
+        struct memory_user *entry = &budget->users[(user + i) % MEMORY_USERS_MAX];
+        uint_fast64_t id = atomic_load(&entry->id);
+
+        if ((id == 0 && atomic_compare_exchange_strong(&entry->id, &id, user)) || id == user)
+            return entry;
+    }
+    return &budget->users[user % MEMORY_USERS_MAX];
+}
+
+uint64_t memory_budget_share(const struct memory_budget *budget, const struct memory_user *user,
+                             unsigned spare)
+{
+    uint64_t share = UINT64_MAX;
+
+    for (; budget != NULL; budget = budget->parent) {
+        const uint64_t used = atomic_load(&budget->used);
+        const uint64_t own = fair_share_room(memory_budget_limit_leaving(budget, spare), used,
+                                             user != NULL ? atomic_load(&user->used) : used);
+        share = own < share ? own : share;
+    }
+    return share;
 }
 
 static const struct memory_budget *fullest(const struct memory_budget *budget)

@@ -16,6 +16,14 @@
 
 #include "common/base/err.h"
 
+enum { MEMORY_USERS_MAX = 256 /* since startup; further ones share an entry with another */ };
+
+/* What the accounts of one user hold on the node. */
+struct memory_user {
+    atomic_uint_fast64_t id; /* from fair_share_user(); 0 if the entry is free */
+    atomic_uint_fast64_t used;
+};
+
 /* The owner sets the first four members before the first charge, and zeroes the rest. */
 struct memory_budget {
     struct memory_budget *parent; /* borrowed; NULL for the root */
@@ -25,6 +33,7 @@ struct memory_budget {
     atomic_uint_fast64_t used;
     atomic_uint waiters;               /* threads that wait for room; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
+    struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };
 
 /* Returns false, and charges nothing, if the bytes do not fit. */
@@ -42,6 +51,13 @@ void memory_budget_release(struct memory_budget *budget, uint64_t bytes);
 /* Changes one object's charge, *held, to `bytes`. Returns false, and changes nothing, if the increase does
  * not fit. The owner must finally change it to 0. */
 bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t bytes);
+
+/* Finds or creates a user's entry. Returns NULL for user 0. */
+struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t user);
+/* The largest charge to which fair_share.h entitles the user, with limits that leave `spare` sixteenths.
+ * It may exceed them, so it must be forced. A NULL user is entitled to no reserve. */
+uint64_t memory_budget_share(const struct memory_budget *budget, const struct memory_user *user,
+                             unsigned spare);
 
 /* The largest charge that would fit now. */
 uint64_t memory_budget_available(const struct memory_budget *budget);

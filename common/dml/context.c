@@ -5,6 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/base/fair_share.h"
+
 static void close_zone(struct dml_context *ctx)
 {
     if (ctx->env.zone != NULL)
@@ -47,11 +49,12 @@ void dml_context_close(struct dml_context *ctx)
 struct memory_account *dml_enter(struct dml_context *ctx)
 {
     if (ctx->account == NULL)
-        ctx->account =
-            memory_account_open(&(struct memory_account_options){.budget = ctx->memory,
-                                                                 .small_bytes = 1024 * 1024,
-                                                                 .wait_ms = ctx->memory_wait_ms,
-                                                                 .stop = {ctx->stop}});
+        ctx->account = memory_account_open(
+            &(struct memory_account_options){.budget = ctx->memory,
+                                             .user = fair_share_user(ctx->session->user),
+                                             .small_bytes = 1024 * 1024,
+                                             .wait_ms = ctx->memory_wait_ms,
+                                             .stop = {ctx->stop}});
     return memory_account_enter(ctx->account);
 }
 

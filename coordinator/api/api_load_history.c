@@ -10,8 +10,9 @@
 #include "common/base/json.h"
 #include "common/proto/msg_load_history.h"
 #include "coordinator/api/api_request.h"
+#include "coordinator/api/survey.h"
 
-enum { CALL_MS = 3000, ERRORS_LISTED_MAX = 1000 };
+enum { ERRORS_LISTED_MAX = 1000 };
 
 /* Zero or "" matches all. */
 struct error_filter {
@@ -21,19 +22,10 @@ struct error_filter {
     uint64_t time_us;
 };
 
-/* A request to all participants. Freed once each call has ended. */
-struct survey {
+struct history_call {
+    struct survey survey; /* must be first */
     struct api_request *request;
-    uint16_t type;
-    int (*add)(struct survey *survey, struct slice reply);
-    void (*print)(const struct survey *survey, struct json_writer *out);
-    uint32_t pending;
-    uint32_t call_count;
-    struct survey_call {
-        struct survey *survey;
-        node_id node;
-        bool responded;
-    } calls[NODES_MAX];
+    void (*print)(const struct history_call *call, struct json_writer *out);
 
     uint64_t first_interval;
     struct load_interval *intervals; /* LOAD_INTERVALS sums, oldest first */
@@ -41,81 +33,60 @@ struct survey {
     struct buf errors; /* of struct load_error, newest first */
 };
 
-static void respond(const struct survey *survey)
+static void respond(const struct history_call *call)
 {
     struct buf json = BUF_INIT;
     struct json_writer out;
 
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    survey->print(survey, &out);
+    call->print(call, &out);
     json_writer_key(&out, "missing_participants");
     json_writer_array(&out);
-    for (uint32_t i = 0; i < survey->call_count; i++)
-        if (!survey->calls[i].responded)
-            json_writer_uint(&out, survey->calls[i].node);
+    for (uint32_t i = 0; i < call->survey.call_count; i++)
+        if (!call->survey.calls[i].responded)
+            json_writer_uint(&out, call->survey.calls[i].node);
     json_writer_array_end(&out);
     json_writer_object_end(&out);
-    api_respond_json(survey->request, &json);
+    api_respond_json(call->request, &json);
 }
 
-static void release(struct survey *survey)
+static void finish(struct survey *survey)
 {
-    if (--survey->pending > 0)
-        return;
-    if (survey->request->exchange != NULL)
-        respond(survey);
-    api_request_unref(survey->request);
-    buf_close(&survey->errors);
-    free(survey->intervals);
-    free(survey);
+    struct history_call *call = (struct history_call *)survey;
+
+    if (call->request->exchange != NULL)
+        respond(call);
+    api_request_unref(call->request);
+    buf_close(&call->errors);
+    free(call->intervals);
+    free(call);
 }
 
-static void on_reply(void *data, const struct rpc_reply *reply)
+static void start(const struct history_call *initial)
 {
-    struct survey_call *call = data;
+    struct history_call *call = tg_must_calloc(1, sizeof *call);
 
-    call->responded = reply->err == 0 && call->survey->add(call->survey, reply->header) == 0;
-    release(call->survey);
-}
-
-static void start(const struct survey *initial)
-{
-    struct api *api = initial->request->api;
-    const struct members *members = &consensus_state(api->link->dispatch->consensus)->members;
-    struct survey *survey = tg_must_calloc(1, sizeof *survey);
-
-    *survey = *initial;
-    survey->pending = 1; /* a call may complete synchronously */
-    survey->call_count = members->count;
-    api_request_ref(survey->request);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
-        struct rpc_client *client =
-            rpc_pool_client(&api->participants, member->node, member->rpc, NULL);
-
-        survey->calls[i] = (struct survey_call){.survey = survey, .node = member->node};
-        if (client == NULL)
-            continue;
-        survey->pending++;
-        rpc_client_call(client, survey->type, slice_of(NULL, 0), slice_of(NULL, 0), CALL_MS,
-                        on_reply, &survey->calls[i]);
-    }
-    release(survey);
+    *call = *initial;
+    call->survey.done = finish;
+    api_request_ref(call->request);
+    survey_start(&call->survey, call->request->api, slice_of(NULL, 0), 0);
 }
 
 /* ---- _load_stats ---- */
 
-static int add_stats(struct survey *survey, struct slice header)
+static int add_stats(struct survey *survey, node_id node, struct slice header)
 {
+    struct history_call *call = (struct history_call *)survey;
     struct msg_load_stats_reply reply;
     int err = msg_load_stats_reply_decode(header, &reply);
 
+    (void)node;
     for (uint32_t i = 0; i < reply.count; i++) {
-        uint64_t index = reply.intervals[i].number - survey->first_interval; /* wraps if older */
+        uint64_t index = reply.intervals[i].number - call->first_interval; /* wraps if older */
 
         if (index < LOAD_INTERVALS)
-            load_interval_merge(&survey->intervals[index], &reply.intervals[i]);
+            load_interval_merge(&call->intervals[index], &reply.intervals[i]);
     }
     msg_load_stats_reply_close(&reply);
     return err;
@@ -131,16 +102,16 @@ static void print_percentile(const struct load_interval *interval, const char *n
         json_writer_null(out);
 }
 
-static void print_stats(const struct survey *survey, struct json_writer *out)
+static void print_stats(const struct history_call *call, struct json_writer *out)
 {
     json_member_uint(out, "interval_s", LOAD_INTERVAL_US / 1000000);
     json_writer_key(out, "intervals");
     json_writer_array(out);
     for (uint32_t i = 0; i < LOAD_INTERVALS; i++) {
-        const struct load_interval *interval = &survey->intervals[i];
+        const struct load_interval *interval = &call->intervals[i];
 
         json_writer_object(out);
-        json_member_uint(out, "start_us", (survey->first_interval + i) * LOAD_INTERVAL_US);
+        json_member_uint(out, "start_us", (call->first_interval + i) * LOAD_INTERVAL_US);
         json_member_uint(out, "succeeded", interval->succeeded);
         json_member_uint(out, "failed", interval->failed);
         json_member_uint(out, "rows", interval->rows);
@@ -155,16 +126,17 @@ static void print_stats(const struct survey *survey, struct json_writer *out)
 void api_load_stats(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct survey survey = {
-        .request = request, .type = MSG_LOAD_STATS, .add = add_stats, .print = print_stats};
+    struct history_call call = {.survey = {.type = MSG_LOAD_STATS, .add = add_stats},
+                                .request = request,
+                                .print = print_stats};
 
     (void)params;
     if (!api_request_check_params(request))
         return;
-    survey.first_interval = clock_wall_us(request->api->link->dispatch->clock) / LOAD_INTERVAL_US -
-                            (LOAD_INTERVALS - 1);
-    survey.intervals = tg_must_calloc(LOAD_INTERVALS, sizeof *survey.intervals);
-    start(&survey);
+    call.first_interval = clock_wall_us(request->api->link->dispatch->clock) / LOAD_INTERVAL_US -
+                          (LOAD_INTERVALS - 1);
+    call.intervals = tg_must_calloc(LOAD_INTERVALS, sizeof *call.intervals);
+    start(&call);
 }
 
 /* ---- _load_errors ---- */
@@ -211,17 +183,19 @@ static int newest_first(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-static int add_errors(struct survey *survey, struct slice header)
+static int add_errors(struct survey *survey, node_id node, struct slice header)
 {
+    struct history_call *call = (struct history_call *)survey;
     const size_t size = sizeof(struct load_error);
-    struct buf *errors = &survey->errors;
+    struct buf *errors = &call->errors;
     struct msg_load_errors_reply reply;
     int err = msg_load_errors_reply_decode(header, &reply);
 
+    (void)node;
     for (uint32_t i = 0; i < reply.count; i++) {
-        if (!matches(&survey->filter, &reply.errors[i]))
+        if (!matches(&call->filter, &reply.errors[i]))
             continue;
-        int refusal = authorize(survey->request, &reply.errors[i]);
+        int refusal = authorize(call->request, &reply.errors[i]);
         if (refusal == 0)
             buf_append(errors, &reply.errors[i], size);
         else if (refusal != TG_REFUSED)
@@ -234,13 +208,13 @@ static int add_errors(struct survey *survey, struct slice header)
     return err != 0 ? err : errors->err;
 }
 
-static void print_errors(const struct survey *survey, struct json_writer *out)
+static void print_errors(const struct history_call *call, struct json_writer *out)
 {
-    const struct load_error *error = (const void *)survey->errors.data;
+    const struct load_error *error = (const void *)call->errors.data;
 
     json_writer_key(out, "loads");
     json_writer_array(out);
-    for (size_t left = survey->errors.len / sizeof *error; left > 0; left--, error++) {
+    for (size_t left = call->errors.len / sizeof *error; left > 0; left--, error++) {
         json_writer_object(out);
         json_member_uint(out, "participant", error->node);
         json_member_uint(out, "time_us", error->time_us);
@@ -263,9 +237,10 @@ static void print_errors(const struct survey *survey, struct json_writer *out)
 void api_load_errors(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct survey survey = {
-        .request = request, .type = MSG_LOAD_ERRORS, .add = add_errors, .print = print_errors};
-    struct error_filter *filter = &survey.filter;
+    struct history_call call = {.survey = {.type = MSG_LOAD_ERRORS, .add = add_errors},
+                                .request = request,
+                                .print = print_errors};
+    struct error_filter *filter = &call.filter;
 
     (void)params;
     http_query_text(&request->query, "db", filter->db, sizeof filter->db);
@@ -273,5 +248,5 @@ void api_load_errors(void *ctx, struct http_exchange *exchange, const struct htt
     filter->txn = http_query_uint(&request->query, "txn", 1, UINT64_MAX, 0);
     filter->time_us = http_query_uint(&request->query, "time_us", 1, UINT64_MAX, 0);
     if (api_request_check_params(request))
-        start(&survey);
+        start(&call);
 }

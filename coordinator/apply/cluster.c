@@ -75,7 +75,8 @@ int apply_user_change(struct state *state, const struct command_user_change *com
                        users_find(&state->users, command->change.name) == NULL;
     int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
     if (err == 0)
-        err = user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
+        err =
+            user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
     if (err != 0)
         return err;
     result->time_us = state_take_time(state);

@@ -31,8 +31,8 @@ struct connection {
     struct buf sending; /* empty unless a write is in flight */
     uint64_t since_ms;  /* when the last write started or ended */
     uint64_t accepted_ms;
-    uint64_t packet_ms; /* since when a packet has been incomplete, or 0 */
-    uint64_t active_ms; /* when the last statement started or ended */
+    uint64_t packet_ms;     /* since when a packet has been incomplete, or 0 */
+    uint64_t active_ms;     /* when the last statement started or ended */
     struct process process; /* listed from the login on */
     char peer[HOST_BYTES];
     struct connection *prev, *next;

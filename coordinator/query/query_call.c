@@ -173,7 +173,8 @@ void query_offload(struct query_call *call, query_work *work, query_step *step)
     }
     const size_t bytes =
         call->text.len + call->draft.response.len + schema_bytes(&call->ddl.schema);
-    int err = query_workers_submit(call->context.workers, bytes, run_work, on_worked, call);
+    int err =
+        query_workers_submit(call->context.workers, call->user, bytes, run_work, on_worked, call);
     if (err != 0)
         query_fail(call, err, err == TG_BUSY ? "too many statements are waiting; retry later" : "");
 }

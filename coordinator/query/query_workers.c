@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
 enum { WAITING_BYTES_MAX = 32 * 1024 * 1024 };
@@ -88,12 +89,23 @@ static void run(void *data)
     loop_post(task->workers->loop, &task->post);
 }
 
-int query_workers_submit(struct query_workers *w, size_t bytes, int (*work)(void *data),
-                         void (*done)(void *data, int err), void *data)
+static bool has_room(const struct query_workers *w, uint64_t user, size_t bytes)
+{
+    size_t held = 0;
+
+    if (w->tasks == NULL || w->bytes + bytes <= WAITING_BYTES_MAX)
+        return true;
+    for (const struct task *task = w->tasks; task != NULL; task = task->next)
+        held += task->job.user == user ? task->bytes : 0;
+    return bytes <= fair_share_room(WAITING_BYTES_MAX, w->bytes, held);
+}
+
+int query_workers_submit(struct query_workers *w, const char *user, size_t bytes,
+                         int (*work)(void *data), void (*done)(void *data, int err), void *data)
 {
     if (atomic_load(&w->stopped))
         return TG_NOT_LEADER;
-    if (w->tasks != NULL && w->bytes + bytes > WAITING_BYTES_MAX)
+    if (!has_room(w, fair_share_user(user), bytes))
         return TG_BUSY;
     struct task *task = malloc(sizeof *task);
     if (task == NULL)
@@ -103,7 +115,7 @@ int query_workers_submit(struct query_workers *w, size_t bytes, int (*work)(void
                           .work = work,
                           .done = done,
                           .data = data,
-                          .job = {.run = run, .data = task},
+                          .job = {.run = run, .data = task, .user = fair_share_user(user)},
                           .post = {.run = on_posted, .data = task}};
     int err = thread_pool_submit(w->pool, &task->job);
     if (err != 0) {

@@ -19,9 +19,10 @@ void query_workers_stop(struct query_workers *workers);
 void query_workers_close(struct query_workers *workers);
 
 /* Runs `work` on a worker, and then `done` on the loop, with the result of `work` or TG_NOT_LEADER.
- * `bytes` is the memory that the work holds while it waits. Returns TG_BUSY if too much is waiting,
+ * `bytes` is the memory that the work holds while it waits. Users share that and the threads by
+ * fair_share.h. Returns TG_BUSY if too much is waiting,
  * TG_NOT_LEADER or TG_NOMEM; then neither function is called. */
-int query_workers_submit(struct query_workers *workers, size_t bytes, int (*work)(void *data),
-                         void (*done)(void *data, int err), void *data);
+int query_workers_submit(struct query_workers *workers, const char *user, size_t bytes,
+                         int (*work)(void *data), void (*done)(void *data, int err), void *data);
 
 #endif

@@ -622,7 +622,10 @@ static int admit(struct load *load)
         return tg_fail(&run->msg, err,
                        "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
                        "raise loads_max");
-    if (may_be_large && memory_budget_available(context->memory) <= LOAD_MEMORY_GUARANTEED) {
+    if (may_be_large &&
+        memory_budget_share(context->memory,
+                            memory_budget_user(context->memory, fair_share_user(request->user)),
+                            0) <= LOAD_MEMORY_GUARANTEED) {
         memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &run->msg);
         return load_run_no_memory(run);
     }

@@ -44,13 +44,13 @@ struct load_context {
     struct live_requests *live;
     const struct node_identity *identity;
     struct process_list *processes; /* may be NULL */
-    struct error_logs *errors;    /* may be NULL */
-    struct load_history *history; /* may be NULL; used on the loop */
-    struct thread_pool *helpers;  /* may be NULL; runs the load_tasks of large loads */
-    unsigned loads_max;           /* concurrent loads, shared as in fair_share.h */
-    uint64_t memory_bytes;        /* memtable limit of one load */
-    uint64_t memory_total_bytes;  /* memtable limit, divided evenly among active loads */
-    struct memory_budget *memory; /* of all loads; may be NULL */
+    struct error_logs *errors;      /* may be NULL */
+    struct load_history *history;   /* may be NULL; used on the loop */
+    struct thread_pool *helpers;    /* may be NULL; runs the load_tasks of large loads */
+    unsigned loads_max;             /* concurrent loads, shared as in fair_share.h */
+    uint64_t memory_bytes;          /* memtable limit of one load */
+    uint64_t memory_total_bytes;    /* memtable limit, divided evenly among active loads */
+    struct memory_budget *memory;   /* of all loads; may be NULL */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
@@ -60,7 +60,7 @@ struct load_context {
     struct thread_pool *workers;
     atomic_uint active;
     atomic_ullong memory_refusals; /* loads since startup */
-    struct load *admitted; /* loop only */
+    struct load *admitted;         /* loop only */
     pthread_mutex_t lock;
     pthread_cond_t idle; /* signaled when active drops to 0 */
 };

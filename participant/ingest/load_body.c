@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/fair_share.h"
 #include "common/format/decompressor.h"
 #include "common/format/row_rules.h"
 #include "participant/ingest/body_queue.h"
@@ -494,6 +495,7 @@ int load_body_run(struct load_run *run)
                                     .auto_end = run->plan.auto_end};
     struct memory_account *account = memory_account_open(
         &(struct memory_account_options){.budget = run->context->memory,
+                                         .user = fair_share_user(run->request->user),
                                          .small_bytes = LOAD_SMALL_BYTES,
                                          .guaranteed_bytes = LOAD_MEMORY_GUARANTEED,
                                          .wait_ms = LOAD_MEMORY_WAIT_MS,

@@ -153,7 +153,7 @@ static void execute(void *data)
     struct tg_errmsg msg = {{0}};
     bool overflow = false;
     struct read_memory memory =
-        read_memory_begin(&job->service->context, job->sink.stop, !job->express);
+        read_memory_begin(&job->service->context, job->sink.user, job->sink.stop, !job->express);
     int err = run_read(job, job->express ? &overflow : NULL, &msg);
 
     if (err == 0 && !job->express && job->sink.drain != NULL)
@@ -274,7 +274,7 @@ static void run_gets(struct batch *batch)
     uint64_t now_us = clock_monotonic_us(clock_system());
     const uint64_t deadline_us = now_us + BATCH_US;
 
-    struct read_memory memory = read_memory_begin(&local, NULL, false);
+    struct read_memory memory = read_memory_begin(&local, 0, NULL, false);
 
     local.peers = NULL;
     for (struct read_job *job = batch->jobs; job != NULL && now_us <= deadline_us;

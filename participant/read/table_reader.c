@@ -19,11 +19,12 @@ enum {
     MERGE_INPUTS_BYTES = 32 * 1024 * 1024 /* read ahead over all tablets, as the schema suggests */
 };
 
-struct read_memory read_memory_begin(const struct table_reader_context *context,
+struct read_memory read_memory_begin(const struct table_reader_context *context, uint64_t user,
                                      const atomic_bool *stop, bool may_wait)
 {
     struct memory_account *account = memory_account_open(
         &(struct memory_account_options){.budget = context->memory,
+                                         .user = user,
                                          .small_bytes = READ_SMALL_BYTES,
                                          .reserve_bytes = may_wait ? READ_RESERVE_BYTES : 0,
                                          .wait_ms = may_wait ? READ_MEMORY_WAIT_MS : 0,

@@ -40,7 +40,7 @@ struct read_memory {
 };
 
 /* Opens and enters it. Unless `may_wait` is set, memory that is not free at once is refused. */
-struct read_memory read_memory_begin(const struct table_reader_context *context,
+struct read_memory read_memory_begin(const struct table_reader_context *context, uint64_t user,
                                      const atomic_bool *stop, bool may_wait);
 /* Leaves and closes it. If the read failed for lack of memory, says so in `msg`. */
 void read_memory_end(struct read_memory memory, int err, struct tg_errmsg *msg);

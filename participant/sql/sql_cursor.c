@@ -130,15 +130,16 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                      struct thread_pool *pool, const struct sql_resources *node,
                      const struct sql_session *session)
 {
-    *c = (struct sql_cursor){.job = {.node = node,
-                                     .ctx = {.session = session,
-                                             .memory = node->memory,
-                                             .stop = &c->job.stop,
-                                             .memory_wait_ms = MEMORY_WAIT_MS}},
-                             .ops = ops,
-                             .pool = pool,
-                             .work = {.run = run, .data = c, .user = fair_share_user(session->user)},
-                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
+    *c =
+        (struct sql_cursor){.job = {.node = node,
+                                    .ctx = {.session = session,
+                                            .memory = node->memory,
+                                            .stop = &c->job.stop,
+                                            .memory_wait_ms = MEMORY_WAIT_MS}},
+                            .ops = ops,
+                            .pool = pool,
+                            .work = {.run = run, .data = c, .user = fair_share_user(session->user)},
+                            .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
     const int err = thread_pool_submit(pool, &c->work);
     if (err == 0)
         process_add(guard_processes(node->guard), &c->process);

@@ -2,6 +2,7 @@
 /* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
 #include "participant/sql/sql_job.h"
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -99,7 +100,8 @@ static void scan_table(void *data, const struct dml_scan *scan)
     if (s.view == NULL)
         return;
     const struct table_reader_context *reader = &table->job->node->reader;
-    struct read_memory memory = read_memory_begin(reader, ctx->stop, true);
+    struct read_memory memory =
+        read_memory_begin(reader, fair_share_user(ctx->session->user), ctx->stop, true);
     int err = read_output_run(reader, &request, point, &sink, &no_text, NULL, &msg);
     read_memory_end(memory, err, &msg);
     if (err != 0 && !s.has_enough)

@@ -191,3 +191,15 @@ def test_one_user_cannot_hold_all_slots_and_workers(start):
     queued = next(row for row in rows if row["State"] == "queued")
     c.sql(f"KILL {queued['Id']}")
     wait_processes(c, *busy[1:])
+
+
+def test_idle_uploads_of_one_user_leave_memory_for_others(start):
+    c, ann, bob = start(1, "loads_memory_bytes=128m")
+    node, headers = c.participants[0], {"Transfer-Encoding": "chunked"}
+
+    def fill():
+        ann.send(node, "PUT", "/api/d/t/_stream_load", headers, b"2\r\n1\n\r\n")
+        return node.metric("tidegate_loads_memory_refused_total") > 0
+
+    tide.wait_until("the uploads hold all memory", fill, every=0)
+    assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000

@@ -163,10 +163,31 @@ static void test_trims_near_the_limit_and_when_idle(void **state)
     assert_int_equal(trims, 1);
 }
 
+static void test_one_user_cannot_hold_all_memory(void **state)
+{
+    struct memory_account *first = enter((struct memory_account_options){.user = 1});
+    struct memory_charge most = {0}, more = {0};
+
+    (void)state;
+    assert_true(memory_charge_set(&most, 56 * MIB));
+    struct memory_account *same = enter((struct memory_account_options){.user = 1});
+    assert_false(memory_charge_set(&more, 2 * MIB));
+    leave(same);
+    struct memory_account *other =
+        enter((struct memory_account_options){.user = 1 + MEMORY_USERS_MAX});
+    assert_true(memory_charge_set(&more, 3 * MIB));
+    assert_false(memory_charge_set(&more, 4 * MIB)); /* over half of the reserve */
+    assert_true(memory_charge_set(&more, 0) && memory_charge_set(&most, 0));
+    leave(other);
+    leave(first);
+    assert_int_equal(atomic_load(&memory_budget_user(&budget, 1)->used), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_allocations_are_charged_first),
+        cmocka_unit_test(test_one_user_cannot_hold_all_memory),
         cmocka_unit_test(test_small_requests_come_first),
         cmocka_unit_test(test_waiters_do_not_deadlock),
         cmocka_unit_test(test_a_waiter_gets_freed_memory),

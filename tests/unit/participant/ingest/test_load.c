@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
@@ -295,6 +296,9 @@ static void test_memory_limit(void **state)
     for (int i = 0; i < 30000; i++)
         buf_printf(&body, "%d\t%s\n", i, "some text that makes the body larger than a small one");
     atomic_store(&f.memory.used, f.memory.limit);
+    /* Memory that another user holds does not keep the load out. */
+    assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
+    atomic_store(&memory_budget_user(&f.memory, fair_share_user("root"))->used, f.memory.limit);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_FAIL);
     assert_non_null(strstr(f.result.message, "[INTERNAL_ERROR]memory limit exceeded"));
     assert_int_equal(atomic_load(&f.context.memory_refusals), 1);
