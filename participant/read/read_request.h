@@ -50,6 +50,7 @@ struct read_request {
     bool in_key_order;
     bool parallel; /* see parallel_read.h */
     bool include_deleted;
+    bool include_expired; /* rows past their TTL; never set by a client */
     /* Everything that later loads and reads depend on: rows past their TTL, the hidden sequence
      * column and its tombstones. */
     bool for_backup;

@@ -143,37 +143,34 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
     return err != 0 ? err : print_condition(where, request, &terms->condition, msg);
 }
 
-/* The request's condition, for the rows that have not expired. */
-static int add_ttl(const struct read_request *request, const struct msg_read_point_reply *point,
-                   struct sql_tree *tree, struct tg_errmsg *msg)
+struct sql_node *where_unexpired(struct sql_builder *b, const struct msg_read_point_reply *point)
 {
-    struct sql_builder b = {.tree = tree, .lexer.msg = msg};
-    struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
+    const struct schema_column *ttl = row_ttl_column(&point->schema);
     char bound[TYPE_TEXT_MAX];
 
-    tree->root = where;
-    int err = row_ttl_bound(&point->schema, point->ttl_us, bound, msg);
-    if (err != 0 || bound[0] == '\0')
-        return err;
-    struct sql_node *column =
-        sql_node_new(&b, SQL_NODE_COLUMN, row_ttl_column(&point->schema)->name);
-    struct sql_node *live = sql_node_call(
-        &b, "or", sql_node_call(&b, ">", column, sql_node_new(&b, SQL_NODE_STRING, bound)),
-        sql_node_call(&b, "isnull", column, NULL));
-    tree->root = where != NULL ? sql_node_call(&b, "and", live, where) : live;
-    return b.lexer.err;
+    if (ttl == NULL || b->lexer.err != 0)
+        return NULL;
+    b->lexer.err = row_ttl_bound(&point->schema, point->ttl_us, bound, b->lexer.msg);
+    if (b->lexer.err != 0 || bound[0] == '\0')
+        return NULL;
+    struct sql_node *column = sql_node_new(b, SQL_NODE_COLUMN, ttl->name);
+    return sql_node_call(b, "or",
+                         sql_node_call(b, ">", column, sql_node_new(b, SQL_NODE_STRING, bound)),
+                         sql_node_call(b, "isnull", column, NULL));
 }
 
 int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
                 struct read_terms *terms, struct tg_errmsg *msg)
 {
     struct sql_tree tree = {0};
+    struct sql_builder b = {.tree = &tree, .lexer.msg = msg};
+    struct sql_node *where = (struct sql_node *)request->where.root; /* not modified */
+    struct sql_node *live =
+        request->for_backup || request->include_expired ? NULL : where_unexpired(&b, point);
 
-    if (row_ttl_column(&point->schema) == NULL || request->for_backup)
-        return apply_condition(request->where.root, request, point, terms, msg);
-    int err = add_ttl(request, point, &tree, msg);
-    if (err == 0)
-        err = apply_condition(tree.root, request, point, terms, msg);
+    if (live != NULL)
+        where = where != NULL ? sql_node_call(&b, "and", live, where) : live;
+    int err = b.lexer.err != 0 ? b.lexer.err : apply_condition(where, request, point, terms, msg);
     sql_tree_close(&tree);
     return err;
 }

@@ -6,6 +6,11 @@
 
 #include "participant/read/read_request.h"
 
+/* The condition of the rows that have not expired, which is never NULL for a row. Returns NULL if no row
+ * can have expired, or after an error in the builder. */
+struct sql_node *where_unexpired(struct sql_builder *builder,
+                                 const struct msg_read_point_reply *point);
+
 /* Sets terms->condition and removes from terms->tablets those without a matching row. Fails as
  * expr_program_error. */
 int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,

@@ -85,6 +85,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
                                          .positions = scan->column_count > 0 ? scan->columns : &any,
                                          .partitions = (char *)scan->select->partitions,
                                          .only_tablets = table->only_tablets,
+                                         .include_expired = table->include_expired,
                                          .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
                                          .where.root = scan->select->where,
                                          .now_us = ctx->env.now_us,

@@ -40,6 +40,7 @@ struct sql_table {
     struct read_snapshot snapshot;
     struct dml_column *columns;
     const bool *only_tablets; /* as in a read_request */
+    bool include_expired;     /* likewise */
 };
 
 /* Pins the version and describes it to the executor. Close the table even on failure. */

@@ -12,6 +12,7 @@
 
 #include "common/base/ascii.h"
 #include "common/dml/row_buffer.h"
+#include "participant/read/where_prune.h"
 
 enum { ATTEMPTS_MAX = 8, FIRST_BACKOFF_US = 10000 };
 
@@ -29,6 +30,7 @@ struct write {
     char version[24];
     struct result_writer writer;
     struct buf csv;
+    uint64_t expired; /* rows that a DELETE removes, but does not count */
 };
 
 /* ---- The body ---- */
@@ -129,11 +131,22 @@ static void format_values(struct write *w)
     time_zone_close(&w->stamp_zone);
 }
 
-/* A delete takes effect only with at least the row's sequence value. */
+/* After the loaded columns, there may be one that is false for rows past their TTL. */
+static bool add_keys(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct write *w = data;
+
+    for (uint32_t row = 0; w->table.include_expired && row < rows; row++)
+        w->expired += columns[w->count].fixed[row] == 0;
+    return add_rows(w, columns, rows);
+}
+
+/* A delete takes effect only with at least the row's sequence value. It also removes expired rows, which
+ * a longer TTL would bring back. */
 static void format_keys(struct write *w, const struct dml_table *table)
 {
     struct dml_select select = w->statement->selects[0];
-    struct dml_term items[COLUMNS_MAX] = {{0}};
+    struct dml_term items[COLUMNS_MAX + 1] = {{0}};
     struct sql_tree tree = {0};
     struct sql_builder builder = {.tree = &tree};
 
@@ -151,9 +164,12 @@ static void format_keys(struct write *w, const struct dml_table *table)
             .node = sql_node_new(&builder, SQL_NODE_COLUMN, column->name), .name = column->name};
         add_column(w, i);
     }
-    select.items = (struct dml_terms){w->count, items};
+    items[w->count] = (struct dml_term){.node = where_unexpired(&builder, &w->table.snapshot.point),
+                                        .name = "unexpired"};
+    w->table.include_expired = items[w->count].node != NULL;
+    select.items = (struct dml_terms){w->count + w->table.include_expired, items};
     if (dml_check(w->ctx, builder.lexer.err))
-        dml_run_select(w->ctx, &select, table, &(struct dml_output){.rows = add_rows, .data = w});
+        dml_run_select(w->ctx, &select, table, &(struct dml_output){.rows = add_keys, .data = w});
     sql_tree_close(&tree);
 }
 
@@ -197,8 +213,8 @@ static void report(struct write *w, const struct load_result *result, struct msg
     switch (result->status) {
     case LOAD_SUCCESS:
     case LOAD_PUBLISH_TIMEOUT:
-        reply->affected_rows = result->loaded_rows;
         reply->changed_values = result->conversions.total + w->ctx->rounded_constants;
+        reply->affected_rows = result->loaded_rows - w->expired;
         reply->txn = result->txn;
         reply->visible = result->status == LOAD_SUCCESS;
         memcpy(reply->label, result->label, sizeof reply->label);

@@ -4,11 +4,29 @@
 from datetime import datetime, timedelta
 from urllib.parse import quote
 
+import pymysql
 import pytest
 
 import tide
 from test_feed import fetch
 from test_key_models import Table
+
+
+def test_delete_reaches_expired_rows(cluster):
+    c = cluster(1, 1)
+    ttl = {"row_ttl.column": "seen", "row_ttl.seconds": 60, "function_column.sequence_col": "s"}
+    t = Table(c, "t", "seen DATE, s INT", "UNIQUE", ttl)
+    old = "2001-01-01"
+    t.load("", [(1, None, 5), (2, old, 5), (3, old, 6), (4, "9999-01-01", 6), (5, old, 7)])
+    c.sql("CREATE USER u IDENTIFIED BY 'p'")
+    c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO u")
+    host, port = tide.split_address(c.coordinators[0].mysql)
+    with pymysql.connect(host=host, port=port, user="u", password="p") as connection:
+        # The count does not tell which expired rows there were.
+        assert connection.query("DELETE FROM d.t WHERE k = 2") == 0
+        assert connection.query("DELETE FROM d.t WHERE s = 6") == 1
+    c.sql("ALTER TABLE d.t SET ('row_ttl.seconds' = '0')")
+    assert [row[0] for row in t.rows()] == [1, 5]
 
 
 @pytest.mark.parametrize("model", ["DUPLICATE", "UNIQUE", "AGGREGATE"])
