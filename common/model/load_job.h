@@ -121,7 +121,9 @@ RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
     F(UINT(uint64_t), window_errors)                                                            \
     /* Broker Load. Its generation counts the attempts. */                                      \
     F(UINT(txn_id), txn)                                                                        \
-    F(UINT(uint32_t), objects) /* once it has finished */
+    F(UINT(uint32_t), objects) /* once it has finished */                                       \
+    /* It would lose values, because its table was altered. Cleared by altering the job. */     \
+    F(SINCE(2, BOOL), outdated)
 RECORD_DECLARE(load_job, LOAD_JOB_FIELDS);
 
 static inline bool load_job_has_ended(const struct load_job *job)

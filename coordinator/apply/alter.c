@@ -4,6 +4,7 @@
 
 #include "common/model/type_widen.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
@@ -109,6 +110,7 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     struct txn *txn = txn_commit_statement(state, table, "alter", false);
     txn->tables[0].truncate = false;
     table_set_schema(table, &draft);
+    load_jobs_follow_schema(state, table);
     txn_report(txn, result);
     result->time_us = txn->commit_us;
     return 0;

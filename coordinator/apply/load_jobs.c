@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
@@ -144,6 +145,12 @@ int apply_load_job_control(struct state *state, const struct command_job_control
     char reason[NAME_BYTES + 32] = "";
     bool found = command->count == 0;
 
+    for (uint32_t i = 0; command->state == LOAD_JOB_RUNNING && i < command->count; i++) {
+        const struct load_job *job = load_jobs_find(&state->load_jobs, command->jobs[i]);
+        if (job != NULL && job->outdated)
+            return tg_fail(&result->msg, TG_INVALID, "could not resume job %s: %.350s", job->name,
+                           job->reason);
+    }
     if (command->state != LOAD_JOB_RUNNING)
         snprintf(reason, sizeof reason, "%s by user '%s'", verbs[command->state],
                  state->acting_user);
@@ -156,6 +163,92 @@ int apply_load_job_control(struct state *state, const struct command_job_control
         }
     }
     return found ? 0 : tg_fail(&result->msg, TG_NOT_FOUND, "the job has already ended");
+}
+
+/* ---- Schema changes ---- */
+
+static bool is_name_byte(char c)
+{
+    return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'z') || c == '_';
+}
+
+/* Whether a header has the name as a word. It is not parsed, so this may also find a literal. */
+static bool mentions(const struct job_target *target, const char *header, const char *name)
+{
+    const char *text = properties_get(&target->headers, header);
+    const size_t len = strlen(name);
+
+    for (const char *at = text; at != NULL && *at != '\0'; at++)
+        if ((at == text || !is_name_byte(at[-1])) && strncasecmp(at, name, len) == 0 &&
+            !is_name_byte(at[len]))
+            return true;
+    return text != NULL && strchr(name, '`') != NULL; /* it would be escaped */
+}
+
+static bool names_column(const struct job_target *target, const char *name)
+{
+    return mentions(target, "columns", name) || mentions(target, "columns_from_path", name);
+}
+
+/* Whether the job reads the same input into the same columns as before. If not, sets `msg`. */
+static bool still_fits(const struct job_target *target, const struct schema *old,
+                       const struct schema *now, struct tg_errmsg *msg)
+{
+    const char *list = properties_get(&target->headers, "columns");
+    const char *format = properties_get(&target->headers, "format");
+    const bool is_csv = format == NULL || strncasecmp(format, "csv", 3) == 0;
+    const bool by_position = is_csv || properties_get(&target->headers, "jsonpaths") != NULL;
+    /* Without a list of fields, they are the table's columns. A list may have only assignments. */
+    const bool implicit = list == NULL || list[strcspn(list, ",=")] == '=';
+    const uint32_t count = schema_visible_count(old);
+    bool moved = is_csv ? schema_visible_count(now) != count : schema_visible_count(now) < count;
+
+    for (uint32_t i = 0; i < old->column_count; i++) {
+        const char *name = old->columns[i].name;
+        const int at = schema_find_id(now, old->columns[i].id);
+        const char *new_name = at >= 0 ? now->columns[at].name : name;
+
+        moved = moved || (i < count && at != (int)i);
+        if (strcmp(name, new_name) == 0 ||
+            (names_column(target, new_name) && schema_find(old, new_name, strlen(new_name)) < 0))
+            continue;
+        if ((implicit && !by_position) ||
+            (strcasecmp(name, new_name) != 0 && names_column(target, name))) {
+            tg_fail(msg, TG_ALTERED, "column '%s' was renamed to '%s'", name, new_name);
+            return false;
+        }
+    }
+    tg_fail(msg, TG_ALTERED, "its fields are matched by position, and the columns have changed");
+    return !(implicit && by_position && moved);
+}
+
+void load_jobs_follow_schema(struct state *state, const struct table *table)
+{
+    const struct schema *old = &table->history.list[table->history.count - 1].schema;
+
+    for (uint32_t i = 0; state->feature_level >= 2 && i < state->load_jobs.count; i++) {
+        struct load_job *job = &state->load_jobs.list[i];
+        const bool is_routine = job->kind == ROUTINE_LOAD;
+        char reason[TG_ERRMSG_MAX] = "";
+        struct tg_errmsg why;
+        bool fits = true;
+
+        for (uint32_t t = 0; fits && t < job->target_count; t++)
+            fits = job->targets[t].table != table->id ||
+                   still_fits(&job->targets[t], old, &table->schema, &why);
+        if (fits)
+            continue;
+        snprintf(reason, sizeof reason, "the job would lose values of table %s: %.200s; %s",
+                 table->name, why.text,
+                 is_routine ? "set its COLUMNS with ALTER ROUTINE LOAD, and resume it"
+                            : "submit it again for the new columns");
+        job->outdated = true;
+        job->failed = job->failed || is_routine;
+        if (is_routine)
+            set_state(state, job, LOAD_JOB_PAUSED, reason);
+        else
+            memcpy(job->reason, reason, sizeof job->reason);
+    }
 }
 
 /* ---- Failures ---- */
@@ -295,7 +388,7 @@ int apply_load_job_commit(struct state *state, const struct command_job_step *co
 {
     struct load_job *job = find_running(state, &command->batch);
     const struct txn *txn = job != NULL ? txn_table_find(&state->txns, job->txn) : NULL;
-    if (txn == NULL || !load_job_allows(state, job, job->owner, PRIV_LOAD))
+    if (txn == NULL || job->outdated || !load_job_allows(state, job, job->owner, PRIV_LOAD))
         return fail_stale(&result->msg);
     if (txn->load_count != command->loads)
         return tg_fail(&result->msg, TG_STALE,

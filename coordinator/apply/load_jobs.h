@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What other commands do to jobs. The compare-and-set of a Routine Load's offsets is part of a load's
  * commit. */
+
+/* The compare-and-set of a Routine Load's offsets, which is part of a load's commit, and the effect
+ * of a schema change on jobs. */
 #ifndef TG_COORDINATOR_APPLY_LOAD_JOBS_H
 #define TG_COORDINATOR_APPLY_LOAD_JOBS_H
 
@@ -15,5 +18,9 @@ void load_job_add_batch(struct state *state, const struct job_batch *batch);
 
 /* Pauses the user's running Routine Loads and cancels their Broker Loads, which cannot pause. */
 void load_jobs_suspend_owner(struct state *state, const char *owner);
+
+/* Call after table_set_schema. Marks the jobs whose fields would now be ignored or go to other columns as
+ * outdated. That pauses a Routine Load. A Broker Load can no longer commit, and the leader cancels it. */
+void load_jobs_follow_schema(struct state *state, const struct table *table);
 
 #endif

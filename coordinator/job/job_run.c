@@ -443,6 +443,10 @@ void job_run_plan(const struct job_view *view, struct job_run *run)
     }
     if (job->state != LOAD_JOB_RUNNING)
         return;
+    if (job->outdated) {
+        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
+        return;
+    }
     if (!load_job_allows(view->state, job, job->owner, PRIV_LOAD)) {
         give_up(view, run, COMMAND_LOAD_JOB_FAIL,
                 "Access denied; the job's owner '%s' needs LOAD_PRIV on its tables", job->owner);

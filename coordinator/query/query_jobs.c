@@ -61,6 +61,7 @@ static int build_alter(const struct query_call *call, const struct database *db,
     if (old == NULL || !query_selects_job(call, old, PRIV_LOAD))
         return fail_unknown(&call->ddl, msg);
     record_copy(load_job_record, old, job);
+    job->outdated = false;
     /* Whoever can alter a job can send its credentials to another broker. */
     return query_owns_job(call, old) ? 0 : query_authorize(call, PRIV_ADMIN, "", "", msg);
 }

@@ -18,8 +18,8 @@ enum {
     START_US_MAX = 600 * 1000
 };
 
-#define CREATE_TEXT                                                                   \
-    "CREATE ROUTINE LOAD r ON t1 PROPERTIES ('max_batch_interval' = '1') FROM KAFKA " \
+#define CREATE_TEXT                                                                               \
+    "CREATE ROUTINE LOAD r ON t1 COLUMNS (k) PROPERTIES ('max_batch_interval' = '1') FROM KAFKA " \
     "('kafka_broker_list' = 'k:1', 'kafka_topic' = 'x', 'kafka_default_offsets' = '0')"
 
 struct sim_task {
@@ -85,11 +85,11 @@ static void on_step(void *data)
     if (choice < sizeof statements / sizeof statements[0]) {
         send_statement(jobs, statements[choice]);
     } else if (choice >= 10) { /* each label is tried twice */
-        snprintf(
-            text, sizeof text,
-            "LOAD LABEL b%u (DATA INFILE ('http://s/0') INTO TABLE t0, DATA INFILE ('http://s/1') "
-            "INTO TABLE t1) PROPERTIES ('load_parallelism' = '2', 'timeout' = '20')",
-            jobs->labels++ / 2);
+        snprintf(text, sizeof text,
+                 "LOAD LABEL b%u (DATA INFILE ('http://s/0') INTO TABLE t0 (k), DATA INFILE "
+                 "('http://s/1') "
+                 "INTO TABLE t1 (k)) PROPERTIES ('load_parallelism' = '2', 'timeout' = '20')",
+                 jobs->labels++ / 2);
         send_statement(jobs, text);
     }
     sim_world_after(world, sim_world_below(world, STEP_US_MAX), on_step, jobs, NULL);

@@ -639,6 +639,55 @@ static void test_a_name_cannot_add_an_assignment(void **state)
                         "`k`,`x``,``y`,`a``=1,``b`");
 }
 
+static void test_schema_change_stops_jobs_that_would_lose_values(void **state)
+{
+    static const char RENAME[] = "RENAME COLUMN v w", ADD[] = "ADD COLUMN c INT";
+    static const struct {
+        const char *clauses, *change;
+        bool stops;
+    } cases[] = {
+        {"PROPERTIES ('format' = 'json')", RENAME, true},
+        {"PROPERTIES ('format' = 'json')", "DROP COLUMN v, ADD COLUMN v INT", false},
+        {"COLUMNS (k, V)", RENAME, true},
+        {"COLUMNS (k, x, v = x)", RENAME, true},
+        {"COLUMNS (k, v, w = v)", RENAME, false},
+        {"COLUMNS (k, val, n)", RENAME, false},
+        {"COLUMNS (k, v)", ADD, false},
+        {"", RENAME, false},
+        {"", ADD, true},
+        {"", "DROP COLUMN v, ADD COLUMN v INT", true},
+        {"PROPERTIES ('format' = 'json', 'jsonpaths' = '[\"$.a\"]')", ADD, false},
+        {"PROPERTIES ('format' = 'json', 'jsonpaths' = '[\"$.a\"]')", "DROP COLUMN v", true},
+    };
+    struct state *s = (struct state *)coordinator_scene_state(&f.scene);
+    char text[256];
+
+    (void)state;
+    s->feature_level = 2;
+    for (unsigned i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        snprintf(text, sizeof text, "CREATE TABLE t%u (k INT, v INT, n INT) DUPLICATE KEY(k)", i);
+        sql(text);
+        snprintf(text, sizeof text, "CREATE ROUTINE LOAD j ON t%u %s" KAFKA(""), i,
+                 cases[i].clauses);
+        sql(text);
+        snprintf(text, sizeof text, "ALTER TABLE t%u %s", i, cases[i].change);
+        sql(text);
+        if ((s->load_jobs.list[0].state == LOAD_JOB_PAUSED) != cases[i].stops)
+            fail_msg("%s; %s", cases[i].clauses, text);
+        if (cases[i].stops) {
+            expect("RESUME ROUTINE LOAD FOR j", "would lose values");
+            sql(ALTER "COLUMNS (k, v, w = v)");
+            sql("RESUME ROUTINE LOAD FOR j");
+        }
+        sql("STOP ROUTINE LOAD FOR j");
+    }
+    sql(LOAD);
+    sql("ALTER TABLE t ADD COLUMN c INT");
+    run();
+    assert_int_equal(s->load_jobs.count, 0);
+    expect("SHOW LOAD", "would lose values");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -651,6 +700,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_partitions_and_offsets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_occ_table_has_one_task, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_schema_change_stops_jobs_that_would_lose_values, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_grants_and_secrets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
                                         teardown),
