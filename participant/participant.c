@@ -22,6 +22,7 @@
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
+#include "participant/api/key_scan.h"
 #include "participant/api/rebucketer.h"
 #include "participant/api/rpc_handlers.h"
 #include "participant/compact/compactor.h"
@@ -428,6 +429,8 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
     p->api.connectors =
         (struct connector_resources){.sql = resources, .plan_ttl_s = p->options->scan_plan_ttl_s};
     p->api.connectors.sql.memory = &p->read_memory; /* they only read */
+    resources.loads->scan_keys = key_scan_run;
+    resources.loads->scan_data = &p->api.connectors.sql;
     int err = sql_service_open(&resources, threads, &p->sql);
     if (err == 0)
         err = sql_cursor_pool_open(threads, (unsigned)p->options->thrift_connections_max,

@@ -38,6 +38,7 @@ struct arrow_rows {
     struct slice lines[BATCH_ROWS];
     struct field_bad bad; /* ends the batch */
     struct tg_errmsg reason;
+    struct name_set ignored;
     struct source sources[];
 };
 
@@ -158,6 +159,8 @@ static int match_columns(struct arrow_rows *a)
                            (int)name.len, name.data);
         else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
             unused = column;
+        if (source == NULL)
+            name_set_add(&a->ignored, name_set_slot(name), false);
     }
     for (uint32_t i = 0; i < m->field_count; i++) {
         int target = m->fields[i].target;
@@ -209,6 +212,8 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
 static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 {
     const uint32_t columns = batch->columns;
+
+    batch->ignored = &a->ignored;
     size_t begin = 0;
     int err = 0;
 

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/format/name_set.h"
 
 enum field_bad_kind {
     FIELD_BAD_COUNT = 1, /* wrong number of fields: `found` */
@@ -43,8 +44,9 @@ struct field_rows {
     uint32_t literal_count;
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
-    bool done;   /* no complete row remains in the reader's buffer */
-    bool broken; /* the load must fail, with the reason of the last bad row */
+    const struct name_set *ignored; /* names in the input that match no field; may be NULL */
+    bool done;                      /* no complete row remains in the reader's buffer */
+    bool broken;                    /* the load must fail, with the reason of the last bad row */
 };
 
 #endif

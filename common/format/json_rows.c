@@ -62,6 +62,8 @@ struct json_rows {
     int32_t *slots;             /* field + 1, 0 = free */
     struct json_field *members; /* MEMBERS_MAX */
     struct json_flat flat;
+    struct name_set ignored;
+    uint16_t ignored_slots[FLAT_KEYS_MAX]; /* per key of `flat` that matches no field */
 };
 
 static uint32_t hash_name(const uint8_t *name, size_t len)
@@ -421,6 +423,8 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
 
     if (field == FIELD_STRAY_SIGN)
         row_state->stray_delete |= means_delete(text) || json_value_bool(value);
+    if (field == FIELD_UNKNOWN)
+        name_set_add(&r->ignored, name_set_slot(name), kind == JSON_NULL);
     if (field < 0)
         return;
     row_state->guess = (uint32_t)field + 1;
@@ -438,6 +442,8 @@ static void learn_keys(struct json_rows *r, size_t count, uint32_t found)
         int field = find_field(r, r->members[i].name, known);
 
         known += field >= 0;
+        if (field == FIELD_UNKNOWN && i < FLAT_KEYS_MAX)
+            r->ignored_slots[i] = (uint16_t)name_set_slot(r->members[i].name);
         json_flat_learn(&r->flat, r->members[i].name, field,
                         field >= 0 && !r->rules[field].is_document);
     }
@@ -581,12 +587,15 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
 /* ---- fast path for uniform lines ---- */
 
 /* Stores a value that is not verbatim. Returns false to use the full parser. */
-static bool put_flat(struct json_rows *r, int32_t field, const struct flat_value *value)
+static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value *value)
 {
+    const int32_t field = r->flat.keys[key].field;
     const bool has_text = value->kind == JSON_NUMBER || value->kind == JSON_STRING;
 
-    if (field == FIELD_UNKNOWN)
+    if (field == FIELD_UNKNOWN) {
+        name_set_add(&r->ignored, r->ignored_slots[key], value->kind == JSON_NULL);
         return true;
+    }
     if (field == FIELD_STRAY_SIGN)
         return has_text && !means_delete(slice_of(value->text, value->len));
     const struct field_rule *rule = &r->rules[field];
@@ -623,7 +632,7 @@ static bool read_flat(struct json_rows *r, struct slice line)
         if (r->text.capacity - r->text.len <= space && buf_reserve(&r->text, space) != 0)
             return false;
         step = json_flat_read(&r->flat, &row, &value);
-    } while (step == FLAT_VALUE && put_flat(r, r->flat.keys[row.key - 1].field, &value));
+    } while (step == FLAT_VALUE && put_flat(r, row.key - 1, &value));
     return step == FLAT_END;
 }
 
@@ -676,6 +685,7 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .bad_count = r->bad_count,
                                .literals = r->literals,
                                .literal_count = r->literal_count,
+                               .ignored = &r->ignored,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};
     return 0;

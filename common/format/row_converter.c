@@ -325,6 +325,7 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
             text = field_text(c, rows, change.row, target->field);
         if (text.len > 0)
             conversion_report_add(c->tally->report, target->name, change.kind, text);
+        c->tally->losses.changed[change.target] |= text.len > 0;
     }
     buf_clear(&c->changes);
     return err;
@@ -496,13 +497,24 @@ static int check_sign(struct row_converter *c, const struct field_rows *rows)
     return any;
 }
 
-/* Replaces the NULLs of an AUTO_INCREMENT column. Returns 1 if rows were dropped, 0 or TG_LIMIT. */
+/* Replaces the NULLs of an AUTO_INCREMENT column. Returns 1 if rows were dropped, 0, or the error of
+ * auto_values. */
 static int generate_values(struct row_converter *c, uint32_t rows, uint32_t index)
 {
     struct vector *column = &c->columns[index];
     const uint8_t *deletes = c->columns[c->mapping->target_count - 1].fixed;
+    struct auto_values *values = &c->tally->auto_values;
+    int64_t value;
     int any = 0;
 
+    /* The supplied values come first, so that those of later rows are avoided too. */
+    for (uint32_t r = 0; r < rows; r++) {
+        if (vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
+            continue;
+        memcpy(&value, vector_fixed(column, r), sizeof value);
+        if (auto_values_supply(values, value) != 0)
+            return values->err;
+    }
     for (uint32_t r = 0; r < rows; r++) {
         if (!vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
             continue;
@@ -511,18 +523,15 @@ static int generate_values(struct row_converter *c, uint32_t rows, uint32_t inde
             any = 1;
             continue;
         }
-        c->tally->auto_exhausted = c->tally->auto_next >= c->tally->auto_end;
-        if (c->tally->auto_exhausted)
-            return TG_LIMIT;
-        memcpy(column->fixed + (size_t)r * column->width, &c->tally->auto_next,
-               sizeof c->tally->auto_next);
-        c->tally->auto_next++;
+        if (auto_values_generate(values, &value) != 0)
+            return values->err;
+        memcpy(column->fixed + (size_t)r * column->width, &value, sizeof value);
     }
     column->has_nulls = false;
     return any;
 }
 
-/* The steps that need all columns. Returns 1 if rows were dropped, 0 or TG_LIMIT. */
+/* The steps that need all columns. Returns as generate_values does. */
 static int finish_rows(struct row_converter *c, uint32_t rows)
 {
     const uint32_t keys = c->mapping->long_key_count;
@@ -837,6 +846,7 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
 
     if (err < 0 || (err = report_changes(c, rows)) != 0)
         return err;
+    load_losses_add(&c->tally->losses, c->mapping, rows);
     *batch = (struct row_batch){.columns = c->columns,
                                 .column_count = c->mapping->target_count,
                                 .rows = rows->rows,

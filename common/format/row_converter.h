@@ -7,9 +7,11 @@
 #include "common/format/conversion_report.h"
 #include "common/format/error_log.h"
 #include "common/format/field_rows.h"
+#include "common/format/load_losses.h"
 #include "common/format/load_options.h"
 #include "common/format/path_row.h"
 #include "common/format/row_mapping.h"
+#include "common/model/auto_values.h"
 #include "common/model/vector.h"
 
 /* Converted rows: stored columns in stored order. If the mapping is by_row, the rules of the rows
@@ -29,9 +31,8 @@ struct row_tally {
     uint64_t total;                   /* rows seen */
     uint64_t filtered;                /* rows rejected */
     uint64_t unselected;              /* rows left out by `where` */
-    uint64_t auto_next; /* the AUTO_INCREMENT values that remain: [auto_next, auto_end) */
-    uint64_t auto_end;
-    bool auto_exhausted; /* the reason for a TG_LIMIT */
+    struct load_losses losses;
+    struct auto_values auto_values;
 };
 
 struct row_converter {
@@ -62,7 +63,7 @@ void row_converter_close(struct row_converter *converter);
 
 /* A batch takes two steps. The first leaves the tally unchanged, so converters that do not share
  * mapping->program can take it in parallel. Both return 0, TG_NOMEM, TG_LIMIT or the error of
- * mapping->program. */
+ * mapping->program, and the second also that of the tally's auto_values. */
 int row_converter_convert(struct row_converter *converter, const struct field_rows *rows);
 /* Must be called in input order. *batch is valid until the next conversion. */
 int row_converter_finish(struct row_converter *converter, const struct field_rows *rows,

@@ -5,6 +5,7 @@
 #define TG_COMMON_PROTO_MSG_TXN_H
 
 #include "common/base/checksum.h"
+#include "common/model/auto_values.h"
 #include "common/model/ids.h"
 #include "common/model/load_intent.h"
 #include "common/model/load_job.h"
@@ -79,7 +80,8 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     F(ADDED(UINT(uint64_t)), auto_first)                                                   \
     F(ADDED(UINT(uint64_t)), auto_end)                                                     \
     F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                           \
-    F(ADDED(RECORD(table_zones)), zones)
+    F(ADDED(RECORD(table_zones)), zones)                                                   \
+    F(ADDED(BOOL), must_scan_keys) /* for AUTO_INCREMENT keys that the leader does not know of */
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -101,21 +103,24 @@ enum load_finish {
     F(RAW(struct digest), digest)
 RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
 
-#define MSG_LOAD_DONE_FIELDS(F)                                                  \
-    F(UINT(node_id), node)                                                       \
-    F(UINT(uint64_t), epoch)                                                     \
-    F(UINT(uint64_t), request_id) /* as in MSG_TXN_BEGIN */                      \
-    F(UINT(txn_id), txn)                                                         \
-    F(UINT(rowset_id), rowset)                                                   \
-    F(UINT(uint64_t), placement_epoch) /* from the plan */                       \
-    F(RANGE(enum load_finish, 0, LOAD_FINISH_COMMIT), finish)                    \
-    F(UINT(uint64_t), wait_visible_ms) /* how long a commit waits for VISIBLE */ \
-    F(UINT(uint64_t), rows)            /* loaded */                              \
-    F(UINT(uint64_t), bytes)           /* received */                            \
-    /* Only the tablets that received rows. */                                   \
-    F(LIST(RECORD(load_report_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
-    F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated */    \
-    F(ADDED(RECORD(job_batch)), batch)  /* of a Routine Load */
+#define MSG_LOAD_DONE_FIELDS(F)                                                                         \
+    F(UINT(node_id), node)                                                                              \
+    F(UINT(uint64_t), epoch)                                                                            \
+    F(UINT(uint64_t), request_id) /* as in MSG_TXN_BEGIN */                                             \
+    F(UINT(txn_id), txn)                                                                                \
+    F(UINT(rowset_id), rowset)                                                                          \
+    F(UINT(uint64_t), placement_epoch) /* from the plan */                                              \
+    F(RANGE(enum load_finish, 0, LOAD_FINISH_COMMIT), finish)                                           \
+    F(UINT(uint64_t), wait_visible_ms) /* how long a commit waits for VISIBLE */                        \
+    F(UINT(uint64_t), rows)            /* loaded */                                                     \
+    F(UINT(uint64_t), bytes)           /* received */                                                   \
+    /* Only the tablets that received rows. */                                                          \
+    F(LIST(RECORD(load_report_tablet), tablet_count, LOAD_TABLETS_MAX), tablets)                        \
+    F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated or skipped */                \
+    F(ADDED(RECORD(job_batch)), batch)  /* of a Routine Load */                                         \
+    /* If not 0 and the table has another schema, the leader only responds with that and TG_ALTERED. */ \
+    F(ADDED(UINT(uint32_t)), schema_id)                                                                 \
+    F(ADDED(RECORD(auto_report)), auto_report)
 MESSAGE_DECLARE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy
@@ -136,7 +141,8 @@ MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
     F(UINT(uint64_t), request_id)                                                          \
     F(UINT(txn_id), txn) /* 0 if unknown: abort whatever the request began, or fence it */ \
     F(UINT(rowset_id), rowset)                                                             \
-    F(CHARS(256), reason)
+    F(CHARS(256), reason)                                                                  \
+    F(ADDED(UINT(uint32_t)), schema_id) /* as in MSG_LOAD_DONE */
 MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 
 /* ---- MSG_TXN_2PC: a client's _stream_load_2pc request ---- */

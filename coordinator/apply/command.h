@@ -247,7 +247,8 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
 #define COMMAND_LOAD_DONE_FIELDS(F)                                                          \
     F(INLINE_AS(msg_load_done, logged_load_done), message)                                   \
     F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */ \
-    F(ADDED(RECORD(job_batch)), batch)  /* likewise */
+    F(ADDED(RECORD(job_batch)), batch)  /* likewise */                                       \
+    F(SINCE(2, RECORD(auto_report)), auto_report) /* likewise */
 
 #define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
     F(INLINE(request_key), key)                                                       \

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What other commands do to jobs. The compare-and-set of a Routine Load's offsets is part of a load's
  * commit. */
-
-/* The compare-and-set of a Routine Load's offsets, which is part of a load's commit, and the effect
- * of a schema change on jobs. */
 #ifndef TG_COORDINATOR_APPLY_LOAD_JOBS_H
 #define TG_COORDINATOR_APPLY_LOAD_JOBS_H
 

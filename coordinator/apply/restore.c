@@ -3,9 +3,11 @@
 #include <inttypes.h>
 
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/auto_increment.h"
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/read_point.h"
 #include "coordinator/state/table_schemas.h"
@@ -106,7 +108,11 @@ int apply_restore(struct state *state, const struct command_restore *command,
         if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
             table->default_buckets = partition->bucket_count;
     }
+    const uint32_t schema_id = table->schema.id;
     table_restore_schema(table, restore.parent);
+    if (table->schema.id != schema_id)
+        load_jobs_follow_schema(state, table);
+    auto_increment_restored(table, restore.parent);
     txn_report(txn, result);
     result->table = table->id;
     result->time_us = txn->commit_us;

@@ -216,6 +216,9 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     if (err == 0)
         err = check_rowset_count(state, txn, message->tablet_count, msg);
     if (err == 0)
+        err = auto_increment_check_report(state, table, load, command->auto_used,
+                                          &command->auto_report, msg);
+    if (err == 0)
         err = check_report(state, txn, load, table, message, &tablets, msg);
     if (err != 0)
         return err;
@@ -241,6 +244,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }
+    auto_increment_add_report(state, table, txn, load, command->auto_used, &command->auto_report);
     auto_increment_return(table, message->rowset, command->auto_used);
     txn_report(txn, result);
     result->time_us = state->timestamp_us;

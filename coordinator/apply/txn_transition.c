@@ -13,6 +13,7 @@
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/auto_increment.h"
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/replica.h"
 
@@ -115,6 +116,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
+    auto_increment_committed(table, txn);
     free(writes);
     return marked;
 }

@@ -261,7 +261,8 @@ static bool validate_table(void *record)
     F(RANGE(uint64_t, 0, AUTO_VALUES_END), next) \
     F(RANGE(uint64_t, 0, AUTO_VALUES_END), end)  \
     F(UINT(txn_id), txn)                         \
-    F(UINT(rowset_id), load)
+    F(UINT(rowset_id), load)                     \
+    F(ADDED(RECORD(auto_span)), supplied)
 static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
 
 #define TABLE_FIELDS(F)                                                                      \
@@ -291,7 +292,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(CUSTOM(struct time_index, times_hooks), times)                                         \
     F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)       \
     F(ADDED(RECORD(schema_history)), history)                                                \
-    F(ADDED(RECORD(index_list)), indexes)
+    F(ADDED(RECORD(index_list)), indexes)                                                    \
+    F(ADDED(RECORD(auto_tracking)), auto_tracking)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

@@ -2,7 +2,13 @@
 /* Lends ranges of AUTO_INCREMENT values to loads. */
 #include "coordinator/state/auto_increment.h"
 
+#include <inttypes.h>
+#include <sys/param.h>
+
 #include "coordinator/state/alloc.h"
+
+RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
+RECORD_DEFINE(auto_tracking, AUTO_TRACKING_FIELDS, );
 
 /* A load that outlives PREPARE without returning its range was aborted: nobody sees its values. */
 static bool is_lent(const struct state *state, const struct auto_range *range)
@@ -34,9 +40,13 @@ int auto_increment_check(const struct state *state, const struct table *table,
 /* Extends the range if it is the highest, and otherwise moves it above all others. */
 static void refill(const struct table *table, struct auto_range *range, uint64_t start)
 {
+    start = MAX(start, table->auto_tracking.supplied_end);
     for (uint32_t i = 0; i < table->auto_range_count; i++)
         if (table->auto_ranges[i].end > start)
             start = table->auto_ranges[i].end;
+    /* After a supplied value near the maximum, what is left of the range may be more. */
+    if (table->auto_tracking.first_load != 0 && range->end - range->next > AUTO_VALUES_END - start)
+        return;
     if (range->end != start)
         range->next = start;
     range->end = start + 2 * AUTO_VALUES_PER_LOAD;
@@ -56,6 +66,11 @@ void auto_increment_lend(const struct state *state, struct table *table, txn_id 
         table->auto_ranges[table->auto_range_count++] = (struct auto_range){0};
     }
     struct auto_range *range = &table->auto_ranges[i];
+    if (state->feature_level >= 2 && table->auto_tracking.first_load == 0)
+        table->auto_tracking =
+            (struct auto_tracking){.first_load = load, .unknown_at = table->committed};
+    range->next = MAX(range->next, range->supplied.end);
+    range->supplied = (struct auto_span){0};
     if (range->next + AUTO_VALUES_PER_LOAD > range->end)
         refill(table, range, column->auto_start);
     range->txn = txn;
@@ -81,13 +96,152 @@ void auto_increment_return(struct table *table, rowset_id load, uint64_t used)
     range->load = 0;
 }
 
+/* ---- Supplied values ---- */
+
+bool auto_increment_must_scan(const struct table *table)
+{
+    return table->auto_tracking.unknown_at > 0 && table->auto_tracking.scanned == 0 &&
+           auto_column_is_unique_key(&table->schema);
+}
+
+static struct auto_span generated_by(const struct table *table, const struct txn_load *load,
+                                     uint64_t used, const struct auto_report *report)
+{
+    const struct auto_range *range = auto_increment_find(table, load->rowset);
+
+    if (range == NULL)
+        return (struct auto_span){0};
+    used = MIN(used, range->end - range->next);
+    return (struct auto_span){range->next + MIN(report->skipped, used), range->next + used};
+}
+
+static bool is_open(const struct state *state, const struct auto_claim *claim)
+{
+    const struct txn *txn = txn_table_find(&state->txns, claim->txn);
+
+    return txn != NULL && (txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED);
+}
+
+int auto_increment_check_report(const struct state *state, const struct table *table,
+                                const struct txn_load *load, uint64_t used,
+                                const struct auto_report *report, struct tg_errmsg *msg)
+{
+    const struct auto_tracking *tracking = &table->auto_tracking;
+    uint32_t open = 0;
+
+    if (tracking->first_load == 0 || !auto_column_is_unique_key(&table->schema))
+        return 0;
+    const struct auto_span generated = generated_by(table, load, used, report);
+    const bool generates = generated.first < generated.end;
+    if (generates &&
+        (auto_spans_overlap(generated, auto_increment_find(table, load->rowset)->supplied) ||
+         (load->rowset >= tracking->first_load && load->seen_version < tracking->unknown_at)))
+        return tg_fail(msg, TG_CONFLICT,
+                       "the load generated AUTO_INCREMENT keys of table %s that another load may "
+                       "have supplied meanwhile; send it again",
+                       table->name);
+    for (uint32_t i = 0; i < tracking->claim_count; i++) {
+        const struct auto_claim *claim = &tracking->claims[i];
+
+        if (!is_open(state, claim))
+            continue;
+        open++;
+        for (uint32_t j = 0; j < report->supplied_count; j++)
+            if (auto_spans_overlap(claim->keys, report->supplied[j]))
+                return tg_fail(
+                    msg, TG_CONFLICT,
+                    "the load supplies keys of table %s between %" PRIu64 " and %" PRIu64
+                    ", which transaction [%" PRIu64
+                    "] has generated; load the rows that have keys first, or once that has ended",
+                    table->name, claim->keys.first, claim->keys.end - 1, claim->txn);
+    }
+    if (generates && open == AUTO_RANGES_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "table %s has %d uncommitted loads with generated keys; retry later",
+                       table->name, AUTO_RANGES_MAX);
+    return 0;
+}
+
+static void update_claims(const struct state *state, struct auto_tracking *tracking,
+                          struct auto_claim claim)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < tracking->claim_count; i++)
+        if (is_open(state, &tracking->claims[i]))
+            tracking->claims[kept++] = tracking->claims[i];
+    if (claim.keys.first < claim.keys.end && is_open(state, &claim)) {
+        tracking->claims = state_realloc(tracking->claims, kept + 1u, sizeof claim);
+        tracking->claims[kept++] = claim;
+    }
+    tracking->claim_count = kept;
+}
+
+static void add_supplied(struct table *table, struct auto_span span)
+{
+    table->auto_tracking.supplied_end = MAX(table->auto_tracking.supplied_end, span.end);
+    for (uint32_t i = 0; i < table->auto_range_count; i++) {
+        struct auto_range *range = &table->auto_ranges[i];
+
+        if (!auto_spans_overlap(span, (struct auto_span){range->next, range->end}))
+            continue;
+        if (range->supplied.end == 0 || span.first < range->supplied.first)
+            range->supplied.first = span.first;
+        range->supplied.end = MAX(range->supplied.end, MIN(span.end, range->end));
+    }
+}
+
+void auto_increment_add_report(const struct state *state, struct table *table,
+                               const struct txn *txn, const struct txn_load *load, uint64_t used,
+                               const struct auto_report *report)
+{
+    struct auto_tracking *tracking = &table->auto_tracking;
+
+    if (tracking->first_load == 0)
+        return;
+    if (auto_column_is_unique_key(&table->schema))
+        update_claims(state, tracking,
+                      (struct auto_claim){txn->id, generated_by(table, load, used, report)});
+    for (uint32_t i = 0; i < report->supplied_count; i++)
+        add_supplied(table, report->supplied[i]);
+    /* The plan of such a load asked for a scan, unless there was nothing to read. */
+    if (tracking->scanned == 0 && load->rowset >= tracking->first_load &&
+        load->seen_version >= tracking->unknown_at && load->intent.staged == 0)
+        tracking->scanned = load->seen_version + 1;
+}
+
+static void forget_scan(struct table *table)
+{
+    table->auto_tracking.unknown_at = table->committed;
+    table->auto_tracking.scanned = 0;
+}
+
+void auto_increment_committed(struct table *table, const struct txn *txn)
+{
+    for (uint32_t i = 0; table->auto_tracking.first_load != 0 && i < txn->load_count; i++)
+        if (txn->loads[i].table == table->id &&
+            txn->loads[i].rowset < table->auto_tracking.first_load)
+            forget_scan(table);
+}
+
+void auto_increment_restored(struct table *table, version_t parent)
+{
+    const struct auto_tracking *tracking = &table->auto_tracking;
+
+    if (tracking->unknown_at > 0 && (tracking->scanned == 0 || parent + 1 < tracking->scanned))
+        forget_scan(table);
+}
+
 uint64_t auto_increment_next(const struct table *table)
 {
     const struct schema_column *column = schema_auto_column(&table->schema);
     uint64_t next = column != NULL ? column->auto_start : 0;
+    const uint64_t supplied_end = table->auto_tracking.supplied_end;
 
+    /* A range that a supplied value has pushed to the maximum says nothing about generated ones. */
     for (uint32_t i = 0; column != NULL && i < table->auto_range_count; i++)
-        if (table->auto_ranges[i].next > next)
-            next = table->auto_ranges[i].next;
+        if (table->auto_ranges[i].next != supplied_end ||
+            supplied_end < AUTO_VALUES_END - AUTO_VALUES_PER_LOAD)
+            next = MAX(next, table->auto_ranges[i].next);
     return next;
 }

@@ -153,6 +153,7 @@ void table_free(struct table *table)
     free(table->tablets);
     free(table->truncations);
     free(table->auto_ranges);
+    free(table->auto_tracking.claims);
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);

@@ -8,6 +8,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/hash.h"
+#include "common/model/auto_values.h"
 #include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
 #include "common/model/schema.h"
@@ -94,9 +95,24 @@ struct auto_range {
     uint64_t end;
     txn_id txn; /* this and `load`: the borrower, or 0 */
     rowset_id load;
+    struct auto_span supplied; /* covers those of them that rows have supplied */
 };
 enum { AUTO_RANGES_MAX = 4096 };
-#define AUTO_VALUES_END (UINT64_C(1) << 63)
+
+/* Keys that a transaction has generated. */
+#define AUTO_CLAIM_FIELDS(F) \
+    F(UINT(txn_id), txn)     \
+    F(RECORD(auto_span), keys)
+RECORD_DECLARE(auto_claim, AUTO_CLAIM_FIELDS);
+
+/* What keeps generated and supplied values apart. All zero until a load begins at feature level 2. */
+#define AUTO_TRACKING_FIELDS(F)                                                                \
+    F(UINT(rowset_id), first_load) /* earlier ones may not have reported what they supplied */ \
+    F(RANGE(uint64_t, 0, AUTO_VALUES_END), supplied_end) /* above all supplied values */       \
+    F(UINT(version_t), unknown_at) /* the last version that may have unreported keys */        \
+    F(UINT(version_t), scanned)    /* 1 + a version since then whose keys were read, or 0 */   \
+    F(LIST(RECORD(auto_claim), claim_count, AUTO_RANGES_MAX), claims) /* perhaps not committed */
+RECORD_DECLARE(auto_tracking, AUTO_TRACKING_FIELDS);
 
 #define PAST_SCHEMA_FIELDS(F)                                    \
     F(UINT(version_t), until) /* the version that replaced it */ \
@@ -146,6 +162,7 @@ struct table {
     uint64_t row_estimate;          /* rows loaded and visible since the last TRUNCATE */
     struct auto_range *auto_ranges; /* disjoint; owned */
     uint32_t auto_range_count;
+    struct auto_tracking auto_tracking;
     /* These two are derived, and not in snapshots. */
     uint64_t definition_bytes; /* see table_measure_definition */
     bool has_losses;           /* false if none of its tablets has any */

@@ -470,10 +470,34 @@ static void respond_to_load(struct txn_call *call, const struct apply_result *re
         respond_with_state(call, txn, result->err, result->msg.text);
 }
 
+/* Responds with the table's schema and returns true if a running load has not seen it. The load then
+ * decides whether the change matters. A change that is not applied yet has not been acknowledged, so it
+ * follows all of the load's input. */
+static bool respond_if_altered(struct txn_call *call, rowset_id rowset, uint32_t schema_id)
+{
+    const struct state *state = state_of(call);
+    const struct txn *txn = schema_id != 0 ? txn_table_find(&state->txns, call->txn) : NULL;
+    const struct txn_load *load =
+        txn != NULL && txn->state == TXN_PREPARE ? txn_find_load(txn, rowset) : NULL;
+    const struct table *table = load != NULL && load->state == LOAD_RUNNING
+                                    ? catalog_table_by_id(&state->catalog, load->table)
+                                    : NULL;
+    struct buf header = BUF_INIT;
+
+    if (table == NULL || table->dropped || table->schema.id == schema_id)
+        return false;
+    schema_encode(&table->schema, &header);
+    TG_CHECK_MEMORY(header.err == 0);
+    complete(call, TG_ALTERED, tg_strerror(TG_ALTERED), buf_slice(&header));
+    buf_close(&header);
+    return true;
+}
+
 static void copy_report(const struct msg_load_done *from, struct msg_load_done *to)
 {
     *to = *from;
     to->batch = (struct job_batch){0};
+    to->auto_report = (struct auto_report){0};
     to->tablets = calloc(from->tablet_count + 1, sizeof *to->tablets);
     TG_CHECK_MEMORY(to->tablets != NULL);
     if (from->tablet_count > 0)
@@ -486,9 +510,15 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
     struct txn_call *call = open_call(m, done, data, COMMAND_LOAD_DONE);
 
     call->txn = message->txn;
+    if (respond_if_altered(call, message->rowset, message->schema_id))
+        return;
     call->until_ms = wait_until(m, message->wait_visible_ms);
     copy_report(message, &call->command.load_done.message);
     call->command.load_done.auto_used = message->auto_used;
+    if (state_of(call)->feature_level >= 2 &&
+        (message->auto_report.skipped != 0 || message->auto_report.supplied_count != 0))
+        record_copy(auto_report_record, &message->auto_report,
+                    &call->command.load_done.auto_report);
     if (message->batch.job != 0)
         record_copy(job_batch_record, &message->batch, &call->command.load_done.batch);
     if (consensus_state(m->consensus)->feature_level < 2)
@@ -504,6 +534,8 @@ void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed
     struct command_load_failed *failed = &call->command.load_failed;
 
     call->txn = message->txn;
+    if (respond_if_altered(call, message->rowset, message->schema_id))
+        return;
     failed->key = (struct request_key){message->node, message->epoch, message->request_id};
     failed->txn = message->txn;
     failed->rowset = message->rowset;

@@ -104,6 +104,7 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     if (range != NULL) {
         reply->auto_first = range->next;
         reply->auto_end = range->end;
+        reply->must_scan_keys = auto_increment_must_scan(table);
     }
     int err = schema_copy(&table->schema, &reply->schema);
     return err != 0 ? err : fill_tablets(state, table, load->intent.staged, all_partitions, reply);

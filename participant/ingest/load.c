@@ -199,6 +199,30 @@ static int decode_txn_reply(const struct rpc_reply *reply, struct msg_txn_reply 
     return msg_txn_reply_decode(reply->header, txn) == 0 ? 0 : TG_UNKNOWN_OUTCOME;
 }
 
+/* Handles TG_ALTERED, whose response is the table's schema. If the load has lost something that this
+ * schema could hold, makes that the reason of its failure and returns false. */
+static bool accept_schema(struct load *load, const struct rpc_reply *reply)
+{
+    struct load_run *run = &load->run;
+    struct schema current;
+    struct cursor in;
+
+    schema_init(&current);
+    cursor_init(&in, reply->header.data, reply->header.len);
+    int err = schema_decode(&in, &current);
+    if (err != 0)
+        tg_fail(&run->msg, err, "[INTERNAL_ERROR]could not read the table's new schema: %s",
+                tg_strerror(err));
+    else
+        err = load_losses_check(&run->tally.losses, run->tally.filtered, run->options,
+                                &run->plan.schema, &current, &run->msg);
+    run->report.schema_id = err == 0 ? current.id : 0;
+    schema_close(&current);
+    if (err != 0)
+        load->result.err = load->result.input_err = TG_ALTERED;
+    return err == 0;
+}
+
 /* ---- ABORTING: abort the transaction, or learn that it is too late ---- */
 
 /* run.msg holds the reason. */
@@ -220,6 +244,11 @@ static void on_abort_reply(void *data, const struct rpc_reply *reply)
 
     if (retry(load, reply->err))
         return;
+    if (reply->err == TG_ALTERED) {
+        (void)accept_schema(load, reply);
+        enter(load, ABORTING);
+        return;
+    }
     int err = decode_txn_reply(reply, &txn);
     if (err == 0 && load->written_ms != 0 && is_success(load, txn.state)) {
         succeed(load, txn.state); /* the report was applied but its response was lost */
@@ -243,7 +272,8 @@ static void send_abort(struct load *load)
                                       .epoch = run->epoch,
                                       .request_id = run->live.id,
                                       .txn = run->report.txn,
-                                      .rowset = run->report.rowset};
+                                      .rowset = run->report.rowset,
+                                      .schema_id = run->report.schema_id};
     struct buf header = BUF_INIT;
 
     copy_text(message.reason, sizeof message.reason, run->msg.text);
@@ -438,7 +468,12 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     load->report_may_have_applied |= tg_err_may_have_applied(err);
     if (retry(load, reply->err))
         return;
-    if (err != 0) {
+    if (err == TG_ALTERED) {
+        if (accept_schema(load, reply))
+            enter(load, REPORTING);
+        else
+            start_abort(load);
+    } else if (err != 0) {
         set_leader_error(load, err, reply->message);
         /* The request was valid when it began. If something has changed since, such as a partition
          * or a grant, only a new attempt can tell whether it still is. */

@@ -26,6 +26,7 @@
 #include "common/format/load_options.h"
 #include "common/format/load_source.h"
 #include "common/login/process_list.h"
+#include "common/model/auto_values.h"
 #include "common/model/load_job.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
@@ -37,6 +38,16 @@
 enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
 
 /* Shared by all loads on a node. The pointers are borrowed. */
+/* The AUTO_INCREMENT column of a load's table, to be read. */
+struct key_scan {
+    const char *db, *table;
+    table_id id;
+    const atomic_bool *stop;
+    struct auto_values *values; /* is supplied with the value of every stored row */
+};
+/* Called on a load's worker, and blocks. */
+typedef int load_scan_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg);
+
 struct load_context {
     struct loop *loop;
     const struct load_calls *calls;
@@ -55,6 +66,8 @@ struct load_context {
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
     size_t chunk_bytes;           /* parser buffer size; 0 for the format's default */
+    load_scan_keys *scan_keys;    /* may be NULL if no table has an AUTO_INCREMENT key */
+    void *scan_data;
 
     /* Set by load_context_open(). */
     struct thread_pool *workers;

@@ -48,7 +48,12 @@ int load_run_no_memory(struct load_run *run)
 
 static int internal_error(struct load_run *run, int err)
 {
-    if (run->tally.auto_exhausted)
+    if (run->tally.auto_values.err == TG_INVALID)
+        return tg_fail(
+            &run->msg, err,
+            "[DATA_QUALITY_ERROR]a row supplies an AUTO_INCREMENT key in the range that the load "
+            "has generated for earlier rows; load the rows that have keys first");
+    if (run->tally.auto_values.err == TG_LIMIT)
         return tg_fail(&run->msg, err,
                        "[INTERNAL_ERROR]the load has used all %" PRIu64
                        " AUTO_INCREMENT values available to it; split the load, or use a table "
@@ -416,6 +421,21 @@ static int prepare(struct load_run *run)
     return err == 0 ? 0 : internal_error(run, err);
 }
 
+static int scan_keys(struct load_run *run)
+{
+    const struct key_scan scan = {run->request->db, run->request->table, run->plan.table,
+                                  &run->live.stopped, &run->tally.auto_values};
+    struct tg_errmsg reason = {{0}};
+    int err = run->context->scan_keys(run->context->scan_data, &scan, &reason);
+
+    return err == 0
+               ? 0
+               : tg_fail(&run->msg, TG_BUSY,
+                         "[INTERNAL_ERROR]could not read the AUTO_INCREMENT keys that the table "
+                         "already has: %.300s; retry later",
+                         reason.text[0] != 0 ? reason.text : tg_strerror(err));
+}
+
 static int write_rows(struct load_run *run)
 {
     const struct load_file whole = {.body = run->source,
@@ -423,10 +443,14 @@ static int write_rows(struct load_run *run)
                                     .size_hint = run->request->size_hint};
     int err = prepare(run);
 
+    if (err == 0 && run->plan.must_scan_keys)
+        err = scan_keys(run);
     if (err == 0)
         err = run->source->next_file != NULL ? read_files(run) : read_file(run, &whole);
     if (err == 0)
         err = check_quality(run, true);
+    if ((err == 0 || err == TG_DATA_QUALITY) && run->tally.total > 0)
+        run->report.schema_id = run->plan.schema.id;
     return err == 0 ? seal(run) : err;
 }
 
@@ -465,10 +489,11 @@ static int make_report(struct load_run *run, struct msg_load_done *message)
     struct tablet_router *router = &run->router;
 
     message->rows = router->rows;
-    message->auto_used = run->tally.auto_next - run->plan.auto_first;
+    message->auto_used = run->tally.auto_values.next - run->plan.auto_first;
     message->bytes = run->source->received;
     message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
-    if (message->tablets == NULL)
+    if (message->tablets == NULL ||
+        auto_values_report(&run->tally.auto_values, &message->auto_report) != 0)
         return internal_error(run, TG_NOMEM);
     for (uint32_t i = 0; i < router->touched_count; i++) {
         uint32_t bucket = router->touched[i];
@@ -489,10 +514,9 @@ int load_body_run(struct load_run *run)
 
     TG_CHECK(!loop_is_current_thread(run->context->loop));
     error_log_init(&run->log, run->context->errors);
-    run->tally = (struct row_tally){.log = &run->log,
-                                    .report = &result->conversions,
-                                    .auto_next = run->plan.auto_first,
-                                    .auto_end = run->plan.auto_end};
+    run->tally = (struct row_tally){.log = &run->log, .report = &result->conversions};
+    auto_values_init(&run->tally.auto_values, &run->plan.schema, run->plan.auto_first,
+                     run->plan.auto_end);
     struct memory_account *account = memory_account_open(
         &(struct memory_account_options){.budget = run->context->memory,
                                          .user = fair_share_user(run->request->user),

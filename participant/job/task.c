@@ -103,7 +103,7 @@ int task_load(struct task *task, struct load_request request, struct tg_errmsg *
     completion_wait(&call.done);
     if (!call.is_counted)
         count_rows(&call, result);
-    else if (!task->has_rows)
+    else if (!task->has_rows && result->input_err != TG_ALTERED)
         return 0;
     if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT) {
         task->reply.loads++;

@@ -310,8 +310,8 @@ def test_schema_changes_in_mid_stream(flink):
     assert f.job.restarts() == 0
 
 
-@pytest.mark.parametrize("batch_mode, stored", [(False, "\\N"), (True, "7")])
-def test_connector_sends_new_column_into_old_load(flink, batch_mode, stored):
+@pytest.mark.parametrize("batch_mode", [False, True])
+def test_connector_sends_new_column_into_old_load(flink, batch_mode):
     """See "Connector defects" in docs/engines.md."""
     f = start_debezium(flink, batch_mode)
     f.send(insert(id=1, a=1))
@@ -319,7 +319,8 @@ def test_connector_sends_new_column_into_old_load(flink, batch_mode, stored):
         shop.wait_transactions(f.c, "prepare", 1)
     f.send(ddl("ALTER TABLE t ADD COLUMN b INT"), insert(id=2, a=2, b=7))
     f.checkpoint()
-    assert f.c.scan("t", db="shop") == [["1", "1", "\\N"], ["2", "2", stored]]
+    assert f.c.scan("t", db="shop") == [["1", "1", "\\N"], ["2", "2", "7"]]
+    assert (f.job.restarts() == 0) == batch_mode
 
 
 def test_arrow_sink(flink):

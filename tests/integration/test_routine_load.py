@@ -36,6 +36,26 @@ def test_bad_rows_pause_the_job_and_nothing_is_skipped(cluster, broker):
     job.wait_paused("first error: Column count mismatch")
 
 
+@pytest.mark.slow
+def test_schema_changes_lose_no_values(cluster, broker):
+    c = cluster()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL, v VARCHAR(3)")
+    broker.produce("t", ['{"k":1,"v":"a"}'])
+    job = Job(c, broker.address, "t", format="json", max_batch_interval=2)
+    tide.wait_until("a batch begins", lambda: c.status("/api/d/t/_timeline")["instants"])
+    c.sql("ALTER TABLE d.t MODIFY COLUMN v STRING")
+    broker.produce("t", ['{"k":2,"v":"abcdefgh"}'])
+    job.wait_keys([1, 2])
+    c.sql("ALTER TABLE d.t RENAME COLUMN v w")
+    job.wait_paused("renamed")
+    broker.produce("t", ['{"k":3,"v":"c"}'])
+    c.sql("ALTER ROUTINE LOAD FOR d.t COLUMNS (k, v, w = v)")
+    job.control("RESUME")
+    job.wait_keys([1, 2, 3])
+    assert sorted(c.scan("t")) == [["1", "a"], ["2", "abcdefgh"], ["3", "c"]]
+
+
 def test_json_and_progress_without_versions(cluster, broker):
     c = cluster()
     broker.produce("t", ['{"id": 1,\n "a": {"b": "x"}}', '{"id": 9, "a":', '{"id": 2}'])

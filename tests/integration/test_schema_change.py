@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Changing the columns and the name of a table (docs/schema-change.md)."""
 
+import contextlib
 import copy
 import json
 
@@ -64,6 +65,48 @@ def test_column_added_under_an_open_load(cluster):
         ("upsert", None),
         ("update", ["c"]),
     ]
+
+
+JSON = {"format": "json"}
+WIDEN = "MODIFY COLUMN v "
+# The type of v, the change, headers, a body that it makes lossy, and one that loses nothing.
+OVERTAKEN = [
+    ("VARCHAR(3)", WIDEN + "VARCHAR(20)", JSON, '{"k":1,"v":"abcdefgh"}', '{"k":1,"v":"abc"}'),
+    ("VARCHAR(3)", WIDEN + "STRING", {"strict_mode": "true"}, "1\tabcd", "1\tabc"),
+    ("DECIMAL(4,1)", WIDEN + "DECIMAL(9,3)", PRECOMMIT, "1\t1.25", "1\t1.5"),
+    ("DECIMAL(4,1)", WIDEN + "DECIMAL(9,3)", {"columns": "k,x,v=x"}, "1\t1000", "1\t1.5"),
+    ("DATE", WIDEN + "DATETIME", {}, "1\t2024-01-01 10:00:00", "1\t2024-01-01"),
+    ("TINYINT", WIDEN + "INT", {}, "1\t300", "1\t"),
+    ("FLOAT", WIDEN + "DOUBLE", {}, "1\t0.1", "1\t0.5"),
+    ("INT NOT NULL", WIDEN + "INT", {"max_filter_ratio": "1"}, "1\t\\N", "1\t1"),
+    ("TINYINT", "ADD COLUMN c INT", {"columns": "k,v,x"}, None, "1\t300\t1"),
+    ("INT", "ADD COLUMN c INT", {"columns": "k,c"}, "1\t1", None),
+    ("INT", "ADD COLUMN c INT", JSON, '{"k":1,"c":null}\n' * 9 + '{"k":1,"c":1}', None),
+    ("INT", "ADD COLUMN c INT", JSON, None, '{"k":1,"c":null,"x":1}'),
+    ("INT", "ADD COLUMN c INT DEFAULT 7", JSON, '{"k":1,"c":null}', '{"k":1}'),
+    ("INT", "RENAME COLUMN v w", JSON, '{"k":1,"w":1}', '{"k":1,"v":1}'),
+    ("INT", "DROP COLUMN v, ADD COLUMN v INT", JSON, '{"k":1,"v":1}', None),
+    ("INT", "DROP COLUMN v", JSON, None, '{"k":1,"v":1}'),
+]
+
+
+def test_overtaken_load_fails_only_if_it_loses_values(cluster):
+    c = cluster(1, 1)
+    for number, (kind, change, headers, lossy, exact) in enumerate(OVERTAKEN):
+        t = Table(c, f"(k INT, v {kind}) DUPLICATE KEY(k) {BUCKETS}", f"t{number}")
+        with contextlib.ExitStack() as stack:
+            loads = {
+                body: stack.enter_context(c.open_load(t.name, headers))
+                for body in (lossy, exact)
+                if body
+            }
+            t.alter(change)
+            for body, finish in loads.items():
+                response = finish(body.encode())
+                assert response.status == (503 if body == lossy else 200), (change, response.text())
+                if body == lossy:
+                    tide.assert_load_failed(response.json(), "altered during the load")
+                    c.load_ok(t.name, body.encode(), headers)
 
 
 def test_widening(cluster):

@@ -660,6 +660,21 @@ class Cluster:
         assert response["Status"] == "Success", str(response)
         return response
 
+    @contextlib.contextmanager
+    def open_load(self, table, headers=None, db="d"):
+        """Begins a load, and yields a function that sends its body and returns the response."""
+        headers = {"Transfer-Encoding": "chunked", **(headers or {})}
+        with connect(self.participants[0].http) as sock:
+
+            def finish(body):
+                sock.sendall(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
+                return read_response(sock)
+
+            headers["Expect"] = "100-continue"  # sent once the load has its plan
+            sock.sendall(request_header("POST", f"/api/{db}/{table}/_load", headers))
+            assert sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 100"
+            yield finish
+
     def load_eventually(self, table, body, headers, db="d", **kwargs):
         """Repeats a labelled load until it is visible, for use while the cluster recovers."""
 
