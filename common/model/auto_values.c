@@ -43,12 +43,18 @@ static uint32_t find_span(const struct auto_values *v, uint64_t value)
     return low;
 }
 
+/* Whether one span may cover two that end and begin so. Large values must not cover the load's range. */
+static bool may_join(const struct auto_values *v, uint64_t end, uint64_t first)
+{
+    return first == end || (first - end <= v->gap && (end > v->range_end || first < v->range_end));
+}
+
 static void join_spans(struct auto_values *v)
 {
     uint32_t last = 0;
 
     for (uint32_t i = 1; i < v->count; i++) {
-        if (v->supplied[i].first - v->supplied[last].end <= v->gap)
+        if (may_join(v, v->supplied[last].end, v->supplied[i].first))
             v->supplied[last].end = v->supplied[i].end;
         else
             v->supplied[++last] = v->supplied[i];
@@ -69,8 +75,8 @@ int auto_values_supply(struct auto_values *v, int64_t supplied)
     if (at < v->count && span->first <= value)
         return 0;
     v->free_end = 0;
-    const bool joins_next = at < v->count && span->first - (value + 1) <= v->gap;
-    if (at > 0 && value - span[-1].end <= v->gap) {
+    const bool joins_next = at < v->count && may_join(v, value + 1, span->first);
+    if (at > 0 && may_join(v, span[-1].end, value)) {
         span[-1].end = joins_next ? span->end : value + 1;
         if (joins_next)
             memmove(span, span + 1, (--v->count - at) * sizeof *span);

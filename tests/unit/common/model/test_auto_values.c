@@ -43,10 +43,28 @@ static void test_spans_cover_supplied_values(void **state)
     }
 }
 
+static void test_scattered_values_leave_the_range_free(void **state)
+{
+    struct random_seeded random;
+    struct auto_values values;
+    int64_t value;
+
+    (void)state;
+    random_seeded_init(&random, 1);
+    auto_values_init(&values, &(struct schema){0}, 1, VALUES);
+    assert_int_equal(auto_values_supply(&values, 1), 0);
+    for (unsigned i = 0; i < VALUES; i++)
+        assert_int_equal(auto_values_supply(&values, (int64_t)(random_u64(&random.source) >> 1)),
+                         0);
+    assert_int_equal(auto_values_generate(&values, &value), 0);
+    assert_int_equal(value, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_spans_cover_supplied_values),
+        cmocka_unit_test(test_scattered_values_leave_the_range_free),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
