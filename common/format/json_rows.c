@@ -26,9 +26,9 @@ struct field_rule {
     struct shared_text bools[2];
     bool rejects_null;
     bool rejects_absent;
-    bool is_stored; /* an object that has only this field is a row */
-    bool is_unique_key;
-    bool is_document; /* feeds a JSON or VARIANT column */
+    bool is_stored;    /* an object that has only this field is a row */
+    bool deletes_need; /* a key or sequence value */
+    bool is_document;  /* feeds a JSON or VARIANT column */
 };
 
 /* Results of find_field besides a field index. */
@@ -114,7 +114,7 @@ static void fill_fields(struct json_rows *r)
         const struct row_target *target = &r->mapping->targets[field->target];
         rule->rejects_null = !target->nullable;
         rule->rejects_absent = target->absent == NULL;
-        rule->is_unique_key = target->is_unique_key;
+        rule->deletes_need = target->is_unique_key;
         rule->is_document = target->type.kind == TYPE_JSON || target->type.kind == TYPE_VARIANT;
         if (target->absent != NULL)
             rule->absent = add_shared(r, target->absent);
@@ -122,6 +122,18 @@ static void fill_fields(struct json_rows *r)
             rule->bools[0] = no;
             rule->bools[1] = yes;
         }
+    }
+    /* The field of a hidden sequence column can feed another column too, and then has its default. */
+    for (uint32_t i = 0; i < r->mapping->target_count; i++) {
+        const struct row_target *target = &r->mapping->targets[i];
+
+        if (target->rule != RULE_SEQUENCE || target->absent != NULL ||
+            (uint32_t)target->field >= r->columns)
+            continue;
+        const int stored = r->mapping->fields[target->field].target;
+        const char *text = stored >= 0 ? r->mapping->targets[stored].absent : NULL;
+        if (stored >= 0 && (text == NULL || strcmp(text, "\\N") == 0))
+            r->rules[target->field].rejects_absent = r->rules[target->field].deletes_need = true;
     }
     buf_append_u8(&r->text, ' '); /* so that an empty default begins before the rows */
     r->text_front = r->text.len;
@@ -311,7 +323,7 @@ static void note_fault(const struct json_rows *r, struct row_state *row_state, e
                        uint32_t field)
 {
     if (row_state->fault == FAULT_NONE ||
-        (r->rules[field].is_unique_key && !r->rules[row_state->field].is_unique_key)) {
+        (r->rules[field].deletes_need && !r->rules[row_state->field].deletes_need)) {
         row_state->fault = fault;
         row_state->field = field;
     }
@@ -527,7 +539,7 @@ static inline bool is_rejected(const struct json_rows *r, const struct row_state
 {
     return row_state->stray_delete ||
            (row_state->fault != FAULT_NONE &&
-            (r->rules[row_state->field].is_unique_key || !may_be_delete(r)));
+            (r->rules[row_state->field].deletes_need || !may_be_delete(r)));
 }
 
 static int reject_faulty(struct json_rows *r, const struct json_value *value, struct slice line,
@@ -546,7 +558,10 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
                  target->name);
     else
         snprintf(reason, sizeof reason, "The column `%s` is %s, but it's not found in jsondata.",
-                 target->name, target->nullable ? "part of the unique key" : "not nullable");
+                 target->name,
+                 !target->nullable       ? "not nullable"
+                 : target->is_unique_key ? "part of the unique key"
+                                         : "the sequence value");
     return json_rows_reject(r, value, line, reason);
 }
 

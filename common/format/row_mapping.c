@@ -27,9 +27,8 @@ void row_mapping_close(struct row_mapping *mapping)
 }
 
 /* The text a column gets when the row omits it, or NULL if it is required. */
-static const char *default_text(const struct schema_column *column, bool is_unique_key,
-                                uint64_t now_us, const struct time_zone *zone,
-                                char buffer[TYPE_TEXT_MAX])
+static const char *default_text(const struct schema_column *column, bool decides, uint64_t now_us,
+                                const struct time_zone *zone, char buffer[TYPE_TEXT_MAX])
 {
     struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
     union type_value now;
@@ -43,9 +42,9 @@ static const char *default_text(const struct schema_column *column, bool is_uniq
         type_print(column->type, &now, buffer);
         return buffer;
     }
-    /* An implicit NULL key would merge all rows whose key field is misspelled. */
-    return column->nullable && (!is_unique_key || column->default_kind == DEFAULT_NULL) ? "\\N"
-                                                                                        : NULL;
+    /* An implicit NULL key would merge all rows whose key field is misspelled, and an implicit NULL
+     * sequence value would make them lose to older rows. */
+    return column->nullable && (!decides || column->default_kind == DEFAULT_NULL) ? "\\N" : NULL;
 }
 
 static int fill_targets(const struct schema *schema, const struct load_options *options,
@@ -67,7 +66,9 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             target->nullable = column->nullable || target->is_auto;
             target->is_unique_key = schema->key_model != KEY_DUPLICATE && i < schema->key_count;
             target->rule = column->rule;
-            absent = default_text(column, target->is_unique_key, now_us, &options->stamp_zone, now);
+            const bool decides =
+                target->is_unique_key || (column->rule == RULE_SEQUENCE && !options->partial);
+            absent = default_text(column, decides, now_us, &options->stamp_zone, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;

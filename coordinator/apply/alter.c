@@ -86,6 +86,15 @@ static void record_ttl_zone(const struct state *state, const struct table *table
         row_ttl_record_zone(change, table_zones_for_stamps(&zones), &draft->ttl);
 }
 
+/* As with a key, a MODIFY that does not repeat NOT NULL must not admit NULL, which loses to older rows. */
+static void keep_sequence_not_null(const struct schema *old, struct schema *draft)
+{
+    const int before = schema_find_sequence(old), after = schema_find_sequence(draft);
+
+    if (before >= 0 && after >= 0)
+        draft->columns[after].nullable = old->columns[before].nullable;
+}
+
 int apply_alter_columns(struct state *state, const struct command_alter_schema *command,
                         struct apply_result *result)
 {
@@ -101,6 +110,8 @@ int apply_alter_columns(struct state *state, const struct command_alter_schema *
     int applied = schema_change_apply(&command->change, state->timestamp_us, &draft, &result->msg);
     TG_CHECK_MEMORY(applied != TG_NOMEM);
     record_ttl_zone(state, table, &command->change.ttl, &draft);
+    if (applied > 0 && state->feature_level >= 2)
+        keep_sequence_not_null(&table->schema, &draft);
     result->repeated = applied == 0;
     err = applied > 0 ? check_draft(state, table, &draft, &result->msg) : applied;
     if (err != 0 || applied == 0) {

@@ -155,8 +155,16 @@ def test_sequence_values_are_not_rounded(cluster):
         ]:
             table.load(columns, [(1, lossy)], headers, fails="filtered")
             table.load(columns, [(1, exact)], headers)
+        for table, name in (t, "s"), (h, "a"):
+            for merge_type in "APPEND", "DELETE":
+                headers = JSON | {SEQUENCE_COL: name, "merge_type": merge_type}
+                table.load("", as_json({"k": 1}), headers, fails="filtered")
+                table.load("", as_json({"k": 1, name: None}), headers)
         insert = f"INSERT INTO d.t{number} VALUES (1, '{lossy}')"
         assert "exactly" in str(c.sql(insert, fails=True))
+    t = Table(c, "t", "s INT NOT NULL", "UNIQUE", {SEQUENCE_COL: "s"})
+    c.sql("ALTER TABLE d.t MODIFY COLUMN s BIGINT")
+    t.load("", [(1, None)], fails="filtered")
 
 
 def test_sum_overflow(cluster):
