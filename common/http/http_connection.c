@@ -544,18 +544,25 @@ static int http_connection_tcp_state(const struct http_connection *connection)
 /* EOF after a request body means that the client either half-closed and is waiting, or has gone.
  * Only a write tells them apart, by drawing a reset from a closed socket. Every response starts
  * with "HTTP", so its first byte can be sent before the rest is known. An interim response
- * would not do: HTTP/1.0 has none. The delay keeps prompt responses in one piece. */
+ * would not do: HTTP/1.0 has none. Between the chunks of a response, a leading zero of the next
+ * size serves instead. The delay keeps prompt responses in one piece. */
 static void http_connection_probe(struct http_connection *connection, uint64_t now_ms)
 {
-    static char first = 'H';
+    static char first = 'H', zero = '0';
+    struct http_exchange *exchange = connection->exchange;
 
     if (connection->probe_at_ms == 0)
         connection->probe_at_ms = now_ms + HTTP_PROBE_MS;
-    if (now_ms >= connection->probe_at_ms && !connection->probed &&
-        connection->exchange->has_sink && !connection->exchange->responded &&
-        connection->out.len == 0 && !connection->stream.writing)
+    if (now_ms < connection->probe_at_ms || connection->probed || connection->out.len > 0 ||
+        connection->stream.writing)
+        return;
+    if (!exchange->responded && (exchange->has_sink || exchange->body_done)) {
         connection->probed =
             http_connection_write(connection, &(uv_buf_t){.base = &first, .len = 1}, 1) >= 0;
+    } else if (exchange->may_pad_chunk && !exchange->response_done) {
+        exchange->may_pad_chunk = false;
+        (void)http_connection_write(connection, &(uv_buf_t){.base = &zero, .len = 1}, 1);
+    }
 }
 
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)

@@ -259,6 +259,7 @@ void http_exchange_stream_begin(struct http_exchange *exchange, int status,
     }
     exchange->on_drain = on_drain;
     exchange->drain_data = data;
+    exchange->may_pad_chunk = !exchange->head_only;
     http_exchange_send_head(exchange, status, content_type, headers, HTTP_RESPONSE_CHUNKED, 0);
 }
 

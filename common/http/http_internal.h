@@ -22,7 +22,7 @@
 #include "common/net/stream.h"
 
 enum {
-    HTTP_PROBE_MS = 1000,    /* wait after EOF before checking that the client is still there */
+    HTTP_PROBE_MS = 200,     /* wait after EOF before checking that the client is still there */
     HTTP_SWEEP_MS = 250,     /* interval between timeout checks */
     HTTP_TIMED_ROUTES = 128, /* slots in the cache of latency histograms */
     HTTP_REFUSALS_MAX = 64,  /* rejected connections that may linger after their 503 */
@@ -58,6 +58,7 @@ struct http_exchange {
     size_t response_at; /* its offset in `out`, until response_sent */
     bool response_sent; /* some of it has left `out` */
     bool response_done; /* the whole response is queued */
+    bool may_pad_chunk; /* the response is chunked, and no probe has been sent in it */
     bool keep_alive;    /* as announced in the response */
     bool head_only;
     bool buffering; /* a stream to an HTTP/1.0 client is being collected in `buffered` */

@@ -136,6 +136,40 @@ def test_statement_ends_when_its_client_leaves(cluster):
     tide.wait_until("it has ended", has_ended)
 
 
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("kind", ["read", "streaming read", "load"])
+def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    # The first rows match at once and fill a chunk of output. The others take minutes.
+    c.load_ok("t", b"0\t%s\n" % (b"b" * 100_000) * 4 + b"1\ta\n" * 50_000)
+    node = c.participants[0]
+    if kind == "load":
+        body = b"1\t%s\n" % (b"a" * 1000) * 200
+        headers = {"Content-Length": len(body), "where": "s REGEXP '^(a|aa)*?(a?){20}[bc]'"}
+        request = tide.request_header("PUT", "/api/d/t/_stream_load", headers) + body
+    else:
+        slow = "md5(repeat(left(s,1),900000))='a'" + ("+OR+k=0" if kind != "read" else "")
+        request = tide.request_header("GET", f"/api/d/t/_scan?where={slow}", {})
+    start = cpu_seconds(node, loop_only=False)
+    with tide.connect(node.http) as sock:
+        sock.sendall(request)
+        received = b""
+        while kind == "streaming read" and not received.endswith(b"}\n\r\n"):
+            received += sock.recv(1 << 20)  # unread output would turn the close into a reset
+        tide.wait_until("it runs", lambda: cpu_seconds(node, loop_only=False) > start + 0.2)
+    left = cpu_seconds(node, loop_only=False)
+
+    def has_ended():
+        assert cpu_seconds(node, loop_only=False) < left + 1
+        return not any(
+            map(node.metrics().get, ("tidegate_loads_memory_bytes", "tidegate_read_pins"))
+        )
+
+    tide.wait_until("it has ended", has_ended)
+
+
 def test_health_does_not_write_to_the_log(cluster):
     c = cluster(1, 1)
 
