@@ -302,6 +302,7 @@ static int open_compactor(struct participant *p)
         .store = p->store,
         .tablets = p->tablets,
         .clock = clock_system(),
+        .memory = &p->memory,
         .flush_rowsets = (uint32_t)p->options->compaction_flush_rowsets,
         .merge_runs = (uint32_t)p->options->compaction_merge_runs,
         .block_rows = (uint32_t)p->options->compaction_block_rows,

@@ -63,6 +63,7 @@ static struct run_build describe_build(const struct compaction *job, const struc
 {
     return (struct run_build){.store = job->options->store,
                               .tablets = job->options->tablets,
+                              .memory = job->options->memory,
                               .tablet = job->state.tablet,
                               .inputs = (const void *)inputs->list.data,
                               .input_count =

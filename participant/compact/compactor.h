@@ -5,6 +5,7 @@
 #define TG_PARTICIPANT_COMPACT_COMPACTOR_H
 
 #include "common/base/clock.h"
+#include "common/base/memory_budget.h"
 #include "common/proto/msg_member.h"
 #include "participant/tablet/tablet_set.h"
 
@@ -12,12 +13,13 @@ struct compactor_options {
     struct store *store;
     struct tablet_set *tablets;
     struct clock *clock;
-    uint32_t flush_rowsets; /* tail length that triggers a flush; 0: work only on orders */
-    uint32_t merge_runs;    /* runs of similar size that trigger a merge; at least 2 */
-    uint32_t block_rows;    /* rows per block of a run */
-    uint32_t pack_versions; /* flushed versions that trigger packing; 0: never */
-    uint64_t history_rows;  /* a run with less history than this is never frozen */
-    uint64_t idle_ms;       /* a tablet without new versions for this long is idle */
+    struct memory_budget *memory; /* may be NULL */
+    uint32_t flush_rowsets;       /* tail length that triggers a flush; 0: work only on orders */
+    uint32_t merge_runs;          /* runs of similar size that trigger a merge; at least 2 */
+    uint32_t block_rows;          /* rows per block of a run */
+    uint32_t pack_versions;       /* flushed versions that trigger packing; 0: never */
+    uint64_t history_rows;        /* a run with less history than this is never frozen */
+    uint64_t idle_ms;             /* a tablet without new versions for this long is idle */
 };
 
 struct compactor;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/endian.h"
+#include "common/base/memory_account.h"
 #include "common/model/row_key.h"
 #include "participant/compact/garbage.h"
 #include "participant/compact/history_hash.h"
@@ -17,6 +18,9 @@ enum {
     BLOCK_DECODED_BYTES = 1024 * 1024, /* wide rows end a block early */
     DECODED_EXPANSION = 4,             /* estimated decoded bytes per stored byte */
     BATCH_ROWS = 1024,
+    MEMORY_GUARANTEED =
+        128 * 1024 * 1024, /* loads depend on flushes, so requests cannot stop them */
+    MEMORY_WAIT_MS = 10000,
     VECTORS_MAX = COLUMNS_MAX + 3
 };
 
@@ -386,6 +390,13 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
 
     if (b == NULL)
         return TG_NOMEM;
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = build->memory,
+                                                             .guaranteed_bytes = MEMORY_GUARANTEED,
+                                                             .wait_ms = MEMORY_WAIT_MS,
+                                                             .stop = {build->stop}});
+    struct memory_account *outer = memory_account_enter(account);
+
     b->build = build;
     b->run = &edit->run;
     int err =
@@ -403,5 +414,8 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     if (err == 0 && b->cleans && b->run->newest.rows + b->run->history.rows < build->rows)
         err = check_output(b, msg);
     builder_free(b);
+    memory_account_enter(outer);
+    memory_account_explain(account, err, msg);
+    memory_account_close(account);
     return err;
 }

@@ -3,12 +3,14 @@
 #ifndef TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
 #define TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
 
+#include "common/base/memory_budget.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/tablet/tablet_set.h"
 
 struct run_build {
     struct store *store;
     struct tablet_set *tablets;
+    struct memory_budget *memory; /* may be NULL */
     tablet_id tablet;
     const struct merge_input *inputs;
     uint32_t input_count;

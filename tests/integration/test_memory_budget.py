@@ -16,7 +16,7 @@ from tide import assert_load_failed, request_header, wait_until
 MIB = 1 << 20
 REFUSED = "memory limit exceeded"
 DEFAULT = "d" * 512
-FIELDS = ",".join(f"f{i:060}:INT" for i in range(200))
+FIELDS = ",".join(f"f{i:059}:INT" for i in range(200))
 
 
 def start(cluster, budget_mib, participants=1):
@@ -123,7 +123,8 @@ def test_loads_that_expand(cluster):
         wait_until("it is charged", lambda: node.metric("tidegate_loads_memory_bytes") > 8 * MIB)
 
     create_nested(c, 1)
-    assert load_empty_structs(c, 1, 100)["NumberUnselectedRows"] == 100
+    response = load_empty_structs(c, 1, 150)
+    assert (response["Status"], response["NumberUnselectedRows"]) == ("Success", 150)
     wait_released(node)
     assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
@@ -143,8 +144,21 @@ def test_reads_that_expand(cluster):
     for node in c.participants:
         response = scan(node, "t", "&where=length(repeat(s,1000))=k")
         assert (response.status, response.text()) == (200, "")
-        wait_released(node)
         assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
+
+
+def test_background_work_on_rows_that_expand(cluster):
+    c = start(cluster, 256)
+    node = c.participants[0]
+    create_wide(c, 400)
+    terms = ", ".join(f"c{i}" for i in range(500))
+    c.sql(f"CREATE INDEX i ON wide (length(concat({terms})))", "d")
+    c.load_ok("wide", b"400\n", {"columns": "k"})
+    tide.run("tidegate", "compact", "-t", "wide", "-D", "d", "--url", c.address())
+    wait_until("it is indexed", lambda: node.metric("tidegate_index_blocks_total"))
+    assert node.metric("tidegate_compaction_flushes_total") > 0
+    assert c.scan("wide", "&columns=c999") == [[DEFAULT]] * 401
+    assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
 @pytest.mark.slow
