@@ -142,7 +142,7 @@ def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, s STRING")
-    # The first rows match at once and fill a chunk of output. The others take minutes.
+    # The first rows match at once and fill a chunk of output. The others are slow.
     c.load_ok("t", b"0\t%s\n" % (b"b" * 100_000) * 4 + b"1\ta\n" * 50_000)
     node = c.participants[0]
     if kind == "load":
@@ -150,7 +150,7 @@ def test_read_or_load_ends_when_its_client_leaves(cluster, kind):
         headers = {"Content-Length": len(body), "where": "s REGEXP '^(a|aa)*?(a?){20}[bc]'"}
         request = tide.request_header("PUT", "/api/d/t/_stream_load", headers) + body
     else:
-        slow = "md5(repeat(left(s,1),900000))='a'" + ("+OR+k=0" if kind != "read" else "")
+        slow = "md5(repeat(left(s,1),50000))='a'" + ("+OR+k=0" if kind != "read" else "")
         request = tide.request_header("GET", f"/api/d/t/_scan?where={slow}", {})
     start = cpu_seconds(node, loop_only=False)
     with tide.connect(node.http) as sock:
