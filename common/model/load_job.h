@@ -122,7 +122,7 @@ RECORD_DECLARE(job_limits, JOB_LIMITS_FIELDS);
     /* Broker Load. Its generation counts the attempts. */                                      \
     F(UINT(txn_id), txn)                                                                        \
     F(UINT(uint32_t), objects) /* once it has finished */                                       \
-    /* It would lose values, because its table was altered. Cleared by altering the job. */     \
+    /* It may not go on as it is defined; see `reason`. Cleared by altering the job. */         \
     F(SINCE(2, BOOL), outdated)
 RECORD_DECLARE(load_job, LOAD_JOB_FIELDS);
 

@@ -52,6 +52,19 @@ static void set_state(struct state *state, struct load_job *job, enum load_job_s
         job->generation++;
 }
 
+/* For a command that affects any number of jobs. It has no timestamps for aborting their transactions,
+ * so a Broker Load is only kept from committing, and the leader cancels it. */
+static void suspend(struct state *state, struct load_job *job, const char *reason)
+{
+    if (job->kind == ROUTINE_LOAD) {
+        job->failed = true;
+        set_state(state, job, LOAD_JOB_PAUSED, reason);
+    } else {
+        job->outdated = true;
+        snprintf(job->reason, sizeof job->reason, "%s", reason);
+    }
+}
+
 static void keep_error_url(struct load_job *job, const struct job_batch *batch)
 {
     if (batch->error_url != NULL)
@@ -229,7 +242,7 @@ void load_jobs_follow_schema(struct state *state, const struct table *table)
     for (uint32_t i = 0; state->feature_level >= 2 && i < state->load_jobs.count; i++) {
         struct load_job *job = &state->load_jobs.list[i];
         const bool is_routine = job->kind == ROUTINE_LOAD;
-        char reason[TG_ERRMSG_MAX] = "";
+        char reason[TG_ERRMSG_MAX];
         struct tg_errmsg why;
         bool fits = true;
 
@@ -243,11 +256,7 @@ void load_jobs_follow_schema(struct state *state, const struct table *table)
                  is_routine ? "set its COLUMNS with ALTER ROUTINE LOAD, and resume it"
                             : "submit it again for the new columns");
         job->outdated = true;
-        job->failed = job->failed || is_routine;
-        if (is_routine)
-            set_state(state, job, LOAD_JOB_PAUSED, reason);
-        else
-            memcpy(job->reason, reason, sizeof job->reason);
+        suspend(state, job, reason);
     }
 }
 
@@ -282,15 +291,11 @@ void load_jobs_suspend_owner(struct state *state, const char *owner)
     char reason[NAME_BYTES + 32];
 
     snprintf(reason, sizeof reason, "its owner '%s' was dropped", owner);
-    /* Backward, because a cancelled job leaves the list. */
-    for (uint32_t i = state->load_jobs.count; i-- > 0;) {
+    for (uint32_t i = 0; i < state->load_jobs.count; i++) {
         struct load_job *job = &state->load_jobs.list[i];
 
-        if (job->state != LOAD_JOB_RUNNING || strcmp(job->owner, owner) != 0)
-            continue;
-        job->failed = true;
-        set_state(state, job, job->kind == ROUTINE_LOAD ? LOAD_JOB_PAUSED : LOAD_JOB_CANCELLED,
-                  reason);
+        if (job->state == LOAD_JOB_RUNNING && strcmp(job->owner, owner) == 0)
+            suspend(state, job, reason);
     }
 }
 

@@ -688,6 +688,23 @@ static void test_schema_change_stops_jobs_that_would_lose_values(void **state)
     expect("SHOW LOAD", "would lose values");
 }
 
+static void test_dropped_owner_ends_broker_loads(void **state)
+{
+    struct state *s = (struct state *)coordinator_scene_state(&f.scene);
+
+    (void)state;
+    s->feature_level = 2;
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("GRANT LOAD_PRIV ON d.t TO ann");
+    f.user = "ann";
+    sql(LOAD);
+    f.user = "root";
+    sql("DROP USER ann");
+    run();
+    assert_int_equal(s->load_jobs.count, 0);
+    expect("SHOW LOAD", "owner 'ann' was dropped");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -702,6 +719,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_jobs_follow_their_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_schema_change_stops_jobs_that_would_lose_values, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_dropped_owner_ends_broker_loads, setup, teardown),
         cmocka_unit_test_setup_teardown(test_grants_and_secrets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_broker_load_commits_once_all_tasks_are_done, setup,
                                         teardown),
