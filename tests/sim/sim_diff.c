@@ -90,8 +90,8 @@ static void compare_tablet(struct sim_participant *host, struct job *job, uint32
     struct sim_world *world = &host->net->world;
     struct peer_clients peers = {host};
     struct node_identity identity = {.node = host->node};
-    const struct table_reader_context context = {host->store, host->tablets, &peers, &identity,
-                                                 NULL};
+    const struct table_reader_context context = {host->store, host->tablets, &peers,
+                                                 &identity,   NULL,          NULL};
     uint32_t columns[SIM_COLUMNS] = {0};
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         columns[i] = point->schema.columns[i].id;
