@@ -289,6 +289,7 @@ static void accept_plan(struct load *load)
 
     load->result.txn = run->plan.txn;
     load->result.table = run->plan.table;
+    load->result.feature_level = run->plan.feature_level;
     copy_text(load->result.label, sizeof load->result.label, run->plan.label);
     run->report = (struct msg_load_done){.node = run->node,
                                          .epoch = run->epoch,

@@ -31,6 +31,8 @@ static void set_error_url(struct task *task, const char *file)
 static void count_rows(struct task_call *call, const struct load_result *result)
 {
     struct job_batch *batch = &call->task->reply.batch;
+    /* job_counts is a replicated record, so an older leader would refuse the field, not skip it. */
+    const uint64_t changed = result->feature_level >= 2 ? result->conversions.total : 0;
 
     call->is_counted = true;
     job_counts_add(&batch->counts,
@@ -39,7 +41,7 @@ static void count_rows(struct task_call *call, const struct load_result *result)
                                         .filtered = result->filtered_rows,
                                         .unselected = result->unselected_rows,
                                         .bytes = result->bytes,
-                                        .changed = result->conversions.total});
+                                        .changed = changed});
     if (result->error_file[0] != '\0')
         set_error_url(call->task, result->error_file);
 }

@@ -274,6 +274,27 @@ def test_rolling_upgrade(release, cluster, s3, broker):
     c.wait_equal_tablets()
 
 
+def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3, broker):
+    """The loads round a key, and the old leader cannot decode the count of changed values."""
+    c = cluster(1, 1, programs=release)
+    (participant,) = c.participants
+    participant.stop()
+    participant.programs = tide.BIN
+    participant.start()
+    c.wait_healthy()
+
+    job = routine_load.start(c, broker.address, "streamed")
+    broker.produce("streamed", ["1.5\ta"])
+    job.wait_keys([1])
+
+    s3.objects["c.tsv"] = b"3.5\tc\n"
+    c.create_table("fetched", "k INT, v STRING")
+    c.sql(f"LOAD LABEL d.l (DATA INFILE ('s3://b/*.tsv') INTO TABLE fetched) {with_s3(s3.url)}")
+    show = "SHOW LOAD FROM d"
+    tide.wait_until("the Broker Load ends", lambda: "FINISHED" in c.sql(show)["data"][0])
+    assert sorted(k for k, _ in c.scan("fetched")) == ["1", "2", "3"]
+
+
 def test_backup_restores_into_a_new_cluster(release, cluster, s3, tmp_path):
     old, new = cluster(programs=release), cluster()
     old.sql("CREATE USER reader IDENTIFIED BY 'secret'")
