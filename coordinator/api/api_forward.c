@@ -147,12 +147,13 @@ static void start(struct api_request *request)
 
 void api_forward_load(struct api_request *request)
 {
+    const struct state *state = consensus_state(request->api->link->dispatch->consensus);
+    struct tg_errmsg msg;
+
     request->forward = FORWARD_LOAD;
     /* An older participant would respond with 404, and the client would drop its rows. */
-    if (consensus_state(request->api->link->dispatch->consensus)->feature_level < 2)
-        api_respond_status(request, 503,
-                           "_load needs feature level 2; retry once all nodes are upgraded, or "
-                           "use _stream_load");
+    if (state_require_level(state, 2, "_load", &msg) != 0)
+        api_respond_status(request, 503, msg.text);
     else
         start(request);
 }

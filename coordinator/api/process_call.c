@@ -188,11 +188,8 @@ static int authorize(struct api *api, const char *user, const struct session_sta
     /* Drivers cancel their queries with KILL, also during an upgrade. */
     if (is_kill && !names_user && process_id_node(statement->id) == 0)
         return 0;
-    if (consensus_state(api->link->dispatch->consensus)->feature_level < PROCESS_LEVEL)
-        return tg_fail(msg, TG_UNSUPPORTED,
-                       "listing and killing requests needs feature level %d; finish the upgrade",
-                       PROCESS_LEVEL);
-    return 0;
+    return state_require_level(consensus_state(api->link->dispatch->consensus), PROCESS_LEVEL,
+                               is_kill ? "this form of KILL" : "SHOW PROCESSLIST", msg);
 }
 
 void process_call_start(struct api *api, const char *user,

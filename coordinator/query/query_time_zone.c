@@ -91,9 +91,7 @@ int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg)
     if (state->feature_level < 2)
         return call->ddl.change.ttl.zone[0] == '\0' && call->ddl.kind != DDL_SET_TIME_ZONE
                    ? 0
-                   : tg_fail(msg, TG_REFUSED,
-                             "this time zone setting needs feature level 2; finish the upgrade of "
-                             "all nodes first");
+                   : state_require_level(state, 2, "this time zone setting", msg);
     if (call->ddl.kind == DDL_CREATE_TABLE)
         record_in_new_table(state, &call->ddl);
     return call->ddl.kind == DDL_ALTER_COLUMNS ? record_offset(call, &call->ddl.change, msg) : 0;

@@ -149,6 +149,17 @@ int state_check_node_level(const struct state *state, uint32_t level, struct tg_
         state->feature_level, level);
 }
 
+int state_require_level(const struct state *state, uint32_t level, const char *feature,
+                        struct tg_errmsg *msg)
+{
+    if (state->feature_level >= level)
+        return 0;
+    return tg_fail(msg, TG_UNSUPPORTED,
+                   "%s needs feature level %u, but the cluster is at level %u; upgrade all nodes, "
+                   "and remove hold_feature_level from the coordinators",
+                   feature, level, state->feature_level);
+}
+
 struct table_zones state_table_zones(const struct state *state, const struct table *table)
 {
     struct table_zones zones;

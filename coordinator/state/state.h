@@ -94,5 +94,9 @@ void state_raise_low_water(struct state *state);
 
 /* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg);
+/* TG_UNSUPPORTED if the cluster is below `level`. The message starts with `feature`, and tells the user
+ * how to raise the level. */
+int state_require_level(const struct state *state, uint32_t level, const char *feature,
+                        struct tg_errmsg *msg);
 
 #endif

@@ -223,7 +223,15 @@ def test_an_upgraded_cluster_keeps_its_zone(cluster):
     for name, properties in tables.items():
         create(c, name, properties)
     create(c, "utc", TTL + ", 'row_ttl.time_zone' = 'UTC'")
-    assert "feature level 2" in str(c.sql("SET GLOBAL time_zone = 'UTC'", fails=True))
+    for statement in (
+        "SET GLOBAL time_zone = 'UTC'",
+        "ALTER TABLE d.ttl SET ('row_ttl.time_zone' = 'Europe/Berlin')",
+        "SHOW PROCESSLIST",
+    ):
+        error = str(c.sql(statement, fails=True))
+        assert "needs feature level 2" in error and "hold_feature_level" in error
+    response = tide.request(c.address(), "POST", "/api/d/utc/_load", b"")
+    assert response.status == 503 and "hold_feature_level" in response.text()
     for node in c.coordinators:
         node.stop()
         node.set_option("hold_feature_level", "false")
