@@ -43,8 +43,15 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: This node keeps serving nobody for over 100 ms at a time.
+          summary: This node's event loop is repeatedly blocked for over 100 ms.
           runbook: docs/monitoring.md#tidegateeventloopslow
+
+      - alert: TidegateSnapshotsRefused
+        expr: increase(tidegate_raft_snapshots_refused_total[6h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: This coordinator could not restore its own snapshot, so its log grows.
+          runbook: docs/monitoring.md#tidegatesnapshotsrefused
 
       - alert: TidegateTabletsWithoutQuorum
         expr: max by (cluster) (tidegate_tablets_without_quorum) > 0

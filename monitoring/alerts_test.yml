@@ -70,6 +70,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_raft_snapshots_refused_total{cluster="bad"}
+        values: 0+0x10 1+0x50
+      - series: tidegate_raft_snapshots_refused_total{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateSnapshotsRefused", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_tablets_without_quorum{cluster="bad"}
         values: 2+0x60
       - series: tidegate_tablets_without_quorum{cluster="good"}
