@@ -100,12 +100,18 @@ void state_builder_restore(struct state_builder *builder)
 
 void state_builder_init(struct state_builder *builder)
 {
+    state_builder_init_at(builder, 1);
+}
+
+void state_builder_init_at(struct state_builder *builder, uint32_t feature_level)
+{
     memset(builder, 0, sizeof *builder);
     TG_CHECK(state_init(&builder->state) == 0);
     builder->now_us = BUILDER_START_US;
     builder->next_request = 1;
     builder->next_nonce = 1;
     struct command command = {.type = COMMAND_CLUSTER_INIT};
+    command.cluster_init.feature_level = feature_level > 1 ? feature_level : 0;
     SET(command.cluster_init.uuid, "00000000-0000-4000-8000-00000000c1c1");
     TG_CHECK(state_builder_apply(builder, &command) == 0);
 }

@@ -23,8 +23,10 @@ struct state_builder {
     struct buf log;            /* batches: length (u64le), bytes */
 };
 
-/* An initialised cluster without members. */
+/* An initialised cluster without members, at feature level 1. */
 void state_builder_init(struct state_builder *builder);
+/* The same for a cluster that is formed at another level. */
+void state_builder_init_at(struct state_builder *builder, uint32_t feature_level);
 void state_builder_close(struct state_builder *builder);
 
 /* Applies one command in its own batch and returns the result's err. The caller keeps the

@@ -422,7 +422,126 @@ static void test_golden_features(void **unused)
     state_builder_close(&b);
 }
 
-/* The commands that neither log has. Fields are named, so that reordering them changes the bytes. */
+/* UNIQUE KEY(id), with AUTO_INCREMENT and a row TTL in a named zone. */
+static table_id create_numbered_table(struct state_builder *b)
+{
+    const struct schema_column columns[] = {
+        {.name = "id",
+         .type.kind = TYPE_BIGINT,
+         .is_key = true,
+         .default_kind = DEFAULT_AUTO_INCREMENT,
+         .auto_start = 1},
+        {.name = "seen", .type.kind = TYPE_DATETIME, .nullable = true}};
+    struct command command = {.type = COMMAND_CREATE_TABLE,
+                              .create_table = {.db = "d",
+                                               .table = "n",
+                                               .distribution_count = 1,
+                                               .bucket_count = 1,
+                                               .replication = 1,
+                                               .candidate_count = 1,
+                                               .candidates = {1}}};
+    struct schema *schema = &command.create_table.schema;
+    schema_init(schema);
+    schema->key_model = KEY_UNIQUE;
+    for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++)
+        assert_int_equal(schema_add_column(schema, &columns[i], NULL), 0);
+    schema->ttl = (struct row_ttl){.column = 2, .seconds = 60, .zone = "Asia/Tokyo"};
+    apply(b, &command);
+    command_close(&command);
+    return b->last.table;
+}
+
+/* Leaves a precommitted load that has generated some keys and supplied others. */
+static void run_supplied_keys(struct state_builder *b)
+{
+    const struct table *table = state_builder_find(b, "d", "n");
+    assert_int_equal(state_builder_begin(b, 1, "d", "n", "numbered", true), 0);
+    const struct txn_load *load = &txn_table_find(&b->state.txns, b->last.txn)->loads[0];
+    struct load_report_tablet tablet = {.tablet = table->tablets[0]->id, .sealed = 1, .rows = 9};
+    struct auto_span supplied = {.first = 20, .end = 24};
+    apply(b, &(struct command){
+                 .type = COMMAND_LOAD_DONE,
+                 .load_done = {
+                     .message = {.node = load->key.node,
+                                 .epoch = load->key.epoch,
+                                 .request_id = load->key.request,
+                                 .txn = b->last.txn,
+                                 .rowset = load->rowset,
+                                 .placement_epoch = load->placement_epoch,
+                                 .finish = LOAD_FINISH_PRECOMMIT,
+                                 .rows = 9,
+                                 .tablet_count = 1,
+                                 .tablets = &tablet},
+                     .auto_used = 7,
+                     .auto_report = {.skipped = 2, .supplied_count = 1, .supplied = &supplied}}});
+    assert_int_equal(table->auto_tracking.claim_count, 1);
+    assert_int_equal(table->auto_ranges[0].supplied.end, 24);
+}
+
+/* Leaves a Routine Load that has changed values, and that a new column has made outdated. */
+static void run_outdated_job(struct state_builder *b, table_id table)
+{
+    struct job_target target = {.table = table, .name = "n"};
+    apply(b, &(struct command){.type = COMMAND_LOAD_JOB_CREATE,
+                               .load_job.job = {.db = catalog_database(&b->state.catalog, "d")->id,
+                                                .name = "j",
+                                                .owner = "root",
+                                                .target_count = 1,
+                                                .targets = &target}});
+    struct job_range range = {.partition = 2, .from = 10, .to = 22};
+    struct command step = {.type = COMMAND_LOAD_JOB_POSITION,
+                           .job_step.batch = {.job = b->state.seq,
+                                              .generation = 1,
+                                              .range_count = 1,
+                                              .ranges = &range,
+                                              .counts = {.loaded = 5, .changed = 3}}};
+    apply(b, &step);
+    step.type = COMMAND_LOAD_JOB_ADVANCE;
+    apply(b, &step);
+    struct column_change added = {
+        .action = COLUMN_ADD,
+        .column = {
+            .id = 1, .name = "added", .type.kind = TYPE_DATETIME, .default_kind = DEFAULT_NOW}};
+    apply(b, &(struct command){.type = COMMAND_ALTER_COLUMNS,
+                               .alter_schema = {.db = "d",
+                                                .table = "n",
+                                                .change = {.count = 1,
+                                                           .list = &added,
+                                                           .ttl.zone = "America/New_York",
+                                                           .has_utc_offset = true,
+                                                           .utc_offset = -5 * 3600}}});
+    assert_int_equal(b->state.load_jobs.list[0].counts.changed, 3);
+    assert_true(b->state.load_jobs.list[0].outdated);
+}
+
+/* Every command, command field and snapshot field of feature level 2. */
+static void test_golden_level_2(void **unused)
+{
+    (void)unused;
+    struct state_builder b;
+    state_builder_init_at(&b, 2);
+    assert_string_equal(b.state.time_zone, "UTC");
+    apply(&b, &(struct command){
+                  .type = COMMAND_SET_TIME_ZONE,
+                  .time_zone = {.key.request = b.next_request++, .name = "Europe/Berlin"}});
+    apply(&b, &(struct command){.type = COMMAND_MEMBER_REGISTER,
+                                .member = {.message = {.requested_id = 1,
+                                                       .new_nonce = 2,
+                                                       .node_uuid = "n",
+                                                       .http = "a:1",
+                                                       .rpc = "a:2"},
+                                           .feature_level = 2}});
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    const table_id table = create_numbered_table(&b);
+    run_supplied_keys(&b);
+    run_outdated_job(&b, table);
+    assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
+    check_log(&b, "commands-v1-level2.bin");
+    check_snapshot(&b, "snapshot-v9-level2.bin");
+    state_builder_close(&b);
+}
+
+/* The commands that no log has. Fields are named, so that reordering them changes the bytes. */
 static void test_golden_records(void **unused)
 {
     (void)unused;
@@ -509,7 +628,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_golden_log),          cmocka_unit_test(test_golden_snapshot),
         cmocka_unit_test(test_golden_features),     cmocka_unit_test(test_golden_records),
-        cmocka_unit_test(test_golden_archive_rows),
+        cmocka_unit_test(test_golden_archive_rows), cmocka_unit_test(test_golden_level_2),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
