@@ -25,8 +25,8 @@ const struct config_option participant_option_table[] = {
          NULL),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
-          "Memory limit for all loads, reads and SQL statements together. 0 means half of the "
-          "cgroup's limit or of physical memory.",
+          "Memory limit for all loads, reads, SQL statements and connections together. 0 means "
+          "half of the cgroup's limit or of physical memory.",
           NULL),
 
     TEXT(host, "127.0.0.1",

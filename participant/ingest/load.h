@@ -37,7 +37,6 @@
 
 enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
 
-/* Shared by all loads on a node. The pointers are borrowed. */
 /* The AUTO_INCREMENT column of a load's table, to be read. */
 struct key_scan {
     const char *db, *table;
@@ -48,6 +47,7 @@ struct key_scan {
 /* Called on a load's worker, and blocks. */
 typedef int load_scan_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg);
 
+/* Shared by all loads on a node. The pointers are borrowed. */
 struct load_context {
     struct loop *loop;
     const struct load_calls *calls;
