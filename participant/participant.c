@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/base/clock_watch.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
@@ -433,8 +434,9 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
     resources.loads->scan_keys = key_scan_run;
     resources.loads->scan_data = &p->api.connectors.sql;
     int err = sql_service_open(&resources, threads, &p->sql);
+    const uint64_t scanners = p->options->thrift_connections_max;
     if (err == 0)
-        err = sql_cursor_pool_open(threads, (unsigned)p->options->thrift_connections_max,
+        err = sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)),
                                    &p->api.connectors.pool);
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }

@@ -606,12 +606,21 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
 
 /* ---- accepting ---- */
 
+void http_server_log_full(const struct http_server *server)
+{
+    if (log_throttle_allow("http limit", "", loop_now_ms(server->loop)))
+        log_warn("http", "too many connections http_connections_max=%u rejected_total=%zu",
+                 server->options.connections_max, server->rejected_total);
+}
+
 /* For every connection over the limit, the oldest anonymous one receives a 503, unless it is within a
  * request. To bound the descriptors in use, it displaces the oldest rejected connection that is still
  * lingering. */
 static void http_connection_reject_excess(struct http_server *server)
 {
     struct http_connection *connection = inbound_displace(&server->clients);
+    if (connection == NULL)
+        return;
     if (connection->state != HTTP_CONNECTION_HEAD) {
         http_connection_close(connection);
         return;
@@ -622,9 +631,7 @@ static void http_connection_reject_excess(struct http_server *server)
     *slot = connection;
     connection->rejected_slot = slot;
     server->connection_count--;
-    if (log_throttle_allow("http limit", "", http_connection_now(connection)))
-        log_warn("http", "too many connections http_connections_max=%u rejected_total=%zu",
-                 server->options.connections_max, server->rejected_total);
+    http_server_log_full(server);
     if (!connection->detected && http_connection_needs_tls(connection))
         stream_accept_tls(&connection->stream, TLS_ACCEPT_CLIENT, slice_of(NULL, 0));
     connection->detected = true;
@@ -665,7 +672,6 @@ void http_connection_accept(struct http_listener *listener)
     }
     tcp_prepare(&connection->stream.tcp);
     tcp_peer(&connection->stream.tcp, connection->peer, sizeof connection->peer);
-    if (server->connection_count > server->options.connections_max)
-        http_connection_reject_excess(server);
+    http_connection_reject_excess(server);
     http_connection_update_reading(connection);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/clock.h"
+#include "common/base/fair_share.h"
 #include "common/base/metrics.h"
 #include "common/http/http_internal.h"
 
@@ -137,11 +138,17 @@ static void start_timing(struct http_exchange *exchange, const char *pattern, si
 static bool pass_gate(http_gate *gate, void *ctx, struct http_exchange *exchange,
                       const struct http_route *route, struct http_params *params)
 {
+    struct http_connection *connection = exchange->connection;
     const bool admitted = gate == NULL || gate(ctx, exchange, route, params);
 
-    if (gate == NULL || params->user[0] != '\0')
-        inbound_authenticate(&exchange->connection->client);
-    return admitted;
+    if ((gate != NULL && params->user[0] == '\0') ||
+        inbound_authenticate(&connection->client, fair_share_user(params->user)) || !admitted)
+        return admitted;
+    connection->server->rejected_total++;
+    http_server_log_full(connection->server);
+    exchange->head.request.keep_alive = false;
+    respond_text(exchange, 503, NULL, "too many connections\n");
+    return false;
 }
 
 void http_router_dispatch(const struct http_route *routes, size_t count, http_gate *gate, void *ctx,

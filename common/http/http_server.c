@@ -90,7 +90,9 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
     server->loop = loop;
     server->options = *options;
     http_server_defaults(&server->options);
-    server->clients = (struct inbound_port){.loop = loop, .memory = options->memory};
+    server->clients = (struct inbound_port){.loop = loop,
+                                            .memory = options->memory,
+                                            .connections_max = server->options.connections_max};
     server->handlers = *handlers;
     server->sweep = loop_timer_open(loop, http_server_sweep, server);
     server->grace = loop_timer_open(loop, http_server_close_all, server);

@@ -118,7 +118,7 @@ struct http_server_options {
     uint16_t plain_port;           /* a second port, without TLS; 0: none */
     struct inbound_memory *memory; /* borrowed; NULL for no limit */
     /* For the following, 0 selects the default shown. */
-    unsigned connections_max;  /* 1024; then the oldest anonymous one receives a 503 */
+    unsigned connections_max;  /* 1024; see inbound.h. A refused one receives a 503 */
     uint64_t head_timeout_ms;  /* 10000: receiving the request head */
     uint64_t idle_timeout_ms;  /* 60000: idle keep-alive, a stalled response, a whole body */
     uint64_t drain_timeout_ms; /* 5000: lingering after an early response */

@@ -2,9 +2,10 @@
 /* Turns, memory accounting and eviction of client connections. */
 #include "common/net/inbound.h"
 
+#include <sys/param.h>
 #include <utlist.h>
 
-#include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/net/log_throttle.h"
@@ -40,13 +41,56 @@ void inbound_open(struct inbound *client, struct inbound_port *port, void (*resu
     *client =
         (struct inbound){.waiter = {.run = resume, .data = data}, .port = port, .evict = evict};
     DL_APPEND(port->anonymous, client);
+    port->anonymous_count++;
 }
 
 static void leave_port(struct inbound *client)
 {
-    if (client->prev != NULL)
-        DL_DELETE(client->port->anonymous, client);
+    struct inbound_port *port = client->port;
+
+    if (client->prev == NULL)
+        return;
+    if (client->authenticated) {
+        DL_DELETE(port->users, client);
+        port->user_count--;
+    } else {
+        DL_DELETE(port->anonymous, client);
+        port->anonymous_count--;
+    }
     client->prev = NULL;
+}
+
+struct holding {
+    unsigned connections;
+    size_t bytes;
+};
+
+/* Visits every connection of the port, so it is used only when something has run short. */
+static struct holding holding_of(const struct inbound_port *port, uint64_t user)
+{
+    struct holding holding = {0};
+
+    for (const struct inbound *client = port->users; client != NULL; client = client->next)
+        if (client->user == user) {
+            holding.connections++;
+            holding.bytes += client->held;
+        }
+    return holding;
+}
+
+/* The number of connections that the port's reserve is derived from. */
+static unsigned shared_slots(const struct inbound_port *port)
+{
+    return MIN(port->connections_max, 8u * INBOUND_RESERVE_MAX);
+}
+
+static bool has_slot(const struct inbound_port *port, uint64_t user)
+{
+    const unsigned slots = shared_slots(port);
+
+    return port->user_count < port->connections_max ||
+           fair_share_room(slots, slots + port->user_count - port->connections_max,
+                           holding_of(port, user).connections) > 0;
 }
 
 /* Moves the client to the end of a list, or of none. */
@@ -82,22 +126,32 @@ void inbound_close(struct inbound *client)
     set_charge(client, 0);
 }
 
-void inbound_authenticate(struct inbound *client)
+bool inbound_authenticate(struct inbound *client, uint64_t user)
 {
+    struct inbound_port *port = client->port;
+
+    client->user = user;
     if (client->authenticated)
-        return;
+        return true;
+    if (client->prev == NULL || !has_slot(port, user))
+        return false;
     if (client->held > 0)
-        client->port->memory->anonymous_bytes -= client->held;
-    client->authenticated = true;
+        port->memory->anonymous_bytes -= client->held;
     leave_port(client);
     list_as_holder(client, NULL);
+    client->authenticated = true;
+    DL_APPEND(port->users, client);
+    port->user_count++;
+    return true;
 }
 
 void *inbound_displace(struct inbound_port *port)
 {
     struct inbound *oldest = port->anonymous;
 
-    TG_CHECK(oldest != NULL);
+    if (port->user_count + port->anonymous_count <= port->connections_max ||
+        port->anonymous_count <= fair_share_reserve(shared_slots(port)))
+        return NULL;
     leave_port(oldest);
     return oldest->waiter.data;
 }
@@ -145,6 +199,15 @@ static bool fits(const struct memory_budget *budget, size_t bytes, bool has_begu
     return wanted <= budget->limit / 4 * 3 && bytes <= memory_budget_available(budget);
 }
 
+static bool fits_reserve(const struct inbound *client, size_t bytes)
+{
+    const struct memory_budget *budget = &client->port->memory->budget;
+    const uint64_t used = atomic_load(&budget->used);
+
+    return bytes <= fair_share_room(budget->limit, MAX(used, budget->limit),
+                                    holding_of(client->port, client->user).bytes);
+}
+
 bool inbound_has_room(struct inbound *client, size_t bytes, bool has_begun, struct tg_errmsg *msg)
 {
     struct inbound_memory *memory = client->port->memory;
@@ -156,6 +219,8 @@ bool inbound_has_room(struct inbound *client, size_t bytes, bool has_begun, stru
 
         if (oldest == NULL || oldest == client || bytes > memory->budget.limit / 4 * 3 ||
             loop_now_ms(client->port->loop) - oldest->since_ms < INBOUND_STALL_MS) {
+            if (fits_reserve(client, bytes))
+                return true;
             metric_add(refusals(), 1);
             memory_budget_fail(&memory->budget, bytes, msg);
             return false;

@@ -6,6 +6,9 @@
  * share INBOUND_ANONYMOUS_BYTES. When that or their port is full, the oldest of them is closed instead of
  * refusing the newest, so they cannot keep a user from logging in.
  *
+ * Users share a port's connections and the memory by fair_share.h. Whose a connection is shows only at
+ * its login, so a full port still accepts a few anonymous ones, and it is the login that fails.
+ *
  * Loop thread only. */
 #ifndef TG_COMMON_NET_INBOUND_H
 #define TG_COMMON_NET_INBOUND_H
@@ -20,7 +23,10 @@ enum {
     INBOUND_SMALL_BYTES = 32 * 1024,
     INBOUND_ANONYMOUS_BYTES = 16 * 1024 * 1024,
     /* When memory is short, a connection whose peer has stalled for this long is closed. */
-    INBOUND_STALL_MS = 5000
+    INBOUND_STALL_MS = 5000,
+    /* A port can exceed its limit by this many connections of users, and as many anonymous ones. They
+     * are among the spare descriptors of fd_limit.h. */
+    INBOUND_RESERVE_MAX = 32
 };
 
 /* One per node. The owner sets the budget and zeroes the rest. */
@@ -30,25 +36,28 @@ struct inbound_memory {
     struct inbound *anonymous, *stalled; /* that may be closed for their memory, oldest first */
 };
 
-/* One per server. The owner sets the first two members and zeroes the rest. */
+/* One per server. The owner sets the first three members and zeroes the rest. */
 struct inbound_port {
     struct loop *loop;
     struct inbound_memory *memory; /* borrowed; NULL for no limit */
-    struct inbound *anonymous;     /* oldest first */
+    unsigned connections_max;
+    struct inbound *anonymous, *users; /* oldest first */
+    unsigned anonymous_count, user_count;
 };
 
-/* Embedded in a connection. The owner may read `waiter`, `authenticated` and `closed`. */
+/* Embedded in a connection. The owner may read `waiter`, `authenticated`, `user` and `closed`. */
 struct inbound {
     struct loop_waiter waiter;
     bool authenticated;
     bool closed; /* by inbound_close, or for its memory */
+    uint64_t user;
     struct inbound_port *port;
     void (*evict)(void *data);
     size_t held;
     uint64_t since_ms;
     struct inbound **holders; /* the list of inbound_memory that it is in, or NULL */
     struct inbound *holder_prev, *holder_next;
-    struct inbound *prev, *next; /* in port->anonymous, unless prev is NULL */
+    struct inbound *prev, *next; /* in a list of the port, unless prev is NULL */
 };
 
 /* `resume` is the waiter's callback. `evict` must close the connection within this turn of the loop. It
@@ -57,9 +66,11 @@ void inbound_open(struct inbound *client, struct inbound_port *port, void (*resu
                   void (*evict)(void *data), void *data);
 /* Releases its memory. No callback follows, and the other functions do nothing. May be repeated. */
 void inbound_close(struct inbound *client);
-void inbound_authenticate(struct inbound *client);
-/* For a port that is full: returns the data of its oldest anonymous connection, which the caller must
- * refuse. Call after inbound_open, so that there is one. */
+/* Makes the connection that of `user`, from fair_share_user(). Returns false if the port has no room for
+ * it; then it stays anonymous, and the caller must refuse it. Later calls only change the user. */
+bool inbound_authenticate(struct inbound *client, uint64_t user);
+/* Call after inbound_open. If the port is full, returns the data of its oldest anonymous connection,
+ * which the caller must refuse. Otherwise returns NULL. */
 void *inbound_displace(struct inbound_port *port);
 
 /* Call before handling input. If it returns false, stop reading until `resume`; see loop_admit. */

@@ -278,6 +278,16 @@ static const struct rpc_link_handlers rpc_connection_handlers = {
     .on_lost = rpc_connection_on_lost,
     .on_closed = rpc_connection_on_closed};
 
+/* Closing this one instead of the newest keeps clients without the secret from locking out the nodes. */
+static struct rpc_connection *rpc_server_oldest_handshake(struct rpc_connection *newest)
+{
+    struct rpc_connection *oldest = newest;
+    for (struct rpc_connection *at = newest; at != NULL; at = at->next)
+        if (!at->link.up && !at->link.closing)
+            oldest = at;
+    return oldest;
+}
+
 static void rpc_server_on_connection(uv_stream_t *listener, int status)
 {
     struct rpc_server *server = listener->data;
@@ -310,10 +320,10 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
     if (server->connection_count > server->connections_max) {
         if (log_throttle_allow("rpc limit", "", loop_now_ms(server->loop)))
             log_warn("rpc", "too many connections limit=%u", server->connections_max);
-        rpc_link_close(&connection->link);
-        return;
+        rpc_link_close(&rpc_server_oldest_handshake(connection)->link);
     }
-    rpc_link_start(&connection->link);
+    if (!connection->link.closing)
+        rpc_link_start(&connection->link);
 }
 
 /* ---- lifecycle ---- */

@@ -41,8 +41,7 @@ struct raft_transport {
     bool freeing;
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
-    struct raft_link *links; /* handshakes in progress */
-    uint32_t pending;        /* how many of them are inbound */
+    struct raft_link *links; /* handshakes in progress, newest first */
     struct raft_transport_stats stats;
 };
 
@@ -226,8 +225,6 @@ static void raft_transport_unlink(struct raft_transport *transport, struct raft_
     while (*at != link)
         at = &(*at)->next;
     *at = link->next;
-    if (link->accepting)
-        transport->pending--;
 }
 
 /* Not an error, because the listed address may be an alias or a proxy. */
@@ -291,9 +288,16 @@ static struct raft_link *raft_transport_new_link(struct raft_transport *transpor
     link->check_identity = raft_transport_check_identity;
     link->next = transport->links;
     transport->links = link;
-    if (accepting)
-        transport->pending++;
     return link;
+}
+
+/* Closes the oldest handshake and not the newest, so that idle clients cannot lock out the members. */
+static void raft_transport_limit_handshakes(struct raft_transport *transport)
+{
+    uint32_t count = 0;
+    for (struct raft_link *link = transport->links; link != NULL; link = link->next)
+        if (link->accepting && !link->ending && ++count > RAFT_TRANSPORT_PENDING_MAX)
+            raft_link_abort(link, TG_BUSY, "too many unauthenticated connections");
 }
 
 static void raft_transport_on_connection(uv_stream_t *listener, int status)
@@ -315,10 +319,9 @@ static void raft_transport_on_connection(uv_stream_t *listener, int status)
         raft_link_abort(link, TG_CLOSED, uv_strerror(rc));
     else if (transport->accepted == NULL)
         raft_link_abort(link, TG_CLOSED, "raft has not started");
-    else if (transport->pending > RAFT_TRANSPORT_PENDING_MAX)
-        raft_link_abort(link, TG_BUSY, "too many unauthenticated connections");
     else
         raft_link_accepted(link, RAFT_TRANSPORT_ACCEPT_MS_MAX);
+    raft_transport_limit_handshakes(transport);
 }
 
 static void raft_transport_retry_accept(void *data)

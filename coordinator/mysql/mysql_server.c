@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/net/stream.h"
@@ -126,8 +127,6 @@ static void handle_input(struct connection *c)
     while (s->in.len > 0 && !c->server->closing && inbound_take_turn(&c->client) &&
            mysql_session_advance(s))
         c->packet_ms = 0;
-    if (s->phase == MYSQL_AUTHENTICATED || s->phase == MYSQL_READY)
-        inbound_authenticate(&c->client);
     if (s->in.len == 0 || s->running || c->sending.len > 0 || c->client.waiter.waiting)
         c->packet_ms = 0;
     else if (c->packet_ms == 0)
@@ -324,15 +323,13 @@ static const struct process_ops PROCESS_OPS = {describe_connection, kill_connect
 
 /* ---- The listener ---- */
 
-static void refuse(struct connection *c)
+static bool admit(void *data, const char *user)
 {
-    metric_add(c->server->refused, 1);
-    if (c->session.id == 0) { /* not greeted yet */
-        mysql_write_error(&c->session.out, ER_CON_COUNT_ERROR,
-                          "Too many connections; close some or raise mysql_connections_max");
-        send_output(c); /* a new socket takes it at once */
-    }
-    disconnect(c);
+    struct connection *c = data;
+    const bool admitted = inbound_authenticate(&c->client, fair_share_user(user));
+
+    metric_add(c->server->refused, !admitted);
+    return admitted;
 }
 
 static void on_connection(uv_stream_t *listener, int status)
@@ -356,16 +353,17 @@ static void on_connection(uv_stream_t *listener, int status)
         disconnect(c);
         return;
     }
-    if (server->connection_count > server->options.connections_max) {
-        refuse(inbound_displace(&server->clients));
-        if (is_closing(c))
-            return;
+    struct connection *displaced = inbound_displace(&server->clients);
+    if (displaced != NULL) {
+        metric_add(server->refused, 1);
+        disconnect(displaced);
     }
     tcp_prepare(&c->stream.tcp);
     uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
     tcp_peer(&c->stream.tcp, c->peer, sizeof c->peer);
     struct mysql_host host = {.start = start_statement,
                               .time_zone = cluster_zone,
+                              .admit = admit,
                               .start_tls = loop_tls(server->loop) != NULL ? start_tls : NULL,
                               .allow_plain = server->options.allow_plain,
                               .data = c,
@@ -423,7 +421,8 @@ int mysql_server_open(struct loop *loop, struct api *api,
     server->loop = loop;
     server->api = api;
     server->options = *options;
-    server->clients = (struct inbound_port){.loop = loop, .memory = options->memory};
+    server->clients = (struct inbound_port){
+        .loop = loop, .memory = options->memory, .connections_max = options->connections_max};
     /* A KILL that a load balancer sends to the wrong coordinator should match no connection. */
     server->last_id = (uint32_t)random_below(random_system(), INT32_MAX);
     server->connected =

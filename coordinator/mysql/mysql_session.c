@@ -431,6 +431,11 @@ static void authenticate(struct mysql_session *s, struct slice response)
         respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
         return;
     }
+    if (s->host.admit != NULL && !s->host.admit(s->host.data, s->sql.user)) {
+        respond_error(s, ER_CON_COUNT_ERROR,
+                      "Too many connections; close some or raise mysql_connections_max");
+        return;
+    }
     s->phase = MYSQL_AUTHENTICATED;
     variables_init(&s->sql, s->id);
     if (s->statement.db[0] != '\0')

@@ -9,6 +9,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/net/auth.h"
@@ -25,6 +26,7 @@ enum {
 struct scanner {
     struct thrift_server *server;
     char id[UUID_TEXT_SIZE];
+    uint64_t user;             /* from fair_share_user() */
     struct sql_cursor *cursor; /* NULL after the last output */
     struct connection *owner;  /* that used it last; NULL if that has closed */
     uint64_t used_ms;
@@ -190,8 +192,10 @@ static bool take_output(void *data, struct scan_output *output)
 /* ---- Requests ---- */
 
 /* Gives up an abandoned scanner if that is needed. */
-static bool make_room(struct thrift_server *server)
+static bool make_room(struct thrift_server *server, uint64_t user)
 {
+    unsigned held = 0;
+
     if (server->scanner_count < server->options.connections_max)
         return true;
     for (struct scanner *s = server->scanners; s != NULL; s = s->next) {
@@ -199,7 +203,18 @@ static bool make_room(struct thrift_server *server)
             close_scanner(s);
             return true;
         }
+        held += s->user == user;
     }
+    return fair_share_room(server->options.connections_max, server->scanner_count, held) > 0;
+}
+
+/* Responds if the port has no room for the connection. */
+static bool admit(struct connection *c, uint64_t user)
+{
+    if (inbound_authenticate(&c->client, user))
+        return true;
+    metric_add(c->server->refused, 1);
+    fail(c, "too many connections are open; lower the parallelism or raise thrift_connections_max");
     return false;
 }
 
@@ -231,8 +246,9 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         fail(c, msg.text);
         return;
     }
-    inbound_authenticate(&c->client);
-    if (!make_room(server)) {
+    if (!admit(c, fair_share_user(user)))
+        return;
+    if (!make_room(server, c->client.user)) {
         fail(c,
              "too many scanners are open; lower the parallelism or raise thrift_connections_max");
         return;
@@ -245,6 +261,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
     }
     uuid_generate(random_system(), s->id);
     s->server = server;
+    s->user = c->client.user;
     s->owner = c;
     c->awaited = s;
     DL_APPEND(server->scanners, s);
@@ -252,20 +269,21 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
 }
 
 /* Returns NULL if there is no such scanner. */
-static struct scanner *claim_scanner(struct connection *c, struct slice id)
+static struct scanner *find_scanner(const struct thrift_server *server, struct slice id)
 {
-    struct scanner *s = c->server->scanners;
+    struct scanner *s = server->scanners;
 
     while (s != NULL && !auth_equal(id.data, id.len, s->id, strlen(s->id)))
         s = s->next;
-    if (s == NULL)
-        return NULL;
+    return s;
+}
+
+static void claim_scanner(struct connection *c, struct scanner *s)
+{
     if (is_awaited(s))
         fail(s->owner, "another connection has taken over the scanner");
     s->owner = c;
     s->used_ms = now_ms(c->server);
-    inbound_authenticate(&c->client);
-    return s;
 }
 
 static void get_next(struct connection *c, struct scanner *s, uint64_t offset)
@@ -294,16 +312,22 @@ static void get_next(struct connection *c, struct scanner *s, uint64_t offset)
 
 static void handle(struct connection *c, const struct thrift_request *request)
 {
-    struct scanner *s;
-
     c->call = request->call;
+    const bool is_next = c->call.method == THRIFT_GET_NEXT;
+    struct scanner *s = is_next || c->call.method == THRIFT_CLOSE_SCANNER
+                            ? find_scanner(c->server, request->context)
+                            : NULL;
+
+    if (s != NULL && is_next && !admit(c, s->user))
+        return;
+    if (s != NULL)
+        claim_scanner(c, s);
     if (c->call.method == THRIFT_OPEN_SCANNER) {
         open_scanner(c, request);
-    } else if (c->call.method == THRIFT_GET_NEXT) {
-        get_next(c, claim_scanner(c, request->context), request->offset);
+    } else if (is_next) {
+        get_next(c, s, request->offset);
     } else {
-        if (c->call.method == THRIFT_CLOSE_SCANNER &&
-            (s = claim_scanner(c, request->context)) != NULL)
+        if (s != NULL)
             close_scanner(s);
         respond(c, &(struct thrift_response){0});
     }
@@ -419,8 +443,9 @@ static void on_connection(uv_stream_t *listener, int status)
     }
     tcp_prepare(&c->socket);
     uv_tcp_keepalive(&c->socket, 1, KEEPALIVE_S);
-    if (server->connection_count > server->options.connections_max)
-        refuse(inbound_displace(&server->clients));
+    struct connection *displaced = inbound_displace(&server->clients);
+    if (displaced != NULL)
+        refuse(displaced);
 }
 
 static bool has_expired(const struct thrift_server *server, uint64_t used_ms, bool has_client)
@@ -462,7 +487,9 @@ int thrift_server_open(const struct connector_resources *node,
 
     server->node = node;
     server->options = *options;
-    server->clients = (struct inbound_port){.loop = node->sql.loop, .memory = options->memory};
+    server->clients = (struct inbound_port){.loop = node->sql.loop,
+                                            .memory = options->memory,
+                                            .connections_max = options->connections_max};
     server->connected =
         metric_gauge("tidegate_thrift_connections", "open Thrift connections", NULL, 0);
     server->refused =

@@ -278,6 +278,20 @@ def test_retries_and_limits(cluster):
     assert " stopped" in node.log()
 
 
+def test_one_user_cannot_hold_all_connections_and_scanners(cluster):
+    c = start(cluster, participant=["thrift_connections_max=4"])
+    rows, address = load(c, 1), c.participants[0].thrift
+    c.sql("CREATE USER ann IDENTIFIED BY ''")
+    c.sql("GRANT SELECT_PRIV ON d.* TO ann")
+    plan = make_plan(c, auth=tide.basic_auth("ann", ""))
+    with contextlib.ExitStack() as stack:
+        with pytest.raises(ScanError, match="too many connections"):
+            for _ in range(5):
+                open_scanner(stack.enter_context(connect(address)), plan, user="ann")
+        root = stack.enter_context(connect(address))
+        assert sorted(drain(root, open_scanner(root, make_plan(c)))) == rows
+
+
 def test_abandoned_reads_expire(cluster):
     options = ["thrift_idle_s=3", "scan_plan_ttl_s=1"]
     c = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY, participant=options)

@@ -25,10 +25,10 @@ def stack():
         yield sockets
 
 
-def log_in(node):
+def log_in(node, user="root"):
     host, port = tide.split_address(node.mysql)
     return pymysql.connect(
-        host=host, port=port, user="root", read_timeout=tide.DEADLINE_S, ssl_disabled=True
+        host=host, port=port, user=user, read_timeout=tide.DEADLINE_S, ssl_disabled=True
     )
 
 
@@ -94,6 +94,61 @@ def test_anonymous_connections_cannot_fill_a_port(cluster, stack):
     with connect(participant.thrift) as sock:
         sock.sendall(b"\x80\1\0\1\0\0\0\x08get_next\0\0\0\0\0")
         assert b"no such scanner" in sock.recv(4096)
+
+
+def test_anonymous_connections_cannot_lock_out_nodes(cluster, stack):
+    c = cluster(1, 1, coordinator=["rpc_connections_max=16"])
+    node = c.coordinators[0]
+    for address, count in ((node.rpc, 16), (node.raft, 64)):
+        idle = [socket.create_connection(tide.split_address(address)) for _ in range(count + 1)]
+        for sock in idle:
+            stack.enter_context(sock).setblocking(False)
+        wait_until("one is closed", lambda: any(map(is_closed, idle)))
+        assert is_closed(idle[0]) and not is_closed(idle[-1])
+
+
+def is_closed(sock):
+    try:
+        while sock.recv(4096):
+            pass
+    except BlockingIOError:
+        return False
+    return True
+
+
+def test_one_user_cannot_fill_a_port(cluster, stack):
+    c = cluster(
+        1,
+        1,
+        coordinator=["http_connections_max=16", "mysql_connections_max=4"],
+        participant=["http_connections_max=16"],
+    )
+    c.sql("CREATE USER ann IDENTIFIED BY ''")
+    c.sql("GRANT SELECT_PRIV ON *.* TO ann")
+    request = request_header("GET", "/api/d/_timeline", {}, tide.basic_auth("ann", ""))
+    for node in c.nodes():
+        bodies = [read_response(send_unread(stack, node, request)).body for _ in range(17)]
+        assert bodies[-1] == b"too many connections\n"
+        assert tide.hold_connection(stack, node)
+    with pytest.raises(pymysql.OperationalError, match="Too many connections"):
+        for _ in range(5):
+            stack.callback(log_in(c.coordinators[0], "ann")._force_close)
+    with log_in(c.coordinators[0]) as root:
+        root.query("KILL USER ann")
+
+
+def test_one_user_cannot_hold_the_memory_of_all_connections(cluster, stack):
+    c = cluster(1, 1, coordinator=["memory_bytes=128m"])
+    node = c.coordinators[0]
+    c.sql("CREATE USER ann IDENTIFIED BY ''")
+    head = request_header("POST", QUERY, {"Content-Length": 1 << 20}, tide.basic_auth("ann", ""))
+
+    def fill():
+        send_unread(stack, node, head + b" " * 200_000)
+        return node.metric("tidegate_connections_memory_refused_total") > 0
+
+    wait_until("the bodies hold all memory", fill, every=0)
+    assert len(c.sql("SELECT repeat('x', 1000000)")["data"][0][0]) == 1_000_000
 
 
 def test_unfinished_heads_share_a_small_allowance(cluster, stack):

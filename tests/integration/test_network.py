@@ -352,6 +352,6 @@ def test_open_file_limit(cluster, role, hard_limit, status):
     assert "connection limits reduced" in node.log()
     with contextlib.ExitStack() as idle:
         assert all(tide.hold_connection(idle, node) for _ in range(300)) == (status == 200)
-        assert node.get("/metrics").status == status
+        assert node.get("/metrics").status == 200
     assert ("too many connections" in node.log()) == (status == 503)
     node.wait_ready()

@@ -10,7 +10,7 @@
 
 #include "common/net/inbound.h"
 
-enum { MIB = 1024 * 1024, CLIENTS = 4 };
+enum { MIB = 1024 * 1024, CLIENTS = 4, ANN = 1, BOB };
 
 static struct world {
     struct memory_budget node;
@@ -33,6 +33,7 @@ static int setup(void **state)
     w.memory.budget = (struct memory_budget){
         .parent = &w.node, .limit = 100 * MIB, .holders = "connections", .advice = ""};
     w.port.memory = &w.memory;
+    w.port.connections_max = CLIENTS;
     assert_int_equal(loop_open(&w.port.loop, NULL), 0);
     for (size_t i = 0; i < CLIENTS; i++)
         inbound_open(&w.clients[i], &w.port, NULL, on_evicted, &w.evicted[i]);
@@ -47,6 +48,7 @@ static int teardown(void **state)
     assert_int_equal(atomic_load(&w.node.used), 0);
     assert_int_equal(w.memory.anonymous_bytes, 0);
     assert_true(w.memory.anonymous == NULL && w.memory.stalled == NULL && w.port.anonymous == NULL);
+    assert_int_equal(w.port.anonymous_count + w.port.user_count, 0);
     loop_close(w.port.loop);
     return 0;
 }
@@ -56,13 +58,46 @@ static void test_the_oldest_anonymous_holder_is_evicted(void **state)
     (void)state;
     inbound_hold(&w.clients[0], INBOUND_FREE_BYTES, true);
     inbound_hold(&w.clients[1], INBOUND_ANONYMOUS_BYTES, true);
-    inbound_authenticate(&w.clients[1]);
+    inbound_authenticate(&w.clients[1], ANN);
     inbound_hold(&w.clients[2], INBOUND_ANONYMOUS_BYTES, true);
     assert_memory_equal(w.evicted, ((bool[]){false, false, false, false}), CLIENTS);
     inbound_hold(&w.clients[3], 2 * INBOUND_ANONYMOUS_BYTES, true);
     assert_memory_equal(w.evicted, ((bool[]){false, false, true, false}), CLIENTS);
-    assert_ptr_equal(inbound_displace(&w.port), &w.evicted[0]);
-    assert_ptr_equal(inbound_displace(&w.port), &w.evicted[3]);
+}
+
+static void test_a_full_port_admits_only_other_users(void **state)
+{
+    enum { RESERVE = 4 };
+    struct inbound more[RESERVE + 1];
+
+    (void)state;
+    for (size_t i = 0; i < CLIENTS; i++)
+        assert_true(inbound_authenticate(&w.clients[i], ANN));
+    for (size_t i = 0; i <= RESERVE; i++) {
+        inbound_open(&more[i], &w.port, NULL, NULL, &more[i]);
+        assert_ptr_equal(inbound_displace(&w.port), i < RESERVE ? NULL : &more[0]);
+    }
+    assert_false(inbound_authenticate(&more[1], ANN));
+    assert_true(inbound_authenticate(&more[1], BOB));
+    assert_true(inbound_authenticate(&more[2], BOB));
+    assert_false(inbound_authenticate(&more[3], BOB));
+    assert_true(inbound_authenticate(&more[3], BOB + 1));
+    for (size_t i = 0; i <= RESERVE; i++)
+        inbound_close(&more[i]);
+}
+
+static void test_one_user_cannot_hold_all_memory(void **state)
+{
+    (void)state;
+    inbound_authenticate(&w.clients[0], ANN);
+    inbound_authenticate(&w.clients[1], ANN);
+    inbound_authenticate(&w.clients[2], BOB);
+    inbound_hold(&w.clients[0], 100 * MIB, false);
+    for (int has_begun = 0; has_begun < 2; has_begun++) {
+        assert_false(inbound_has_room(&w.clients[1], MIB, has_begun, NULL));
+        assert_true(inbound_has_room(&w.clients[2], 6 * MIB, has_begun, NULL));
+        assert_false(inbound_has_room(&w.clients[2], 7 * MIB, has_begun, NULL));
+    }
 }
 
 static void test_room_is_kept_for_responses_that_have_begun(void **state)
@@ -71,7 +106,7 @@ static void test_room_is_kept_for_responses_that_have_begun(void **state)
     struct tg_errmsg msg;
 
     (void)state;
-    inbound_authenticate(client);
+    inbound_authenticate(client, ANN);
     inbound_hold(client, 70 * MIB, true);
     assert_true(inbound_has_room(client, 5 * MIB, false, NULL));
     assert_false(inbound_has_room(client, 6 * MIB, false, &msg));
@@ -87,7 +122,7 @@ static void test_only_stalled_peers_are_evicted_for_room(void **state)
 {
     (void)state;
     for (size_t i = 0; i < CLIENTS; i++)
-        inbound_authenticate(&w.clients[i]);
+        inbound_authenticate(&w.clients[i], ANN);
     for (size_t i = 0; i < 3; i++)
         inbound_hold(&w.clients[i], 25 * MIB, i > 0);
     assert_false(inbound_has_room(&w.clients[3], MIB, false, NULL));
@@ -104,6 +139,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_the_oldest_anonymous_holder_is_evicted),
+        TEST(test_a_full_port_admits_only_other_users),
+        TEST(test_one_user_cannot_hold_all_memory),
         TEST(test_room_is_kept_for_responses_that_have_begun),
         TEST(test_only_stalled_peers_are_evicted_for_room),
     };
