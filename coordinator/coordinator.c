@@ -22,11 +22,12 @@ enum { MEMORY_BYTES_MIN = 64 << 20, SQL_MEMORY_BYTES = 64 << 20 };
 /* ---- components ---- */
 
 /* The node's budget holds the buffers of connections, SELECTs that run here, and the text of all
- * statements. The replicated state has its own limit. */
+ * statements. The replicated state has its own limit, and a participant often shares the host, so the
+ * default is half of a participant's. */
 static void init_memory(struct coordinator *c)
 {
     const uint64_t option = c->options->memory_bytes;
-    const uint64_t limit = MAX(option > 0 ? option : memory_budget_default(), MEMORY_BYTES_MIN);
+    const uint64_t limit = MAX(option > 0 ? option : memory_budget_default() / 2, MEMORY_BYTES_MIN);
     const char *const raise = "retry later or raise memory_bytes";
 
     c->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};

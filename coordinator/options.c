@@ -18,7 +18,8 @@ const struct config_option coordinator_option_table[] = {
     PATH(data_dir, "Data directory; created if its parent exists. Required."),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
     BYTES(memory_bytes, 0, 1024 * GIB, "0",
-          "Memory limit for all requests, statements and unsent results together. 0 means half of "
+          "Memory limit for all requests, statements and unsent results together. 0 means a "
+          "quarter of "
           "the cgroup's limit or of physical memory.",
           NULL),
 
