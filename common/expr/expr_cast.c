@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Conversions between types. The rarer ones go through text, and so agree with loads and reads. */
-#include <float.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -31,29 +30,6 @@ static void print_batch(struct expr *e, uint32_t rows)
     }
 }
 
-/* Arithmetic reads text as DOUBLE, which keeps at most DBL_DECIMAL_DIG significant digits. */
-static void mark_long_numbers(struct expr *e, uint8_t *marks, uint32_t rows)
-{
-    const struct vector *from = e->args[0]->column;
-
-    for (uint32_t row = 0, begin = 0; row < rows; begin = from->ends[row++]) {
-        uint32_t digits = 0, significant = 0;
-
-        if (from->ends[row] - begin <= DBL_DECIMAL_DIG)
-            continue;
-        for (uint32_t i = begin; i < from->ends[row] && (from->bytes[i] | 0x20) != 'e'; i++) {
-            if (from->bytes[i] >= '1' && from->bytes[i] <= '9')
-                significant = ++digits;
-            else if (from->bytes[i] == '0' && digits > 0)
-                digits++;
-        }
-        if (significant > DBL_DECIMAL_DIG) {
-            marks[row] = 1;
-            e->has_losses = true;
-        }
-    }
-}
-
 static void parse_batch(struct expr *e, uint32_t rows)
 {
     const struct vector *from = e->args[0]->column;
@@ -78,8 +54,6 @@ static void parse_batch(struct expr *e, uint32_t rows)
         return;
     }
     e->has_losses |= (flags & CONVERT_ROUNDED) != 0;
-    if (marks != NULL && e->family == CLASS_REAL)
-        mark_long_numbers(e, marks, rows);
     for (uint32_t row = 0; (to->has_nulls || from->has_nulls) && row < rows; row++) {
         uint8_t state = expr_state_at(from, row);
         if (state == EXPR_VALUE && vector_is_null(to, row))
@@ -159,6 +133,17 @@ static uint8_t to_boolean(struct expr *e, const struct expr_value *v, struct exp
     return EXPR_VALUE;
 }
 
+/* Unlike a condition, a column is expected to keep the number. */
+static uint8_t to_boolean_column(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct expr *from = e->args[0];
+
+    to_boolean(e, v, out);
+    const bool is_one =
+        from->family == CLASS_REAL ? v[0].f == 1 : v[0].i == decimal_power(from->type.scale);
+    return out->i == 0 || is_one ? EXPR_VALUE : EXPR_ROUNDED;
+}
+
 static inline uint8_t exact_to_exact(struct expr *e, const struct expr_value *v,
                                      struct expr_value *out)
 {
@@ -174,6 +159,30 @@ static inline uint8_t exact_to_exact(struct expr *e, const struct expr_value *v,
 }
 EXPR_BATCH(exact_to_exact, 1)
 
+/* Whether loading the text of the argument would count it as rounded. The fraction of a DOUBLE is
+ * seldom exact to begin with, so it is not examined. */
+static bool real_drops_digits(const struct expr *e, const struct expr_value *v)
+{
+    const struct expr *from = e->args[0];
+    const bool to_float = e->type.kind == TYPE_FLOAT;
+    const int64_t safe = INT64_C(1) << (to_float ? 23 : 52);
+    union type_value value;
+    char text[TYPE_TEXT_MAX];
+
+    if (from->family == CLASS_REAL) {
+        if (!to_float || (double)(float)v->f == v->f || (v->f != trunc(v->f) && (float)v->f != 0))
+            return false;
+        value.f64 = v->f;
+    } else if (v->i > -safe && v->i < safe) {
+        return false;
+    } else {
+        value.i128 = v->i;
+    }
+    const size_t len = type_print(from->type, &value, text);
+    return type_parse(e->type, text, len, &(struct type_rules){.notes_rounding = true}, &value) ==
+           TYPE_ROUNDED;
+}
+
 static inline uint8_t to_real(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     const struct expr *from = e->args[0];
@@ -188,8 +197,9 @@ static inline uint8_t to_real(struct expr *e, const struct expr_value *v, struct
         type_print(from->type, &(union type_value){.i128 = v[0].i}, text);
         out->f = strtod(text, NULL);
     }
-    return e->type.kind == TYPE_FLOAT && isfinite(out->f) && isinf((float)out->f) ? EXPR_OVERFLOW
-                                                                                  : EXPR_VALUE;
+    if (e->type.kind == TYPE_FLOAT && isfinite(out->f) && isinf((float)out->f))
+        return EXPR_OVERFLOW;
+    return e->program->tracks_losses && real_drops_digits(e, v) ? EXPR_ROUNDED : EXPR_VALUE;
 }
 EXPR_BATCH(to_real, 1)
 
@@ -286,6 +296,7 @@ static const struct expr_function PARSE = {.batch = parse_batch, .variant = EXPR
 static const struct expr_function PARSE_EXACT = {.batch = parse_batch, .variant = EXPR_INEXACT};
 static const struct expr_function TEXT_TO_TEXT = {.row = text_to_text};
 static const struct expr_function TO_BOOLEAN = {.row = to_boolean};
+static const struct expr_function TO_BOOLEAN_COLUMN = {.row = to_boolean_column};
 static const struct expr_function TO_REAL = {.batch = to_real_batch};
 static const struct expr_function EXACT_TO_EXACT = {.batch = exact_to_exact_batch};
 static const struct expr_function REAL_TO_EXACT = {.batch = real_to_exact_batch};
@@ -363,6 +374,9 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
         return NULL;
     if (type_is_bytes(type))
         return as_text(p, value);
+    if (type.kind == TYPE_BOOLEAN && !exact && value->type.kind != TYPE_BOOLEAN &&
+        value->family <= CLASS_REAL)
+        return expr_call(p, &TO_BOOLEAN_COLUMN, type, &value, 1);
     const bool to_exact = expr_class_of(type) == CLASS_EXACT && type.kind != TYPE_BOOLEAN;
     if (to_exact && value->family == CLASS_REAL) {
         if (!exact)

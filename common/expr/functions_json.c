@@ -52,8 +52,9 @@ static uint8_t convert(struct expr *e, const struct json_value *value, struct ex
             json_value_print(value, &e->program->text);
         return expr_return_text(e, out);
     }
-    const enum type_parse_result result = type_parse(type, (const char *)text.data, text.len,
-                                                     &(struct type_rules){.exact = true}, &parsed);
+    const enum type_parse_result result =
+        type_parse(type, (const char *)text.data, text.len,
+                   &(struct type_rules){.notes_rounding = true}, &parsed);
     if (result == TYPE_BAD)
         return EXPR_MALFORMED;
     if (type.kind == TYPE_DOUBLE)

@@ -168,15 +168,30 @@ static inline bool short_double(const char *p, uint32_t len, double *value)
     return true;
 }
 
+#define REAL_FIELD(name, c_type, parse)                                                 \
+    static inline bool name(struct convert *c, uint32_t i, const char *p, uint32_t len, \
+                            c_type *value)                                              \
+    {                                                                                   \
+        const bool notes_rounding = c->rules != NULL && c->rules->notes_rounding;       \
+        bool inexact = false;                                                           \
+        const bool parsed = parse(p, len, value, notes_rounding ? &inexact : NULL);     \
+        if (parsed && inexact)                                                          \
+            set_bad(c, i, CONVERT_BAD_ROUNDED);                                         \
+        return parsed;                                                                  \
+    }
+
+REAL_FIELD(float_field, float, type_parse_float)
+REAL_FIELD(double_field, double, type_parse_double)
+
 CONVERT_LOOP(convert_boolean, int8_t, boolean_field(p, len, &to[i]))
 CONVERT_LOOP(convert_tinyint, int8_t, tinyint_field(p, len, &to[i]))
 CONVERT_LOOP(convert_smallint, int16_t, smallint_field(p, len, &to[i]))
 CONVERT_LOOP(convert_int, int32_t, int_field(p, len, &to[i]))
 CONVERT_LOOP(convert_bigint, int64_t, fast_integer(p, len, &to[i]))
 CONVERT_LOOP(convert_largeint, __int128, largeint_field(p, len, &to[i]))
-CONVERT_LOOP(convert_float, float, type_parse_float(p, len, &to[i]))
+CONVERT_LOOP(convert_float, float, float_field(c, i, p, len, &to[i]))
 CONVERT_LOOP(convert_double, double,
-             short_double(p, len, &to[i]) || type_parse_double(p, len, &to[i]))
+             short_double(p, len, &to[i]) || double_field(c, i, p, len, &to[i]))
 CONVERT_LOOP(convert_date, uint32_t, fast_date(p, len, &to[i]))
 
 static void convert_decimal64(struct convert *c, uint32_t at, uint32_t end)

@@ -42,8 +42,9 @@ bool type_parse_boolean(const char *text, size_t len, int8_t *value);
 /* bits: 8 … 128. */
 bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value,
                         bool *inexact);
-bool type_parse_float(const char *text, size_t len, float *value);
-bool type_parse_double(const char *text, size_t len, double *value);
+/* These two take NULL for `inexact`, which saves work. */
+bool type_parse_float(const char *text, size_t len, float *value, bool *inexact);
+bool type_parse_double(const char *text, size_t len, double *value, bool *inexact);
 bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsigned scale,
                         __int128 *value, bool *inexact);
 bool type_parse_date(const char *text, size_t len, const struct type_rules *rules, uint32_t *date,

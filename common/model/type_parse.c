@@ -101,9 +101,9 @@ static bool parse_slow(struct column_type type, const char *text, size_t len,
     case TYPE_LARGEINT:
         return parse_integer(text, len, type_width(type), value, inexact);
     case TYPE_FLOAT:
-        return type_parse_float(text, len, &value->f32);
+        return type_parse_float(text, len, &value->f32, rules->notes_rounding ? inexact : NULL);
     case TYPE_DOUBLE:
-        return type_parse_double(text, len, &value->f64);
+        return type_parse_double(text, len, &value->f64, rules->notes_rounding ? inexact : NULL);
     case TYPE_DECIMAL: {
         __int128 decimal;
         if (!type_parse_decimal(text, len, type.precision, type.scale, &decimal, inexact))
@@ -145,7 +145,7 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
         return TYPE_PARSED;
     if (!parse_slow(type, text, len, rules, value, &inexact))
         return TYPE_BAD;
-    if (inexact && rules->exact)
+    if (inexact && rules->exact && type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE)
         return TYPE_INEXACT;
     return inexact && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
 }

@@ -14,7 +14,7 @@ struct parser {
     const struct type_rules *rules;
     struct buf *out;
     bool lossy;    /* an element became null or was truncated */
-    bool rounded;  /* an element was; see type_rules.notes_rounding */
+    bool rounded;  /* an element was, or was left out; see type_rules.notes_rounding */
     bool too_long; /* the output has exceeded STRING_BYTES_MAX */
 };
 
@@ -240,8 +240,9 @@ static int by_key(const void *a, const void *b)
     return order != 0 ? order : by_position(a, b);
 }
 
-/* Keeps the last entry of each key. The entries are at the end of `out`. */
-static void remove_duplicates(struct buf *out, struct entry *entries, size_t count)
+/* Keeps the last entry of each key. The entries are at the end of `out`. Returns whether any were
+ * removed. */
+static bool remove_duplicates(struct buf *out, struct entry *entries, size_t count)
 {
     size_t start = entries[0].begin;
     size_t kept = 0;
@@ -253,13 +254,14 @@ static void remove_duplicates(struct buf *out, struct entry *entries, size_t cou
         if (i + 1 == count || !slice_equal(entries[i].key, entries[i + 1].key))
             entries[kept++] = entries[i];
     if (kept == count)
-        return;
+        return false;
     qsort(entries, kept, sizeof *entries, by_position);
     out->len = start;
     for (size_t i = 0; i < kept; i++) {
         memmove(out->data + out->len, out->data + entries[i].begin, entries[i].len);
         out->len += entries[i].len;
     }
+    return true;
 }
 
 static bool put_map(struct parser *p, const struct type_node *node, struct items items)
@@ -285,7 +287,8 @@ static bool put_map(struct parser *p, const struct type_node *node, struct items
     if (entries.err != 0)
         out->err = entries.err;
     if (out->err == 0 && entries.len > 0)
-        remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry));
+        p->rounded |=
+            remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry));
     buf_close(&entries);
     close_list(out, '}');
     return ok && items.state == SPLIT_LAST;
@@ -325,7 +328,7 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
                          struct slice *values)
 {
     const struct items all = items;
-    bool any_known = false, any_quoted = false, all_named = true;
+    bool any_known = false, any_quoted = false, all_named = true, drops = false;
     struct slice item, name;
     uint32_t at = 0;
 
@@ -339,11 +342,13 @@ static bool match_fields(struct parser *p, const struct type_node *node, struct 
         at = find_field(p, node, name, at);
         any_known |= at != 0;
         any_quoted |= is_quote(name.data[0]);
+        drops |= (at == 0 || values[at].data != NULL) && !is_null(item);
         if (values[at].data == NULL) /* the first wins, as in a JSON row */
             values[at] = item;
     }
     if (!any_known)
         return !any_quoted && match_by_position(p, node, all, values);
+    p->rounded |= drops;
     return all_named && items.state == SPLIT_LAST;
 }
 
@@ -387,5 +392,5 @@ enum type_parse_result type_parse_nested(struct slice text, const struct type_ru
         return TYPE_TOO_LONG;
     if (!ok)
         return TYPE_BAD;
-    return p.lossy ? TYPE_INEXACT : p.rounded ? TYPE_ROUNDED : TYPE_PARSED;
+    return p.lossy ? TYPE_INEXACT : p.rounded && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
 }

@@ -115,6 +115,7 @@ struct real_text {
     int64_t exponent;  /* as written */
     uint64_t mantissa; /* of the first REAL_EXACT_DIGITS significant digits */
     uint32_t significant;
+    bool has_more; /* a digit after those is not 0 */
     int64_t scale; /* mantissa × 10^scale is the number, if significant ≤ REAL_EXACT_DIGITS */
 };
 
@@ -155,6 +156,8 @@ static bool real_read(const char *text, size_t len, struct real_text *real)
             continue;
         if (real->significant < REAL_EXACT_DIGITS)
             real->mantissa = real->mantissa * 10 + (uint64_t)(text[i] - '0');
+        else
+            real->has_more |= text[i] != '0';
         real->significant++;
     }
     if (!any)
@@ -168,6 +171,11 @@ static bool real_read(const char *text, size_t len, struct real_text *real)
     return true;
 }
 
+static const long double LONG_POWERS[] = {1e0L,  1e1L,  1e2L,  1e3L,  1e4L,  1e5L,  1e6L,
+                                          1e7L,  1e8L,  1e9L,  1e10L, 1e11L, 1e12L, 1e13L,
+                                          1e14L, 1e15L, 1e16L, 1e17L, 1e18L, 1e19L, 1e20L,
+                                          1e21L, 1e22L, 1e23L, 1e24L, 1e25L, 1e26L, 1e27L};
+
 /* Clinger's fast path: exact operands and a single rounding. Returns false if the result might not
  * be correctly rounded. */
 static bool real_fast(const struct real_text *real, double *value)
@@ -175,10 +183,6 @@ static bool real_fast(const struct real_text *real, double *value)
     static const double POWERS[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
                                     1e8,  1e9,  1e10, 1e11, 1e12, 1e13, 1e14, 1e15,
                                     1e16, 1e17, 1e18, 1e19, 1e20, 1e21, 1e22};
-    static const long double LONG_POWERS[] = {1e0L,  1e1L,  1e2L,  1e3L,  1e4L,  1e5L,  1e6L,
-                                              1e7L,  1e8L,  1e9L,  1e10L, 1e11L, 1e12L, 1e13L,
-                                              1e14L, 1e15L, 1e16L, 1e17L, 1e18L, 1e19L, 1e20L,
-                                              1e21L, 1e22L, 1e23L, 1e24L, 1e25L, 1e26L, 1e27L};
     int64_t scale = real->scale;
     if (real->significant > REAL_EXACT_DIGITS)
         return false;
@@ -231,7 +235,27 @@ static void real_normalize(const struct real_text *real, char out[REAL_DIGITS_MA
     snprintf(out + n, 32, "e%lld", (long long)exponent);
 }
 
-bool type_parse_double(const char *text, size_t len, double *value)
+/* Whether `magnitude`, rounded to as many digits as the text has, is another number. Thus 0.1 loses
+ * nothing, nor does any number that was printed from the same type. */
+static bool real_loses_digits(const struct real_text *real, double magnitude)
+{
+    uint64_t mantissa = real->mantissa;
+    int64_t scale = real->scale;
+
+    if (real->has_more || magnitude == 0)
+        return mantissa != 0;
+    if (real->significant > REAL_EXACT_DIGITS)
+        scale += real->significant - REAL_EXACT_DIGITS;
+    for (; mantissa % 10 == 0; mantissa /= 10)
+        scale++;
+    const long long places = llabs(scale);
+    const long double power = places <= 27 ? LONG_POWERS[places] : powl(10, (long double)places);
+    const long double wide = (long double)magnitude, digits = (long double)mantissa;
+    const long double error = fabsl((scale < 0 ? wide * power : wide / power) - digits);
+    return error > 0.5L + digits * 2 * LDBL_EPSILON;
+}
+
+bool type_parse_double(const char *text, size_t len, double *value, bool *inexact)
 {
     struct real_text real;
     if (!real_read(text, len, &real))
@@ -246,11 +270,13 @@ bool type_parse_double(const char *text, size_t len, double *value)
         real_normalize(&real, digits);
         magnitude = strtod(digits, NULL);
     }
+    if (inexact != NULL && (real.significant > DBL_DIG || magnitude < DBL_MIN))
+        *inexact |= real_loses_digits(&real, magnitude);
     *value = real.negative ? -magnitude : magnitude;
     return isfinite(magnitude);
 }
 
-bool type_parse_float(const char *text, size_t len, float *value)
+bool type_parse_float(const char *text, size_t len, float *value, bool *inexact)
 {
     struct real_text real;
     if (!real_read(text, len, &real))
@@ -274,6 +300,8 @@ bool type_parse_float(const char *text, size_t len, float *value)
         real_normalize(&real, digits);
         magnitude = strtof(digits, NULL);
     }
+    if (inexact != NULL && (real.significant > FLT_DIG || magnitude < FLT_MIN))
+        *inexact |= real_loses_digits(&real, (double)magnitude);
     *value = real.negative ? -magnitude : magnitude;
     return isfinite(magnitude);
 }

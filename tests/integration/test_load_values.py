@@ -405,6 +405,44 @@ def test_load(c, table, headers, body, expected):
     assert repr(rows(c, name)) == repr(expected)  # repr tells True from 1
 
 
+@pytest.mark.parametrize(
+    "sql_type, changed, kept",
+    [
+        (
+            "FLOAT",
+            "16777217 -3.14159265358979 1e-50 1.234567e-42",
+            "0.1 1e11 -0 nan 16777216.000 0.10000000149011612 3.4028235e38 1.4e-45",
+        ),
+        (
+            "DOUBLE",
+            f"9007199254740993 123456789012.123456 1e-400 1.{1:025}",
+            f"0.10000000000000001 1.000000000000000056e-01 0.1{0:030} 0e-999 4.9e-324",
+        ),
+        ("ARRAY<FLOAT>", "[1,16777217]", "[0.1]"),
+        ("MAP<FLOAT,INT>", "{16777217:1}", "{0.1:1}"),
+        ("MAP<INT,STRING>", "{1:a,01:b}", "{1:a,2:a}"),
+        ("STRUCT<a:INT,t:STRING>", "{a:1,b:2} {a:1,A:2}", "{a:1,b:null} {1,10:11}"),
+    ],
+)
+def test_changed_values_are_counted(c, sql_type, changed, kept):
+    name = create(c, value(sql_type))
+    for text in changed.split() + kept.split():
+        count = c.load_ok(name, f"1\t{text}", STRICT)["NumberChangedValues"]
+        assert count == (text in changed.split()), text
+
+
+def test_printed_reals_are_not_counted(c):
+    rng = tide.seeded_random()
+    name = create(c, Table("k INT, f FLOAT, d DOUBLE, e DOUBLE"))
+    lines = []
+    for _ in range(2000):
+        (f,) = struct.unpack("f", rng.randbytes(4))
+        (d,) = struct.unpack("d", rng.randbytes(8))
+        digits = rng.randrange(16, 19)
+        lines += [f"1\t{f:.9g}\t{d!r}\t{d:.{digits}e}", f"1\t{f:.17g}\t{f:.17g}\t{rng.random()!r}"]
+    assert c.load_ok(name, "\n".join(lines), STRICT)["NumberChangedValues"] == 0
+
+
 @pytest.mark.parametrize("zone", ["Europe/Berlin", "Australia/Sydney"])
 def test_now_uses_time_zone(c, zone):
     name = create(c, value("DATETIME"))
