@@ -185,7 +185,7 @@ static unsigned add_typed(struct type_guess *guess, enum value_kind kind, struct
 }
 
 /* A JSON column takes a string that holds JSON text for that text, so "1" would become 1. A text
- * column stores a JSON boolean as 1 or 0. */
+ * column cannot tell true from "true", and a key stores it as 1. */
 static unsigned add_untyped(struct type_guess *guess, enum value_kind kind, struct slice text)
 {
     if (kind == VALUE_STRING && !guess->has_number_string && text.len > 0 &&

@@ -16,6 +16,7 @@ struct source {
     const struct arrow_field *column; /* NULL if the stream lacks it */
     const char *absent;
     bool as_json;
+    bool is_instant_for_date;
     bool
         checks_time; /* false if the converter rejects a time that is out of range, or ignores it */
 };
@@ -164,11 +165,17 @@ static int match_columns(struct arrow_rows *a)
     }
     for (uint32_t i = 0; i < m->field_count; i++) {
         int target = m->fields[i].target;
+        const struct arrow_field *column = a->sources[i].column;
 
-        a->sources[i].as_json = target >= 0 && type_is_document(m->targets[target].type);
+        a->sources[i].as_json = column != NULL && column->value_type.kind == ARROW_BOOL
+                                    ? row_mapping_spells_booleans(m, i)
+                                    : target >= 0 && type_is_document(m->targets[target].type);
+        a->sources[i].is_instant_for_date = column != NULL && column->value_type.is_utc &&
+                                            target >= 0 &&
+                                            m->targets[target].type.kind == TYPE_DATE;
         a->sources[i].checks_time =
             m->fields[i].input != NULL || (target >= 0 && type_is_bytes(m->targets[target].type));
-        if (a->sources[i].column != NULL)
+        if (column != NULL)
             any |= !m->fields[i].is_sign;
         else if (use_default(a, i, unused) != 0)
             return TG_INVALID;
@@ -177,6 +184,27 @@ static int match_columns(struct arrow_rows *a)
 }
 
 /* ---- Rows ---- */
+
+/* A DATE takes the day as written, but Arrow has no written day, and prints instants in UTC. Rewrites
+ * the one at the end of the text in the load's zone. */
+static void localize_instant(struct arrow_rows *a, size_t begin)
+{
+    const struct column_type type = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    const struct type_rules rules = {.zone = &a->options->zone};
+    char text[TYPE_TEXT_MAX];
+    union type_value local;
+    size_t len = a->text.len - begin;
+
+    /* Rounding nanoseconds could carry into the next day. */
+    if (len > strlen("2000-01-01 00:00:00.000000Z")) {
+        len = strlen("2000-01-01 00:00:00.000000Z");
+        a->text.data[begin + len - 1] = 'Z';
+    }
+    if (type_parse(type, (const char *)a->text.data + begin, len, &rules, &local) != TYPE_PARSED)
+        return;
+    a->text.len = begin;
+    buf_append(&a->text, text, type_print(type, &local, text));
+}
 
 /* Fails as arrow_field_print does. */
 static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
@@ -189,6 +217,8 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
         buf_append_str(&a->text, source->absent);
     else if ((result = arrow_field_print(source->column, a->row, source->as_json, &a->text)) > 0)
         buf_append_str(&a->text, "\\N");
+    else if (result == 0 && source->is_instant_for_date)
+        localize_instant(a, begin);
     else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
         buf_append(&a->literals, &(struct field_literal){row, field}, sizeof(struct field_literal));
     if (result == TG_LIMIT) {

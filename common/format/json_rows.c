@@ -118,7 +118,7 @@ static void fill_fields(struct json_rows *r)
         rule->is_document = target->type.kind == TYPE_JSON || target->type.kind == TYPE_VARIANT;
         if (target->absent != NULL)
             rule->absent = add_shared(r, target->absent);
-        if (rule->is_document) {
+        if (row_mapping_spells_booleans(r->mapping, i)) {
             rule->bools[0] = no;
             rule->bools[1] = yes;
         }

@@ -290,6 +290,21 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
+bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t index)
+{
+    const struct row_field *field = &mapping->fields[index];
+
+    if (field->target < 0)
+        return false;
+    const struct row_target *target = &mapping->targets[field->target];
+    if (type_is_document(target->type))
+        return true;
+    /* Stored keys, and expressions such as `delete: flag = 1`, rely on the numbers. */
+    return type_is_bytes(target->type) && !target->is_unique_key && target->input == NULL &&
+           field->input == NULL &&
+           type_check_bytes(target->type, "false", strlen("false")) == TYPE_PARSED;
+}
+
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
 {
     uint32_t bytes = 0;

@@ -68,6 +68,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
 /* The size of the rules of one row; 0 unless the mapping is by_row. */
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping);
+/* Whether a JSON or Arrow boolean in this field is the text true or false, rather than 1 or 0. */
+bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t field);
 /* The most rows that a batch should have. Defaults and the omitted fields of STRUCTs can make
  * converted rows far larger than their input. At least 1. */
 uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,

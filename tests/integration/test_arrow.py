@@ -218,6 +218,21 @@ def test_date_out_of_range_is_not_stored_as_text(c):
         assert response["NumberChangedValues"] == 1 - filtered
 
 
+def test_an_instant_becomes_the_local_day(c):
+    c.create_table("t", "k INT, d DATE")
+    midnight = (86400 - 8 * 3600) * 10**9
+    times = pa.array([midnight, midnight - 1, None], pa.timestamp("ns", "+08:00"))
+    response = c.load_ok("t", stream({"k": [1, 2, 3], "d": times}), ARROW | {"timezone": "+08:00"})
+    assert c.scan("t") == [["1", "1970-01-02"], ["2", "1970-01-01"], ["3", "\\N"]]
+    assert response["NumberChangedValues"] == 1
+
+
+def test_a_boolean_stays_a_word(c):
+    c.create_table("t", "k INT, s STRING, n INT")
+    c.load_ok("t", stream({"k": [1], "s": [True], "n": [True]}), ARROW)
+    assert c.scan("t") == [["1", "true", "1"]]
+
+
 def test_conversion_filters_and_expressions(c):
     c.create_table("t", 'k TINYINT, s STRING, t DATETIME, n INT DEFAULT "7"', key="UNIQUE")
     times = pa.array([0] * 5, pa.timestamp("s", "UTC"))

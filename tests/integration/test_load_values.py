@@ -312,6 +312,16 @@ CASES["unread_delete_sign"] = [
     (HELD, paths("$.k", "$.v", f"$.{SIGN}") | HIDDEN | LISTED, DELETE_1, []),
 ]
 
+CASES["booleans_as_text"] = [
+    (table, LINES | headers, '{"k":1,"v":true}\n{"k":2,"v":false}', expected)
+    for table, headers, expected in [
+        (KV, {}, [(1, "true"), (2, "false")]),
+        (value("CHAR(1)"), {}, [(1, "1"), (2, "0")]),
+        (HELD, {"merge_type": "MERGE", "delete": "v = 1"}, [(2, "0")]),
+        (Table("v VARCHAR(9), k INT", "UNIQUE"), {}, [("0", 2), ("1", 1)]),
+    ]
+]
+
 CASES["document_fast_path"] = [
     (DOC, LINES, f'{{"v":"{text}","k":1}}\n{{"v":"{text}","k":2}}', [(1, stored), (2, stored)])
     for text, stored in [("abc", "abc"), ("", ""), ("[1", "[1"), ("[1]", [1]), ("12", 12)]

@@ -150,7 +150,7 @@ static void test_duplicate_keys_and_booleans(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true"), "{\"a\":true,\"a\":2,\"A\":5,\"b\":false}\n",
-          "<1><0><0>\n");
+          "<true><false><0>\n");
 }
 
 static void test_objects_on_one_line(void **state)
