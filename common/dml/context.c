@@ -143,7 +143,8 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
     if (p != NULL) {
         expr_program_track_losses(p, false);
         expr_begin(p, 1);
-        e = expr_assign(p, expr_bind(p, node, no_column, NULL), text->type, false);
+        e = expr_assign(p, expr_bind_stamp(p, node, no_column, NULL, ctx->stamp_zone), text->type,
+                        false);
         value = expr_eval(p, e);
     }
     if (dml_check_program(ctx, p) && value != NULL) {

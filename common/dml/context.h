@@ -26,6 +26,7 @@ struct dml_context {
     uint64_t pattern_cost; /* of all its programs */
     int err;
     struct tg_errmsg msg;
+    const struct time_zone *stamp_zone; /* for dml_constant; see expr_bind_stamp */
     uint64_t rounded_constants; /* results of dml_constant that lost digits in a conversion */
 };
 

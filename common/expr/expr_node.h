@@ -76,6 +76,7 @@ struct expr_function {
     enum expr_use use;
     bool is_random;
     bool uses_time;                  /* the clock, the program's zone or the tz database */
+    bool is_clock;                   /* its result is the current local time */
     void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
     void (*release)(void *data);
     void (*batch)(struct expr *e, uint32_t rows); /* replaces the loop over `row` */
@@ -113,6 +114,7 @@ struct expr {
 struct expr_program {
     struct expr_env env;
     expr_substitute *substitute;
+    const struct time_zone *stamp_zone; /* only during expr_bind_stamp */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
     bool tracks_losses, is_strict;

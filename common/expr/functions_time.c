@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Date and time functions. Unix times are converted with the zone of the program. */
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -304,9 +305,58 @@ static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct exp
     return return_local(&zones[1], to_unix_us(&zones[0], us_of(&v[0])), out);
 }
 
+/* `text` is a valid time. Its date has no separator after the first 8 bytes. */
+static bool has_offset(struct slice text)
+{
+    size_t at = 0;
+
+    while (at < text.len && isspace(text.data[at]))
+        at++;
+    for (at += strlen("2000-01-"); at < text.len; at++)
+        if (strchr("+-ZzUuGg", text.data[at]) != NULL)
+            return true;
+    return false;
+}
+
+/* For unix_timestamp and convert_tz. Text with a UTC offset names an instant, but their argument is its
+ * local time in the program's zone. That may occur twice, and convert_tz would take it for a time in
+ * another zone. Such rows are computed again from the text. */
+static void instant_batch(struct expr *e, uint32_t rows)
+{
+    const struct time_zone *zones = e->data, *zone = e->program->env.zone;
+
+    expr_map(e, rows, e->function->row, e->values, e->count);
+    if (e->count == 0 || e->program->err != 0)
+        return;
+    const struct expr *cast = e->args[0];
+    if (cast->type.kind != TYPE_DATETIME || cast->count != 1 || cast->function->names != NULL ||
+        cast->args[0]->family != CLASS_TEXT)
+        return;
+    for (uint32_t row = 0; row < rows; row++) {
+        const struct slice text = vector_bytes(cast->args[0]->column, row);
+        struct expr_value v = {.i = 0};
+        union type_value utc;
+
+        expr_load(cast, row, &v);
+        if (expr_state_at(&e->result, row) != EXPR_VALUE)
+            continue;
+        const int64_t second = us_of(&v) / US_PER_SECOND;
+        if (zones == NULL && time_zone_offset(zone, second - SECONDS_PER_DAY) ==
+                                 time_zone_offset(zone, second + SECONDS_PER_DAY))
+            continue;
+        if (!has_offset(text) ||
+            type_parse(cast->type, (const char *)text.data, text.len, NULL, &utc) != TYPE_PARSED)
+            continue;
+        const int64_t us = civil_to_us(utc.i64);
+        v.i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
+        expr_store(e, row, zones != NULL ? return_local(&zones[1], us, &v) : EXPR_VALUE, &v);
+    }
+}
+
 const struct expr_function EXPR_TIME[] = {
-    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type, .uses_time = true},
-    {"curdate current_date", ":d", .row = now, .uses_time = true},
+    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type, .uses_time = true,
+     .is_clock = true},
+    {"curdate current_date", ":d", .row = now, .uses_time = true, .is_clock = true},
     {"date to_date", "t:d", .row = same_time},
     {"timestamp", "t:1", .row = same_time, .prepare = with_clock},
     {"year", "t:i", .row = field, .variant = 'Y'},
@@ -348,7 +398,8 @@ const struct expr_function EXPR_TIME[] = {
     {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
     {"date_format", "ts:s", .row = date_format},
     {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},
-    {"unix_timestamp", "|t:i", .row = unix_timestamp, .prepare = timestamp_type, .uses_time = true},
+    {"unix_timestamp", "|t:i", .row = unix_timestamp, .batch = instant_batch,
+     .prepare = timestamp_type, .uses_time = true},
     {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = timestamp_type,
      .uses_time = true},
     {"from_unixtime from_second", "e:t", .row = from_epoch, .prepare = epoch_type,
@@ -358,7 +409,7 @@ const struct expr_function EXPR_TIME[] = {
      .uses_time = true},
     {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type,
      .uses_time = true},
-    {"convert_tz", "tSS:1", .row = convert_tz, .prepare = open_zones, .release = close_zones,
-     .uses_time = true},
+    {"convert_tz", "tSS:1", .row = convert_tz, .batch = instant_batch, .prepare = open_zones,
+     .release = close_zones, .uses_time = true},
     {0},
 };

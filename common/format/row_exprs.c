@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/model/row_ttl.h"
+
 struct scope {
     const struct schema *schema;
     const struct load_options *options;
@@ -94,7 +96,9 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     struct row_mapping *m = s->mapping;
     const char *name = assignment->name;
     int index = schema_find(s->schema, name, strlen(name));
-    struct expr *value = expr_bind(m->program, assignment->value.root, resolve_field, s);
+    const bool is_stamp = index >= 0 && row_ttl_holds_stamps(s->schema, &s->schema->columns[index]);
+    struct expr *value = expr_bind_stamp(m->program, assignment->value.root, resolve_field, s,
+                                         is_stamp ? &s->options->stamp_zone : NULL);
 
     s->values[s->count++] = value;
     if (index < 0 && load_text_is_sign_name(slice_str(name))) {

@@ -147,6 +147,19 @@ const struct schema_column *row_ttl_column(const struct schema *schema)
     return column->type.kind == TYPE_DATE || column->type.kind == TYPE_DATETIME ? column : NULL;
 }
 
+bool row_ttl_holds_stamps(const struct schema *schema, const struct schema_column *column)
+{
+    return column->default_kind == DEFAULT_NOW ||
+           (schema->ttl.seconds > 0 && column->id == schema->ttl.column);
+}
+
+bool row_ttl_stamps_sequence(const struct schema *schema)
+{
+    const int at = schema->has_sequence ? schema_find_sequence(schema) : -1;
+
+    return at >= 0 && schema->columns[at].default_kind == DEFAULT_NOW;
+}
+
 /* Of a local time that occurs twice, the later instant counts, so that no row expires early. */
 static int local_cutoff(const struct row_ttl *ttl, uint64_t time_us, int64_t *local_us,
                         struct tg_errmsg *msg)

@@ -80,9 +80,11 @@ static void record_ttl_zone(const struct state *state, const struct table *table
                             const struct row_ttl_change *change, struct schema *draft)
 {
     const struct table_zones zones = state_table_zones(state, table);
+    const bool changes_ttl =
+        row_ttl_is_given(change) &&
+        (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change));
 
-    if (state->feature_level >= 2 && row_ttl_is_given(change) &&
-        (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change)))
+    if (state->feature_level >= 2 && (changes_ttl || row_ttl_stamps_sequence(draft)))
         row_ttl_record_zone(change, table_zones_for_stamps(&zones), &draft->ttl);
 }
 

@@ -51,7 +51,8 @@ static void record_in_new_table(const struct state *state, struct ddl *ddl)
     struct dynamic_properties dynamic = ddl->dynamic;
 
     dynamic_properties_record_zone(&dynamic, state->time_zone);
-    if (ttl->seconds > 0 || row_ttl_gives_zone(&ddl->change.ttl))
+    if (ttl->seconds > 0 || row_ttl_gives_zone(&ddl->change.ttl) ||
+        row_ttl_stamps_sequence(&ddl->schema))
         row_ttl_record_zone(
             &ddl->change.ttl,
             dynamic.count > 0 ? dynamic_properties_zone(&dynamic) : state->time_zone, ttl);

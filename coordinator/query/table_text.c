@@ -160,12 +160,15 @@ static void print_key_properties(const struct schema *schema, struct buf *out)
     }
 }
 
-static void print_ttl(const struct schema *schema, struct buf *out)
+static void print_ttl(const struct table *table, struct buf *out)
 {
+    const struct schema *schema = &table->schema;
     const struct schema_column *column = row_ttl_column(schema);
     char zone[NAME_BYTES];
 
     row_ttl_zone(&schema->ttl, zone);
+    if (zone[0] == '\0' && table->dynamic.count == 0 && row_ttl_stamps_sequence(schema))
+        strcpy(zone, TIME_ZONE_LEGACY);
     if (zone[0] == '\0')
         return;
     if (column != NULL) {
@@ -193,7 +196,7 @@ void table_text_print_properties(const struct table *table, struct buf *out)
     buf_printf(out, "\"write_quorum\" = \"%s\"", table->write_all ? "all" : "majority");
     buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
     print_key_properties(&table->schema, out);
-    print_ttl(&table->schema, out);
+    print_ttl(table, out);
     if (table->retention.clustering_loads == CLUSTERING_OFF)
         buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");
     else if (table->retention.clustering_loads != CLUSTERING_AUTO)

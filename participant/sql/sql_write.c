@@ -12,6 +12,7 @@
 
 #include "common/base/ascii.h"
 #include "common/dml/row_buffer.h"
+#include "common/model/row_ttl.h"
 #include "participant/read/where_prune.h"
 
 enum { ATTEMPTS_MAX = 8, FIRST_BACKOFF_US = 10000 };
@@ -119,6 +120,7 @@ static void format_values(struct write *w)
         struct vector *cell = &row.columns[i];
 
         vector_clear(cell);
+        w->ctx->stamp_zone = row_ttl_holds_stamps(w->schema, column) ? &w->stamp_zone : NULL;
         if (values->list[at].node == NULL)
             dml_check(w->ctx, append_default(w, column, cell));
         else if (!dml_constant(w->ctx, values->list[at].node, cell))
@@ -128,6 +130,7 @@ static void format_values(struct write *w)
             add_rows(w, row.columns, 1);
     }
     row_buffer_close(&row);
+    w->ctx->stamp_zone = NULL;
     time_zone_close(&w->stamp_zone);
 }
 

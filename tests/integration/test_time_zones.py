@@ -150,6 +150,61 @@ def test_stamps_ignore_the_zone_of_the_request(c, properties, hours):
     assert offsets(c, "t") == offsets(c, "t", "added") == [hours] * 5
 
 
+@pytest.mark.parametrize(
+    "default, properties", [("", TTL), ("DEFAULT CURRENT_TIMESTAMP", "'retention_versions' = '1'")]
+)
+def test_now_is_a_stamp_in_a_column_of_stamps(c, default, properties):
+    set_zone(c, "+03:00")
+    c.sql(f"""CREATE TABLE d.t (k INT, seen DATETIME {default}, plain DATETIME)
+        DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ({properties})""")
+    values = ["now()", "ifnull(NULL, now(3) - INTERVAL 1 MINUTE)"]
+    values += ["convert_tz(now(), '-09:00', '+03:00')"]
+    with connect(c.coordinators[0], database="d", autocommit=True) as db:
+        query(db, "SET time_zone = '-09:00'")
+        for value in values:
+            c.load_ok("t", "1", {"columns": f"k, seen={value}, plain=now()", "timezone": "-09:00"})
+            query(db, f"INSERT INTO t VALUES (2, {value}, now())")
+    assert (offsets(c, "t"), offsets(c, "t", "plain")) == ([3] * 6, [-9] * 6)
+
+
+def create_sequenced(c, name, default="DEFAULT CURRENT_TIMESTAMP(6)"):
+    c.sql(f"""CREATE TABLE d.{name} (k INT, v STRING, seen DATETIME(6) {default}) UNIQUE KEY(k)
+        DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('function_column.sequence_col' = 'seen')""")
+
+
+def test_a_stamped_sequence_keeps_its_order(c):
+    set_zone(c, "+03:00")
+    create_sequenced(c, "created")
+    create_sequenced(c, "altered", "")
+    c.sql("ALTER TABLE d.altered MODIFY COLUMN seen DATETIME(6) DEFAULT CURRENT_TIMESTAMP(6)")
+    for zone in "+03:00", "UTC":
+        set_zone(c, zone)
+        for name in "created", "altered":
+            c.load_ok(name, f"1\t{zone}", {"columns": "k,v"})
+            assert select(c, f"SELECT v FROM {name}") == [[zone]]
+            assert recorded(c, name) == ["+03:00"]
+
+
+@pytest.mark.parametrize(
+    "expression, text, expected",
+    [
+        ("unix_timestamp(s)", "2024-10-27T00:30:00Z", "1729989000"),
+        ("unix_timestamp(s)", "2024-10-27T01:30:00Z", "1729992600"),
+        ("unix_timestamp(s)", "2024-10-27 02:30:00", "1729989000"),
+        ("convert_tz(s, 'UTC', '+02:00')", INSTANT, "2024-01-01 02:00:00"),
+        ("convert_tz(s, 'UTC', '+02:00')", "2024-01-01 00:00-05", "2024-01-01 07:00:00"),
+        ("convert_tz(s, '+05:00', '+02:00')", "  2024-01-01 04:00", "2024-01-01 01:00:00"),
+    ],
+)
+def test_text_with_an_offset_keeps_its_instant(c, expression, text, expected):
+    set_zone(c, "Europe/Berlin")
+    c.create_table("t", "k INT, s STRING, v STRING")
+    c.load_ok("t", f"1\t{text}\n2\t\\N", {"columns": f"k, s, v = {expression}"})
+    constant = expression.replace("(s", f"('{text}'")
+    ((loaded, folded),) = select(c, f"SELECT v, concat({constant}) FROM t WHERE k = 1")
+    assert loaded.removesuffix(".000000") == folded == expected
+
+
 def test_a_change_hides_and_moves_no_row(c):
     tables = {"ttl": TTL, "dynamic": DYNAMIC, "later": "'retention_versions' = '1'"}
     set_zone(c, "America/Lima")
@@ -232,6 +287,7 @@ def test_an_upgraded_cluster_keeps_its_zone(cluster):
         assert "needs feature level 2" in error and "hold_feature_level" in error
     response = tide.request(c.address(), "POST", "/api/d/utc/_load", b"")
     assert response.status == 503 and "hold_feature_level" in response.text()
+    create_sequenced(c, "sequenced")
     for node in c.coordinators:
         node.stop()
         node.set_option("hold_feature_level", "false")
@@ -249,3 +305,5 @@ def test_an_upgraded_cluster_keeps_its_zone(cluster):
         c.load_ok(name, f"1\t{datetime.now(UTC).isoformat()}")
         c.load_ok(name, "2", {"columns": "k"})
         assert (offsets(c, name), recorded(c, name)) == ([8, 8], ["+08:00"])
+    c.load_ok("sequenced", "1", {"columns": "k"})
+    assert (offsets(c, "sequenced"), recorded(c, "sequenced")) == ([8], ["+08:00"])
