@@ -91,6 +91,11 @@ struct memory_account *memory_account_current(void)
     return current;
 }
 
+uint64_t memory_account_user(const struct memory_account *a)
+{
+    return a != NULL ? a->options.user : 0;
+}
+
 bool memory_account_explain(struct memory_account *a, int err, struct tg_errmsg *msg)
 {
     if (a == NULL || err != TG_NOMEM)

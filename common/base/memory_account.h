@@ -39,6 +39,7 @@ void memory_account_close(struct memory_account *account);
 /* Makes `account` the calling thread's. Returns the previous one, to be entered again afterwards. */
 struct memory_account *memory_account_enter(struct memory_account *account);
 struct memory_account *memory_account_current(void);
+uint64_t memory_account_user(const struct memory_account *account);
 
 /* If `err` is TG_NOMEM and the account was refused memory, writes the reason to `msg` and returns true. */
 bool memory_account_explain(struct memory_account *account, int err, struct tg_errmsg *msg);

@@ -207,6 +207,7 @@ PART_DEFINE(read_point_table, READ_POINT_TABLE_FIELDS);
 MESSAGE_DEFINE(msg_read_database_reply, MSG_READ_DATABASE_REPLY_FIELDS);
 MESSAGE_DEFINE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 MESSAGE_DEFINE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_read_cancel, MSG_READ_CANCEL_FIELDS);
 
 /* ---- msg_replicate.h ---- */
 

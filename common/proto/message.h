@@ -48,6 +48,7 @@ enum { MESSAGE_VERSION = 2 };
     /* Between participants. */                                                       \
     X(REPLICATE, 60, msg_replicate_record, NULL)                                      \
     X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)          \
+    X(READ_CANCEL, 67, msg_read_cancel_record, NULL)                                  \
     X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)             \
     X(CLONE_READ, 63, msg_clone_read_record, msg_clone_read_reply_record)             \
     X(CLONE_SNAPSHOT, 64, msg_clone_snapshot_record, msg_clone_snapshot_reply_record) \

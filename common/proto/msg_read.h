@@ -217,7 +217,9 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
     F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */     \
     /* CHANGES, without a position or key range: up to this many leading rows of version after + 1     \
      * may be left out. The reply's statistics say how many were. */                                   \
-    F(ADDED(UINT(uint64_t)), skip_rows)
+    F(ADDED(UINT(uint64_t)), skip_rows)                                                                \
+    F(ADDED(UINT(uint64_t)), user) /* from fair_share_user(), or 0 */                                  \
+    F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may
@@ -230,5 +232,12 @@ MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
     F(BUF(READ_POSITION_MAX), position)                                       \
     F(ADDED(RECORD(read_stats)), stats) /* of this request */
 MESSAGE_DECLARE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
+
+/* ---- MSG_READ_CANCEL ---- */
+
+/* Ends a MSG_READ_TABLET whose sender no longer waits. The sender ignores the response, including the
+ * TG_UNSUPPORTED of an older release, so this needs no feature level. */
+#define MSG_READ_CANCEL_FIELDS(F) F(UINT(uint64_t), call)
+MESSAGE_DECLARE(msg_read_cancel, MSG_READ_CANCEL_FIELDS);
 
 #endif

@@ -159,6 +159,20 @@ static void handle_read_tablet(struct rpc_handlers *handlers, struct rpc_request
     tablet_reader_serve(handlers->readers, &message, tablet_read, new_response(handlers, request));
 }
 
+static void handle_read_cancel(struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_read_cancel message;
+    int err = msg_read_cancel_decode(rpc_request_header(request), &message);
+
+    if (err != 0) {
+        rpc_request_fail(request, err, "malformed request to cancel a read");
+        return;
+    }
+    if (handlers->readers != NULL)
+        tablet_reader_cancel(handlers->readers, message.call);
+    rpc_request_reply(request, 0, slice_of(NULL, 0), slice_of(NULL, 0));
+}
+
 static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_clone message;
@@ -314,6 +328,9 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         break;
     case MSG_READ_TABLET:
         handle_read_tablet(handlers, request);
+        break;
+    case MSG_READ_CANCEL:
+        handle_read_cancel(handlers, request);
         break;
     case MSG_CLONE:
         handle_clone(handlers, request);

@@ -6,16 +6,20 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/clock.h"
+#include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/model/rowset_block.h"
 #include "participant/index/tablet_scan.h"
 
 enum { SMALL_BYTES = 1024 * 1024, MEMORY_WAIT_MS = 2000 /* well below the peer's timeout */ };
+
+enum { RUNNING_MAX = TABLET_READER_THREADS + 4 /* with the reserve of fair_share.h */ };
 
 /* ---- Cursor cache, oldest entry first ---- */
 
@@ -33,6 +37,9 @@ struct job {
     struct msg_read_tablet message;
     tablet_reader_done *done;
     void *data;
+    uint64_t call; /* the message's */
+    atomic_bool stop;
+    struct job *prev, *next;
 };
 
 struct tablet_reader_pool {
@@ -42,13 +49,14 @@ struct tablet_reader_pool {
     struct thread_pool *threads;
     atomic_bool closing;
     pthread_mutex_t lock;   /* protects the fields below */
+    struct job *jobs;       /* queued or running */
     unsigned encoder_count; /* encoders not in use; there is one per thread */
-    struct block_encoder *encoders[TABLET_READER_THREADS];
+    struct block_encoder *encoders[RUNNING_MAX];
     unsigned cached_count;
     struct cached cached[TABLET_READER_IDLE_MAX];
 };
 
-/* Computes a request's cache key, which covers everything except the row limit. */
+/* Computes a request's cache key, which covers everything except the row limit and the call. */
 static int key_of(const struct msg_read_tablet *message, struct digest *key)
 {
     struct msg_read_tablet same = *message;
@@ -56,6 +64,7 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
     int err;
 
     same.row_limit = 0;
+    same.call = 0;
     msg_read_tablet_encode(&same, &text);
     err = text.err;
     if (err == 0)
@@ -224,6 +233,8 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
 
     if (atomic_load(&pool->closing))
         return tg_fail(msg, TG_CLOSED, "node is shutting down");
+    if (atomic_load(&job->stop))
+        return tg_fail(msg, TG_CANCELED, "read was canceled");
     if (job->message.column_count == 0 || job->message.column_count > COLUMNS_MAX + 2)
         return tg_fail(msg, TG_INVALID, "column count must be between 1 and %d", COLUMNS_MAX + 2);
     int err = key_of(&job->message, &key);
@@ -232,6 +243,7 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
         memset(&job->message, 0, sizeof job->message);
         cached.account =
             memory_account_open(&(struct memory_account_options){.budget = pool->memory,
+                                                                 .user = cached.message.user,
                                                                  .small_bytes = SMALL_BYTES,
                                                                  .wait_ms = MEMORY_WAIT_MS,
                                                                  .stop = {&pool->closing}});
@@ -241,8 +253,11 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
     memory_account_enter(cached.account);
     if (err == 0 && cached.cursor == NULL)
         err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
-    if (err == 0)
+    if (err == 0) {
+        tablet_scan_watch(cached.cursor, &job->stop);
         err = read_block(cached.cursor, &cached.message, encoder, reply, payload, msg);
+        tablet_scan_watch(cached.cursor, NULL);
+    }
     memory_account_enter(NULL);
     if (memory_account_explain(cached.account, err, msg))
         err = TG_BUSY; /* another replica may have room */
@@ -277,12 +292,15 @@ static void run_job(void *data)
     int err = read_job(pool, job, encoder, &reply, &payload, &msg);
     pthread_mutex_lock(&pool->lock);
     pool->encoders[pool->encoder_count++] = encoder;
+    DL_DELETE(pool->jobs, job);
     pthread_mutex_unlock(&pool->lock);
 
+    if (err == TG_CANCELED && atomic_load(&pool->closing))
+        err = tg_fail(&msg, TG_CLOSED, "node is shutting down");
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(pool->tablets, tablet);
     if (err != 0) {
-        if (err != TG_BEHIND && err != TG_CLOSED)
+        if (err != TG_BEHIND && err != TG_CLOSED && err != TG_CANCELED)
             log_warn("read", "could not serve peer tablet=%lu error=%s reason=%s", tablet,
                      tg_err_name(err), log_quote(msg.text));
         job->done(job->data, err, msg.text[0] != 0 ? msg.text : tg_strerror(err), NULL, NULL);
@@ -300,13 +318,14 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
 {
     struct tablet_reader_pool *p = calloc(1, sizeof *p);
 
+    TG_CHECK(TABLET_READER_THREADS + fair_share_reserve(TABLET_READER_THREADS) <= RUNNING_MAX);
     if (p == NULL)
         return TG_NOMEM;
     p->store = store;
     p->tablets = tablets;
     p->memory = memory;
     pthread_mutex_init(&p->lock, NULL);
-    while (p->encoder_count < TABLET_READER_THREADS &&
+    while (p->encoder_count < RUNNING_MAX &&
            (p->encoders[p->encoder_count] = block_encoder_open()) != NULL)
         p->encoder_count++;
     struct thread_pool_options options = {.threads_min = TABLET_READER_THREADS,
@@ -314,7 +333,7 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
                                           .queue_max = TABLET_READER_QUEUE_MAX,
                                           .on_idle = cache_expire,
                                           .data = p};
-    if (p->encoder_count < TABLET_READER_THREADS || thread_pool_open(&options, &p->threads) != 0) {
+    if (p->encoder_count < RUNNING_MAX || thread_pool_open(&options, &p->threads) != 0) {
         tablet_reader_pool_close(p);
         return TG_NOMEM;
     }
@@ -327,6 +346,10 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
     if (pool == NULL)
         return;
     atomic_store(&pool->closing, true);
+    pthread_mutex_lock(&pool->lock);
+    for (struct job *job = pool->jobs; job != NULL; job = job->next)
+        atomic_store(&job->stop, true);
+    pthread_mutex_unlock(&pool->lock);
     thread_pool_close(pool->threads);
     for (unsigned i = 0; i < pool->encoder_count; i++)
         block_encoder_close(pool->encoders[i]);
@@ -342,17 +365,33 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
     struct job *job = calloc(1, sizeof *job);
 
     if (job != NULL) {
-        *job = (struct job){.work = {.run = run_job, .data = job},
+        *job = (struct job){.work = {.run = run_job, .data = job, .user = message->user},
                             .pool = pool,
                             .message = *message,
                             .done = done,
-                            .data = data};
+                            .data = data,
+                            .call = message->call};
         memset(message, 0, sizeof *message);
+        pthread_mutex_lock(&pool->lock);
+        DL_APPEND(pool->jobs, job);
+        pthread_mutex_unlock(&pool->lock);
         if (thread_pool_submit(pool->threads, &job->work) == 0)
             return;
+        pthread_mutex_lock(&pool->lock);
+        DL_DELETE(pool->jobs, job);
+        pthread_mutex_unlock(&pool->lock);
         *message = job->message;
         free(job);
     }
     msg_read_tablet_close(message);
     done(data, TG_BUSY, "too many reads from other nodes are waiting", NULL, NULL);
+}
+
+void tablet_reader_cancel(struct tablet_reader_pool *pool, uint64_t call)
+{
+    pthread_mutex_lock(&pool->lock);
+    for (struct job *job = pool->jobs; job != NULL && call != 0; job = job->next)
+        if (job->call == call)
+            atomic_store(&job->stop, true);
+    pthread_mutex_unlock(&pool->lock);
 }

@@ -8,8 +8,8 @@
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 
-/* Serves peers on a bounded thread pool. Cursors of unfinished reads are cached, so that the next
- * request does not reopen every rowset. */
+/* Serves peers on a bounded thread pool, which users share by the rule of fair_share.h. Cursors of
+ * unfinished reads are cached, so that the next request does not reopen every rowset. */
 struct tablet_reader_pool;
 enum {
     TABLET_READER_THREADS = 4,
@@ -21,7 +21,7 @@ enum {
 /* store and tablets must outlive the pool. Returns 0 or TG_NOMEM. */
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
                             struct memory_budget *memory, struct tablet_reader_pool **pool);
-/* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
+/* Fails unfinished requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void tablet_reader_pool_close(struct tablet_reader_pool *pool);
 
 /* Runs on a pool thread, or on the caller's with TG_BUSY. reply and payload are NULL on error;
@@ -31,5 +31,7 @@ typedef void tablet_reader_done(void *data, int err, const char *message,
 /* Takes ownership of message. Any thread; does not block. */
 void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet *message,
                          tablet_reader_done *done, void *data);
+/* Makes the unfinished request with this `call`, if there is one, end soon. Any thread. */
+void tablet_reader_cancel(struct tablet_reader_pool *pool, uint64_t call);
 
 #endif

@@ -164,6 +164,28 @@ static const char *address_of(const struct msg_read_point_reply *point, node_id 
     return NULL;
 }
 
+/* Differs from those of other nodes, and of this node's other calls in flight. */
+static uint64_t new_call_id(const struct tablet_source *source)
+{
+    static _Atomic uint32_t calls;
+
+    return (uint64_t)atomic_load(&source->context->identity->node) << 32 |
+           atomic_fetch_add(&calls, 1);
+}
+
+/* Follows the call on the same connection, and does not wait for the response. */
+static void cancel_call(const struct tablet_source *source, node_id node, const char *address)
+{
+    static const atomic_bool at_once = true;
+    struct buf head = BUF_INIT;
+
+    msg_read_cancel_encode(&(struct msg_read_cancel){source->message.call}, &head);
+    if (head.err == 0)
+        (void)peer_call_wait(source->context->peers, node, address, MSG_READ_CANCEL, &head, NULL,
+                             TABLE_READER_PEER_MS, &at_once, NULL, NULL, &(struct tg_errmsg){{0}});
+    buf_close(&head);
+}
+
 static int next_from_peer(struct tablet_source *source, uint32_t max, struct vector *out,
                           struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
@@ -178,6 +200,9 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
     if (address == NULL || address[0] == 0)
         return tg_fail(msg, TG_UNREACHABLE, "participant %u has no address", node);
     source->message.row_limit = max;
+    source->message.user = memory_account_user(memory_account_current());
+    if (source->message.condition.where != NULL) /* without one, a block is little work */
+        source->message.call = new_call_id(source);
     msg_read_tablet_encode(&source->message, &head);
     if (head.err != 0) {
         buf_close(&head);
@@ -185,6 +210,8 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
     }
     err = peer_call_wait(source->context->peers, node, address, MSG_READ_TABLET, &head, NULL,
                          TABLE_READER_PEER_MS, source->stop, &reply_head, &payload, msg);
+    if (source->message.call != 0 && (err == TG_CANCELED || tg_err_may_have_applied(err)))
+        cancel_call(source, node, address);
     if (err == 0)
         err = msg_read_tablet_reply_decode(slice_of(reply_head.data, reply_head.len), &reply);
     if (err == 0 && reply.rows > 0)
