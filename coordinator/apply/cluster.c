@@ -67,6 +67,15 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
     return 0;
 }
 
+/* A hold names its owner, so a new user would own those that a dropped namesake left. */
+static void holds_disown(struct state *state, const char *user)
+{
+    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        for (uint32_t i = 0; i < table->retention.hold_count; i++)
+            if (strcmp(table->retention.holds[i].user, user) == 0)
+                memset(table->retention.holds[i].user, 0, sizeof table->retention.holds[i].user);
+}
+
 int apply_user_change(struct state *state, const struct command_user_change *command,
                       struct apply_result *result)
 {
@@ -82,6 +91,8 @@ int apply_user_change(struct state *state, const struct command_user_change *com
     result->time_us = state_take_time(state);
     if (command->change.action == USER_DROP && state->feature_level >= 2)
         load_jobs_suspend_owner(state, command->change.name);
+    if (grows && state->feature_level >= 2)
+        holds_disown(state, command->change.name);
     return 0;
 }
 

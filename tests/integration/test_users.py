@@ -326,6 +326,14 @@ def test_holds_have_owners(c):
     assert admin.request("POST", "/api/d/t/_hold?name=h").json()["data"]["user"] == "ann"
     assert ann.column("DROP HOLD h ON t") == ["h"]
 
+    for user in ann, bob:
+        user.sql(f"CREATE HOLD {user.name} ON t")
+    c.sql("CREATE USER IF NOT EXISTS bob IDENTIFIED BY 'other'")
+    c.sql("DROP USER ann")
+    ann = User(c, "ann", "SELECT_PRIV ON d.t")
+    assert denied(ann.sql("DROP HOLD ann ON t"))
+    assert bob.column("DROP HOLD bob ON t") == ["bob"]
+
     shared = "/api/d/t/_hold?name=scan:1"  # by the plans of all users
     for user, ttl in (ann, 900), (ann, 1), (bob, 1):
         assert user.request("POST", f"{shared}&ttl={ttl}").json()["data"]["ttl"] == 900
