@@ -9,35 +9,73 @@ static void set_duration(const char *name, const char *help, uint64_t us)
 }
 
 /* Only the leader knows which participants are online. The others report zeros. */
-static void set_health_metrics(const struct coordinator *c, const struct state *state, bool leads)
+static uint64_t count_offline(const struct coordinator *c, const struct state *state, bool leads)
 {
     uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
-    uint64_t offline = 0, under_replicated = 0, without_quorum = 0;
+    uint64_t offline = 0;
 
     for (uint32_t i = 0; leads && i < state->members.count; i++)
         offline += !health_is_online(&c->health, state->members.list[i].node, now_ms);
-    for (const struct tablet *tablet = state->catalog.tablets; leads && tablet != NULL;
-         tablet = tablet->hh.next) {
-        unsigned usable = 0;
+    return offline;
+}
 
-        if (tablet->table->dropped)
-            continue;
-        for (unsigned i = 0; i < tablet->replica_count; i++)
-            usable +=
-                (tablet_healthy(tablet) >> i & 1) != 0 &&
-                (offline == 0 || health_is_online(&c->health, tablet->replicas[i].node, now_ms));
-        under_replicated += usable < tablet->table->replication;
-        without_quorum += 2 * usable <= tablet->table->replication;
+/* Begins or continues a pass over all tablets. A million are too many for one turn of the loop. */
+static void count_tablets(struct coordinator *c, bool leads)
+{
+    enum { STEP_TABLETS = 32768 };
+    const struct state *state = consensus_state(c->dispatch.consensus);
+    const uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
+    const bool all_online = count_offline(c, state, leads) == 0;
+    const struct table *table = catalog_table_by_id(&state->catalog, c->count_next);
+
+    if (table == NULL) { /* also if it has been dropped since the last step */
+        table = state->catalog.tables;
+        c->counting = (struct tablet_counts){0};
     }
+    for (uint64_t visited = 0; table != NULL && visited < STEP_TABLETS; table = table->hh.next) {
+        for (uint32_t t = 0; t < table->tablet_count; t++) {
+            const struct tablet *tablet = table->tablets[t];
+            unsigned usable = 0;
+
+            c->counting.disputed += tablet->disputed;
+            if (!leads || table->dropped)
+                continue;
+            for (unsigned i = 0; i < tablet->replica_count; i++)
+                usable +=
+                    (tablet_healthy(tablet) >> i & 1) != 0 &&
+                    (all_online || health_is_online(&c->health, tablet->replicas[i].node, now_ms));
+            c->counting.under_replicated += usable < table->replication;
+            c->counting.without_quorum += 2 * usable <= table->replication;
+        }
+        visited += 1 + table->tablet_count;
+    }
+    c->count_next = table != NULL ? table->id : 0;
+    if (table == NULL)
+        c->counted = c->counting;
+}
+
+void coordinator_metrics_tick(struct coordinator *c)
+{
+    struct raft_node_stats raft;
+
+    if (c->count_next == 0)
+        return;
+    raft_node_stats(c->raft, &raft);
+    count_tablets(c, raft.is_leader);
+}
+
+static void set_health_metrics(const struct coordinator *c, const struct state *state, bool leads)
+{
     metrics_set_gauge("tidegate_participants_offline",
-                      "participants that are down or unreachable (leader only)", offline);
+                      "participants that are down or unreachable (leader only)",
+                      count_offline(c, state, leads));
     metrics_set_gauge(
         "tidegate_tablets_under_replicated",
         "tablets with fewer healthy, online replicas than replication_num (leader only)",
-        under_replicated);
+        leads ? c->counted.under_replicated : 0);
     metrics_set_gauge("tidegate_tablets_without_quorum",
                       "tablets without a majority of healthy, online replicas (leader only)",
-                      without_quorum);
+                      leads ? c->counted.without_quorum : 0);
 }
 
 static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
@@ -50,13 +88,8 @@ static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
     return wall_us - oldest_us;
 }
 
-static void set_comparison_metrics(const struct compare_daemon *daemon,
-                                   const struct catalog *catalog)
+static void set_comparison_metrics(const struct compare_daemon *daemon, uint64_t disputed)
 {
-    uint64_t disputed = 0;
-
-    for (const struct tablet *tablet = catalog->tablets; tablet != NULL; tablet = tablet->hh.next)
-        disputed += tablet->disputed;
     metrics_set_gauge("tidegate_tablets_disputed",
                       "tablets whose replicas differ without a majority", disputed);
     metrics_set_counter("tidegate_comparisons_total", "tablets whose replicas were compared",
@@ -158,7 +191,8 @@ void coordinator_metrics_refresh(void *data)
     metrics_set_gauge("tidegate_replicas_behind",
                       "lagging replicas, under repair or waiting for it",
                       state->catalog.lagging_count);
-    set_comparison_metrics(&c->comparer, &state->catalog);
+    count_tablets(c, raft.is_leader);
+    set_comparison_metrics(&c->comparer, c->counted.disputed);
     metrics_set_gauge("tidegate_clones", "clones in flight (leader only)",
                       c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
     metrics_set_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock",

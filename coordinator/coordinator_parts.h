@@ -36,6 +36,10 @@ enum {
     COORDINATOR_PUBLISH_RPC_MS = 10000
 };
 
+struct tablet_counts {
+    uint64_t under_replicated, without_quorum, disputed;
+};
+
 struct coordinator {
     const struct coordinator_options *options;
     struct coordinator_address addresses[COORDINATORS_MAX];
@@ -96,6 +100,8 @@ struct coordinator {
     uint64_t leader_seen; /* last leader logged */
     uint64_t alive_seen;  /* liveness last logged, one bit per member index */
     struct clock_watch clock_watch;
+    struct tablet_counts counted, counting; /* by the last complete pass, and the current one */
+    table_id count_next; /* where the current pass continues; 0 if there is none */
 
     bool stopping;
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */
@@ -125,6 +131,8 @@ void coordinator_watch_sweep(void *coordinator);
 
 /* coordinator_metrics.c: runs on the loop before each GET /metrics, so it must not block. */
 void coordinator_metrics_refresh(void *coordinator);
+/* Continues the count of tablets that a refresh could not finish, if any. */
+void coordinator_metrics_tick(struct coordinator *c);
 /* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);
 void coordinator_stop_on_signal(void *coordinator);

@@ -249,6 +249,7 @@ void coordinator_watch_tick(void *data)
         raft_node_stats(c->raft, &raft);
         c->dispatch.disk_free_bytes = raft.disk_free_bytes;
         c->dispatch.disk = (enum status_disk)raft.disk;
+        coordinator_metrics_tick(c);
     }
 }
 

@@ -83,3 +83,44 @@ void state_apply(struct state *state, const struct command *command, struct appl
     state_raise_low_water(state);
     archive_table_adjust_replication(state);
 }
+
+static uint64_t txn_work(const struct state *state, txn_id id)
+{
+    const struct txn *txn = txn_table_find(&state->txns, id);
+    uint64_t work = 0;
+
+    for (uint32_t i = 0; txn != NULL && i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        const struct table *replaced =
+            load->intent.overwrite ? catalog_table_by_id(&state->catalog, load->table) : NULL;
+
+        work += load->tablet_count + (replaced != NULL ? replaced->tablet_count : 0);
+    }
+    return work;
+}
+
+uint64_t state_estimate_work(const struct state *state, const struct command *command)
+{
+    uint64_t work = 0;
+
+    switch ((int)command->type) {
+    case COMMAND_LOAD_DONE:
+        if (command->load_done.message.finish != LOAD_FINISH_NONE)
+            work = txn_work(state, command->load_done.message.txn);
+        return work + command->load_done.message.tablet_count;
+    case COMMAND_TXN_PRECOMMIT:
+    case COMMAND_TXN_COMMIT:
+    case COMMAND_TXN_ABORT:
+        return txn_work(state, command->finish.txn);
+    case COMMAND_TXN_VISIBLE:
+    case COMMAND_TXN_CONFIRM:
+        for (uint32_t i = 0; i < command->visible.count; i++)
+            work += command->visible.txns[i].tablet_count;
+        return work;
+    case COMMAND_PARTITION_ADD:
+    case COMMAND_LOAD_JOB_COMMIT:
+        return BATCH_WORK_MAX;
+    default: /* Statements are rare, and many of them visit a whole table. */
+        return command_statement_key(command) != NULL ? BATCH_WORK_MAX : 0;
+    }
+}

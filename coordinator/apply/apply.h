@@ -37,6 +37,11 @@ int state_begin_batch(struct state *state, const struct batch_header *header);
 /* Applies one command of the current batch. Exits the process if memory runs out. */
 void state_apply(struct state *state, const struct command *command, struct apply_result *result);
 
+/* Estimates how many tablets and rowsets applying the command will visit. The leader ends a batch at
+ * BATCH_WORK_MAX, because a batch is applied in one turn of the event loop. Only that choice depends on it. */
+uint64_t state_estimate_work(const struct state *state, const struct command *command);
+enum { BATCH_WORK_MAX = 16384 };
+
 /* Apply never reads the archive. When a command is refused with needs_archive, the leader fetches
  * the transaction and calls this for the result that the command would have had in memory. txn is
  * NULL if the archive does not have it; for a begin it is the newest with the label, linked to the

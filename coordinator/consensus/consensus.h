@@ -27,6 +27,7 @@ struct consensus_request {
     struct consensus_request *next; /* this and the following fields are private */
     uint32_t encoded_bytes;
     uint32_t timestamps; /* that the command may consume */
+    uint64_t work;       /* see state_estimate_work */
     int err;
     struct apply_result *refusal;
     bool changes_past_reads;

@@ -155,6 +155,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
     }
     request->encoded_bytes = (uint32_t)size;
     request->timestamps = command_timestamps(command);
+    request->work = proposer->state != NULL ? state_estimate_work(proposer->state, command) : 0;
     request->due_us = request->changes_past_reads ? proposer->lease_end_us : 0;
     request_list_add(&proposer->waiting, request);
 }
@@ -231,11 +232,13 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
 {
     size_t bytes = 0;
     size_t bytes_max = proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
-    while (proposer_command_ready(proposer, now) &&
+    uint64_t work = 0;
+    while (proposer_command_ready(proposer, now) && work < BATCH_WORK_MAX &&
            batch->commands.count < proposer->batch_commands_max &&
            bytes + proposer->waiting.first->encoded_bytes <= bytes_max) {
         struct consensus_request *request = request_list_take(&proposer->waiting);
         bytes += request->encoded_bytes;
+        work += request->work;
         *times += request->timestamps;
         request_list_add(&batch->commands, request);
     }

@@ -2,13 +2,17 @@
 """No request keeps a coordinator's event loop busy, or runs on after its client has left. Work is
 measured in CPU time."""
 
+import contextlib
 import itertools
 import json
 import os
+import select
 import socket
 import string
 import struct
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.parse import quote
 
 import pytest
 
@@ -16,6 +20,7 @@ import tide
 
 # Far below the election timeout, with room for a build without optimization.
 LOOP_SECONDS_MAX = 0.2
+SLOW_MATCH = "s REGEXP '^(a|aa)*?(a?){20}[bc]'"  # on a long run of "a"
 
 
 def cpu_seconds(node, loop_only=True):
@@ -122,18 +127,96 @@ def test_statement_ends_when_its_client_leaves(cluster):
             sock.settimeout(10)
             assert b"regular expression is longer" in sock.recv(4096)
 
-    start = cpu_seconds(participant, loop_only=False)
-    with send("SELECT count(*) FROM t WHERE s REGEXP '^(a|aa)*?(a?){20}[bc]'") as sock:
-        # A reset is noticed at once, whereas a closed connection might be only half-closed.
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        tide.wait_until("it runs", lambda: cpu_seconds(participant, loop_only=False) > start + 0.2)
-    left = cpu_seconds(participant, loop_only=False)
-
     def has_ended():
         assert cpu_seconds(participant, loop_only=False) < left + 1
         return participant.metric("tidegate_sql_statements") == 0
 
-    tide.wait_until("it has ended", has_ended)
+    for resets in True, False:  # without a reset, the connection might be only half-closed
+        start = cpu_seconds(participant, loop_only=False)
+        with send(f"SELECT count(*) FROM t WHERE {SLOW_MATCH}") as sock:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", resets, 0))
+            tide.wait_until(
+                "it runs", lambda: cpu_seconds(participant, loop_only=False) > start + 0.2
+            )
+        left = cpu_seconds(participant, loop_only=False)
+        tide.wait_until("it has ended", has_ended)
+
+
+def runnable_threads(node):
+    count = 0
+    for task in Path(f"/proc/{node.pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # it has exited
+            count += (task / "stat").read_text().rsplit(")", 1)[1].split()[0] == "R"
+    return count
+
+
+@pytest.mark.unsanitized
+def test_conditions_on_a_peer_are_shared_and_canceled(cluster):
+    c = cluster(1, 2, participant=["scans_max=8"])
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV ON d.* TO ann")
+    c.create_table("t", "k INT, s STRING", replicas=1)
+    c.load_ok("t", "".join(f"{k}\t{'a' * 500_000}\n" for k in range(20)))
+    front, peer = sorted(c.participants, key=lambda node: "digest" in node.tablets()[0])
+    path = f"/api/d/t/_scan?where={quote(SLOW_MATCH)}"
+
+    def scan():
+        sock = tide.connect(front.http)
+        sock.sendall(tide.request_header("GET", path, {}, tide.basic_auth("ann", "pw")))
+        return sock
+
+    def wait_busy(threads):
+        until = cpu_seconds(peer, loop_only=False) + 0.4
+        tide.wait_until(
+            "the peer works",
+            lambda: (
+                cpu_seconds(peer, loop_only=False) > until and runnable_threads(peer) >= threads
+            ),
+        )
+
+    def wait_idle():
+        limit = cpu_seconds(peer, loop_only=False) + 1
+
+        def is_idle():
+            assert cpu_seconds(peer, loop_only=False) < limit
+            return runnable_threads(peer) == 0
+
+        tide.wait_until("the peer is idle", is_idle)
+
+    with contextlib.ExitStack() as stack:
+        scans = [stack.enter_context(scan()) for _ in range(6)]  # more than the peer has threads
+        wait_busy(4)
+        assert c.scan("t", "&columns=k&where=k=7", node=front.http) == [["7"]]
+        assert not select.select(scans, [], [], 0)[0] and runnable_threads(peer) >= 4
+        c.sql("KILL USER ann")
+        wait_idle()
+
+    with scan():  # and closes without a reset
+        wait_busy(1)
+    wait_idle()
+
+
+@pytest.mark.unsanitized
+def test_many_tablets_are_created_and_counted_in_steps(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    node, tables = c.coordinators[0], 8
+    layout = (
+        "PARTITION BY RANGE(k) (FROM (0) TO (20) INTERVAL 1) DISTRIBUTED BY HASH(k) BUCKETS 1000"
+    )
+    before = node.metric("tidegate_raft_batches_proposed_total")
+    with ThreadPoolExecutor(tables) as pool:
+        list(pool.map(c.sql, [f"CREATE TABLE d.t{i} (k INT) {layout}" for i in range(tables)]))
+    assert node.metric("tidegate_raft_batches_proposed_total") >= before + tables
+
+    c.participants[0].kill()
+    lost = "tidegate_tablets_without_quorum"
+    first = tide.wait_until(
+        "it is missed", lambda: (m := node.metrics())["tidegate_participants_offline"] and m
+    )
+    assert first[lost] < tables * 20_000  # one request does not visit them all
+    tide.wait_until("all are counted", lambda: node.metric(lost) == tables * 20_000)
 
 
 @pytest.mark.unsanitized

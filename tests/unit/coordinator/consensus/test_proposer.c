@@ -13,6 +13,7 @@
 #include "coordinator/apply/batch.h"
 #include "coordinator/consensus/proposer.h"
 #include "coordinator/snapshot/snapshot.h"
+#include "tests/lib/state_builder.h"
 
 struct outcome {
     struct consensus_request request;
@@ -490,6 +491,47 @@ static void test_command_that_does_not_decode_is_not_proposed(void **state)
     fixture_close(f);
 }
 
+static void test_expensive_command_ends_its_batch(void **state)
+{
+    (void)state;
+    struct fixture *f = fixture_open(1);
+    struct state_builder b;
+    struct outcome outcomes[7];
+
+    state_builder_init(&b);
+    state_builder_members(&b, 1, 1);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    const struct state_builder_table table = {
+        .db = "d", .table = "t", .buckets = BUCKETS_MAX, .replication = 1};
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    assert_int_equal(state_builder_begin(&b, 0, "d", "", "large", true), 0);
+    const struct command large = {.type = COMMAND_TXN_COMMIT, .finish.txn = b.last.txn};
+    b.intent.overwrite = true;
+    for (int work = 0; work < BATCH_WORK_MAX / 2; work += BUCKETS_MAX)
+        assert_int_equal(state_builder_load_start(&b, 1, large.finish.txn, "d", "t"), 0);
+    const struct command small = {.type = COMMAND_TXN_COMMIT};
+    const struct command statement = {.type = COMMAND_DROP_DB, .name.key.request = 1};
+    const struct command *commands[] = {&small, &statement, &large, &small, &large, &small, &small};
+    const uint32_t batches[] = {2, 3, 2};
+
+    lead(f);
+    f->proposer.state = &b.state;
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
+        outcome_init(&outcomes[i]);
+        proposer_add_command(&f->proposer, commands[i], &outcomes[i].request);
+    }
+    for (size_t i = 0; i < sizeof batches / sizeof batches[0]; i++) {
+        struct proposer_batch *batch = next(f);
+
+        assert_non_null(batch);
+        assert_int_equal(batch->commands.count, batches[i]);
+        apply(f, batch);
+        proposer_deliver(&f->proposer);
+    }
+    state_builder_close(&b);
+    fixture_close(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -500,6 +542,7 @@ int main(void)
         cmocka_unit_test(test_elapsed_time_is_accounted_for_once),
         cmocka_unit_test(test_leadership_loss_fails_requests),
         cmocka_unit_test(test_batch_limits),
+        cmocka_unit_test(test_expensive_command_ends_its_batch),
         cmocka_unit_test(test_barriers_share_batches),
         cmocka_unit_test(test_barrier_waits_for_timestamp),
         cmocka_unit_test(test_pipelined_batches_complete_in_order),
