@@ -72,6 +72,7 @@ static void http_connection_terminate(struct http_connection *connection, bool r
         http_exchange_free(exchange);
     }
     reset |= connection->probed; /* a lone "H" and EOF would be a complete HTTP/0.9 response */
+    reset |= connection->padded;
     if (reset)
         stream_reset(&connection->stream);
     else
@@ -441,6 +442,18 @@ static void http_connection_update_reading(struct http_connection *connection)
 
 /* ---- end-of-turn processing ---- */
 
+/* Some clients take a probe's zero, followed by EOF, for the last chunk. Until the response is complete,
+ * even the exit of the process must therefore reset the connection. */
+static void http_connection_set_padded(struct http_connection *connection, bool padded)
+{
+    const struct linger linger = {.l_onoff = padded};
+    uv_os_fd_t fd;
+
+    connection->padded = padded;
+    if (uv_fileno((const uv_handle_t *)&connection->stream.tcp, &fd) == 0)
+        (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+}
+
 /* Called once the response is written. Returns true if another request may follow. */
 static bool http_connection_finish_exchange(struct http_connection *connection)
 {
@@ -448,6 +461,8 @@ static bool http_connection_finish_exchange(struct http_connection *connection)
     bool reuse = exchange->keep_alive && exchange->body_done && !connection->server->closing;
     if (connection->peer_ended && connection->in.len == 0)
         reuse = false;
+    if (connection->padded)
+        http_connection_set_padded(connection, false);
     connection->exchange = NULL;
     connection->state = reuse ? HTTP_CONNECTION_HEAD : HTTP_CONNECTION_FINISHING;
     connection->deadline_ms =
@@ -561,6 +576,7 @@ static void http_connection_probe(struct http_connection *connection, uint64_t n
             http_connection_write(connection, &(uv_buf_t){.base = &first, .len = 1}, 1) >= 0;
     } else if (exchange->may_pad_chunk && !exchange->response_done) {
         exchange->may_pad_chunk = false;
+        http_connection_set_padded(connection, true);
         (void)http_connection_write(connection, &(uv_buf_t){.base = &zero, .len = 1}, 1);
     }
 }

@@ -101,6 +101,7 @@ struct http_connection {
     bool detected;        /* it is known whether the client uses TLS */
     bool peer_ended;      /* the client shut down its write side */
     bool probed;          /* the first byte of the next response has already been sent */
+    bool padded;          /* a probe was sent within the current response */
     uint64_t probe_at_ms; /* 0 until a sweep has seen the client's FIN */
     char peer[64];
     struct http_connection **rejected_slot; /* set if it exceeded the connection limit */

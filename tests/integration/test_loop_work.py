@@ -142,6 +142,31 @@ def test_statement_ends_when_its_client_leaves(cluster):
         tide.wait_until("it has ended", has_ended)
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(tide.TLS, reason="Python cannot half-close a TLS connection")
+@pytest.mark.parametrize("end", ["kill", "crash"])
+def test_probed_result_never_looks_complete(cluster, end):
+    """Some clients would take the probe's zero, followed by EOF, for the last chunk."""
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, s STRING")
+    c.load_ok("t", b"0\t%s\n" % (b"b" * 100_000) * 4 + b"1\ta\n" * 50_000)
+    path = "/api/d/t/_scan?where=md5(repeat(left(s,1),900000))='a'+OR+k=0"
+    with tide.connect(c.participants[0].http) as sock:
+        sock.sendall(tide.request_header("GET", path, {}))
+        sock.shutdown(socket.SHUT_WR)
+        received = b""
+        while not received.endswith(b"\r\n0"):
+            received += (piece := sock.recv(1 << 20))
+            assert piece
+        if end == "kill":
+            c.sql(f"KILL {c.sql('SHOW PROCESSLIST')['data'][0][0]}")
+        else:
+            c.participants[0].kill()
+        with pytest.raises(ConnectionResetError):
+            sock.recv(1)
+
+
 def runnable_threads(node):
     count = 0
     for task in Path(f"/proc/{node.pid}/task").iterdir():
