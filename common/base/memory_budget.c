@@ -12,6 +12,7 @@
 #include "common/base/fair_share.h"
 
 enum { CGROUP_LIST_BYTES = 8192, CGROUP_PATH_BYTES = 1024, MIB = 1024 * 1024 };
+enum { SMALL_CHARGE_BYTES = 16 * 1024 };
 
 static uint64_t room(const struct memory_budget *budget, uint64_t used)
 {
@@ -53,12 +54,20 @@ void memory_budget_release(struct memory_budget *budget, uint64_t bytes)
     }
 }
 
-bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t bytes)
+bool memory_budget_resize(struct memory_budget *budget, uint64_t user, size_t *held, size_t bytes)
 {
-    if (bytes < *held)
+    struct memory_user *entry = memory_budget_user(budget, user);
+    const unsigned spare = entry != NULL && bytes > SMALL_CHARGE_BYTES;
+
+    if (bytes < *held) {
         memory_budget_release(budget, *held - bytes);
-    else if (bytes > *held && !memory_budget_charge(budget, bytes - *held))
-        return false;
+    } else if (bytes > *held && !memory_budget_charge_leaving(budget, bytes - *held, spare)) {
+        if (entry == NULL || bytes - *held > memory_budget_share(budget, entry, spare))
+            return false;
+        memory_budget_force(budget, bytes - *held);
+    }
+    if (entry != NULL)
+        atomic_fetch_add(&entry->used, (uint64_t)bytes - *held); /* wraps for a decrease */
     *held = bytes;
     return true;
 }

@@ -18,7 +18,7 @@
 
 enum { MEMORY_USERS_MAX = 256 /* since startup; further ones share an entry with another */ };
 
-/* What the accounts of one user hold on the node. */
+/* What the requests of one user hold on the node. */
 struct memory_user {
     atomic_uint_fast64_t id; /* from fair_share_user(); 0 if the entry is free */
     atomic_uint_fast64_t used;
@@ -49,8 +49,10 @@ static inline uint64_t memory_budget_limit_leaving(const struct memory_budget *b
 void memory_budget_force(struct memory_budget *budget, uint64_t bytes);
 void memory_budget_release(struct memory_budget *budget, uint64_t bytes);
 /* Changes one object's charge, *held, to `bytes`. Returns false, and changes nothing, if the increase does
- * not fit. The owner must finally change it to 0. */
-bool memory_budget_resize(struct memory_budget *budget, size_t *held, size_t bytes);
+ * not fit. The owner must finally change it to 0. `user` is from fair_share_user(), or 0, and the same each
+ * time. A large charge leaves a sixteenth of each budget free, without which the other users would have no
+ * reserve. */
+bool memory_budget_resize(struct memory_budget *budget, uint64_t user, size_t *held, size_t bytes);
 
 /* Finds or creates a user's entry. Returns NULL for user 0. */
 struct memory_user *memory_budget_user(struct memory_budget *budget, uint64_t user);

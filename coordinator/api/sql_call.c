@@ -47,6 +47,12 @@ static bool is_canceled(const struct sql_call *call)
     return atomic_load(&call->canceled);
 }
 
+static bool set_held(struct sql_call *call, size_t bytes)
+{
+    return memory_budget_resize(call->memory, fair_share_user(call->open.session.user), &call->held,
+                                bytes);
+}
+
 static void finish(struct sql_call *call, struct sql_outcome outcome)
 {
     outcome.err = call->ctx.err;
@@ -58,8 +64,9 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
     result_encoder_close(&call->encoder);
     dml_statement_close(&call->statement);
     dml_context_close(&call->ctx);
+    if (call->held > 0)
+        (void)set_held(call, 0);
     msg_sql_open_close(&call->open);
-    memory_budget_release(call->memory, call->held);
     free(call);
 }
 
@@ -68,8 +75,7 @@ static bool hold(struct sql_call *call, size_t bytes)
 {
     struct tg_errmsg msg;
 
-    if (bytes <= INBOUND_FREE_BYTES ||
-        memory_budget_resize(call->memory, &call->held, call->held + bytes))
+    if (bytes <= INBOUND_FREE_BYTES || set_held(call, call->held + bytes))
         return true;
     const int err = memory_budget_fail(call->memory, bytes, &msg);
     return dml_fail(&call->ctx, err, "%s", msg.text);

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "coordinator/state/txn_access.h"
 
 enum {
@@ -386,17 +387,37 @@ static bool end_attempt(const struct job_view *view, struct job_run *run)
     return true;
 }
 
+/* Admits the Broker Loads in the order of their age, and by fair_share.h between their owners. */
+static bool has_turn(const struct load_job *list, const struct load_job *job)
+{
+    const char *owners[LOAD_JOBS_MAX];
+    uint32_t running = 0;
+
+    for (const struct load_job *next = list;; next++) {
+        uint32_t held = 0;
+
+        if (next->kind != BROKER_LOAD)
+            continue;
+        for (uint32_t i = 0; i < running; i++)
+            held += strcmp(owners[i], next->owner) == 0;
+        const bool fits = fair_share_room(BROKER_LOADS_MAX, running, held) > 0;
+        if (next == job)
+            return fits;
+        if (fits)
+            owners[running++] = next->owner;
+    }
+}
+
 static void plan_broker(const struct job_view *view, struct job_run *run, const struct nodes *nodes,
                         uint32_t tasks)
 {
     const struct load_job *job = job_of(view, run);
-    uint32_t older = 0, done = 0;
+    uint32_t done = 0;
 
     if (run->probe_count < job->target_count) {
-        for (const struct load_job *other = view->state->load_jobs.list; other < job; other++)
-            older += other->kind == BROKER_LOAD;
         run->slots[JOB_PROBE_SLOT].target = run->probe_count;
-        if (older < BROKER_LOADS_MAX && is_ready(view, &run->slots[JOB_PROBE_SLOT]))
+        if (is_ready(view, &run->slots[JOB_PROBE_SLOT]) &&
+            has_turn(view->state->load_jobs.list, job))
             start_task(view, run, nodes, (struct msg_task){.slot = JOB_PROBE_SLOT});
         return;
     }

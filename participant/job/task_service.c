@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
 enum { WAITING_MAX = 4096 };
@@ -116,11 +117,12 @@ static struct entry *start(struct task_service *service, struct msg_task *order)
 {
     struct entry *entry = tg_must_malloc(sizeof *entry);
 
-    *entry = (struct entry){.task = {.order = *order, .loads = service->loads},
-                            .source = service->sources[order->kind],
-                            .service = service,
-                            .job = {.run = run, .data = entry},
-                            .post = {.run = on_ended, .data = entry}};
+    *entry =
+        (struct entry){.task = {.order = *order, .loads = service->loads},
+                       .source = service->sources[order->kind],
+                       .service = service,
+                       .job = {.run = run, .data = entry, .user = fair_share_user(order->owner)},
+                       .post = {.run = on_ended, .data = entry}};
     *order = (struct msg_task){0};
     snprintf(entry->task.error_url_prefix, sizeof entry->task.error_url_prefix,
              "%s://%s/api/_load_error_log?file=", service->https ? "https" : "http",

@@ -101,7 +101,7 @@ static void discard_database(struct read_job *job)
 static void discard_point(struct read_job *job)
 {
     if (job->point_bytes > 0)
-        (void)memory_budget_resize(job->memory, &job->point_bytes, 0);
+        (void)memory_budget_resize(job->memory, job->sink.user, &job->point_bytes, 0);
     discard_database(job);
     if (job->cached != NULL)
         point_cache_release(job->cached);
@@ -448,7 +448,8 @@ static void accept_point(struct read_job *job, size_t bytes)
 {
     struct msg_read_point message;
 
-    if (!memory_budget_resize(job->memory, &job->point_bytes, bytes * POINT_EXPANSION)) {
+    if (!memory_budget_resize(job->memory, job->sink.user, &job->point_bytes,
+                              bytes * POINT_EXPANSION)) {
         struct tg_errmsg msg;
 
         finish(job, memory_budget_fail(job->memory, bytes * POINT_EXPANSION, &msg), msg.text);

@@ -135,8 +135,10 @@ static void start_pin(struct loop_call *call)
     struct sql_job *job = pin->table->job;
 
     read_pin_snapshot(job->node->reads, &pin->request,
-                      &(struct read_sink){.stop = &job->stop, .data = pin}, &pin->table->snapshot,
-                      on_pinned);
+                      &(struct read_sink){.user = fair_share_user(job->ctx.session->user),
+                                          .stop = &job->stop,
+                                          .data = pin},
+                      &pin->table->snapshot, on_pinned);
 }
 
 bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,

@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/fair_share.h"
 #include "common/base/metrics.h"
 #include "common/dml/result_encoder.h"
 #include "participant/sql/sql_cursor.h"
@@ -35,6 +36,12 @@ struct rpc_cursor {
 };
 
 /* ---- The loop ---- */
+
+static bool charge_text(struct rpc_cursor *c, struct memory_budget *memory, size_t bytes)
+{
+    return memory_budget_resize(memory, fair_share_user(c->open.session.user), &c->open_bytes,
+                                bytes);
+}
 
 static void respond(struct rpc_cursor *c, const struct msg_sql_reply *reply, struct buf *rows)
 {
@@ -97,7 +104,7 @@ static void destroy(struct sql_cursor *base)
     metric_add(metric_counter("tidegate_sql_statements_total",
                               "finished SELECT, INSERT and DELETE statements", &label, 1),
                1);
-    memory_budget_release(base->job.node->memory, c->open_bytes);
+    (void)charge_text(c, base->job.node->memory, 0);
     result_encoder_close(&c->encoder);
     msg_sql_open_close(&c->open);
     free(c);
@@ -173,12 +180,12 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
         (struct result_encoder){.ctx = &c->base.job.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);
     int err = c->timer != NULL ? msg_sql_open_decode(header, &c->open) : TG_NOMEM;
-    if (err == 0 && !memory_budget_resize(service->node.memory, &c->open_bytes, header.len))
+    if (err == 0 && !charge_text(c, service->node.memory, header.len))
         err = TG_BUSY;
     if (err == 0)
         err = sql_cursor_start(&c->base, &OPS, service->pool, &service->node, &c->open.session);
     if (err != 0) {
-        memory_budget_release(service->node.memory, c->open_bytes);
+        (void)charge_text(c, service->node.memory, 0);
         loop_timer_close(c->timer);
         msg_sql_open_close(&c->open);
         free(c);

@@ -4,11 +4,14 @@
 import contextlib
 import json
 import socket
+import threading
+from selectors import EVENT_READ, DefaultSelector
 
 import pymysql
 import pytest
 
 import kafka_mock
+import object_server
 import routine_load
 import tide
 
@@ -203,3 +206,43 @@ def test_idle_uploads_of_one_user_leave_memory_for_others(start):
 
     tide.wait_until("the uploads hold all memory", fill, every=0)
     assert bob.load(b"2\n" * 100_000)["NumberLoadedRows"] == 100_000
+
+
+def test_queued_statements_of_one_user_leave_memory_for_others(start):
+    c, ann, bob = start(1, "sql_memory_bytes=16m", "sql_statements_max=1")
+    ann.start_sql(f"SELECT k FROM d.many WHERE {SLOW}")
+    wait_processes(c, "Query")
+    padded = "SELECT count(*) FROM d.t" + " " * 250_000
+    with DefaultSelector() as answered:
+        for _ in range(70):
+            answered.register(ann.start_sql(padded), EVENT_READ)
+        refused = answered.select(tide.DEADLINE_S)[0][0].fileobj
+    assert "too many statements" in tide.read_response(refused).text()
+    assert bob.sql(padded)["data"]["data"] == [[0]]
+
+
+def test_stalled_jobs_of_one_user_leave_turns_for_others(start):
+    c, ann, bob = start(1, "job_tasks_max=1")
+    with object_server.ObjectServer() as s3:
+        s3.objects = {"stalled": b"1\n", "ready": b"2\n"}
+        stalled = threading.Event()
+
+        def hook(request):
+            if request.key == "stalled":
+                stalled.set()
+                request.rfile.read(1)
+
+        s3.hook = hook
+
+        def submit(user, label, key):
+            source = f"DATA INFILE ('s3://b/{key}') INTO TABLE t"
+            text = f"LOAD LABEL d.{label} ({source}) {object_server.with_s3(s3.url)}"
+            assert user.sql(text)["code"] == 0
+
+        for n in range(8):
+            submit(ann, f"stalled{n}", "stalled")
+        assert stalled.wait(tide.DEADLINE_S)
+        submit(bob, "ready", "ready")
+        object_server.wait_load(c, "ready")
+        c.sql("DROP USER ann")
+    assert c.scan("t") == [["2"]]

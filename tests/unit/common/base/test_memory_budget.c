@@ -22,8 +22,8 @@ static void test_a_charge_must_fit_every_ancestor(void **state)
     size_t held = 0;
 
     (void)state;
-    assert_true(memory_budget_resize(&one, &held, 6 * MIB));
-    assert_false(memory_budget_resize(&one, &held, 6 * MIB + 1));
+    assert_true(memory_budget_resize(&one, 0, &held, 6 * MIB));
+    assert_false(memory_budget_resize(&one, 0, &held, 6 * MIB + 1));
     assert_int_equal(memory_budget_fail(&one, 1, &msg), TG_NOMEM);
     assert_string_equal(msg.text, "memory limit exceeded: ones on this node use 6 of 6 MiB, and "
                                   "this one needs 1 MiB more; B");
@@ -36,7 +36,7 @@ static void test_a_charge_must_fit_every_ancestor(void **state)
 
     memory_budget_force(&two, 5 * MIB);
     assert_int_equal(memory_budget_available(&two), 0);
-    assert_true(memory_budget_resize(&one, &held, 0));
+    assert_true(memory_budget_resize(&one, 0, &held, 0));
     memory_budget_release(&two, 5 * MIB);
     assert_int_equal(atomic_load(&root.used), 0);
     assert_true(memory_budget_charge(NULL, UINT64_MAX));
