@@ -123,6 +123,8 @@ struct expr_loss {
 /* Call it before binding; otherwise only EXPR_LOSS_VALUE is found. With `strict`, text from the inputs
  * is read as with type_rules.strict. */
 void expr_program_track_losses(struct expr_program *p, bool strict);
+/* Empty text that a cast or function cannot read is then no loss. The result is still EXPR_MALFORMED. */
+void expr_program_allow_empty(struct expr_program *p);
 /* These two need an expr_eval of `e` for this batch. If the first is false, no row has a loss. */
 bool expr_has_losses(const struct expr *e);
 /* The worst loss among the values that the row's result depends on. */

@@ -218,6 +218,23 @@ static uint8_t round_printed(double value, int scale, __int128 *out)
     return result == TYPE_PARSED ? EXPR_VALUE : EXPR_ROUNDED;
 }
 
+double expr_nearly_whole(double value)
+{
+    const double size = fabs(value);
+
+    if (!(size < DOUBLE_EXACT_MAX))
+        return value;
+    const double whole = (double)(int64_t)(value + copysign(0.5, value));
+    const double distance = fabs(value - whole);
+    double limit = 5e-16; /* half a unit of the 15th digit, but at most of the first decimal */
+
+    if (distance == 0 || distance > size * 5e-15)
+        return value;
+    for (double power = 1; power <= size && power < 1e14; power *= 10)
+        limit *= 10;
+    return distance < limit ? whole : value;
+}
+
 static inline uint8_t real_to_exact(struct expr *e, const struct expr_value *v,
                                     struct expr_value *out)
 {
@@ -229,8 +246,9 @@ static inline uint8_t real_to_exact(struct expr *e, const struct expr_value *v,
         return EXPR_INEXACT;
     if (e->type.kind != TYPE_DECIMAL) {
         const bool is_small = fabs(value) < DOUBLE_EXACT_MAX;
-        out->i = is_small ? (int64_t)value : (__int128)value;
-        return is_small && (double)(int64_t)value != value ? EXPR_ROUNDED : EXPR_VALUE;
+        const double meant = expr_nearly_whole(value);
+        out->i = is_small ? (int64_t)meant : (__int128)meant;
+        return is_small && (double)(int64_t)meant != meant ? EXPR_ROUNDED : EXPR_VALUE;
     }
     if (e->type.scale <= DECIMAL_PRECISION_64_MAX) { /* fast path: small, and not near a tie */
         const double unit = (double)(int64_t)decimal_power(e->type.scale), scaled = value * unit;
@@ -302,6 +320,8 @@ static const struct expr_function EXACT_TO_EXACT = {.batch = exact_to_exact_batc
 static const struct expr_function REAL_TO_EXACT = {.batch = real_to_exact_batch};
 static const struct expr_function REAL_TO_COLUMN = {.batch = real_to_exact_batch,
                                                     .variant = EXPR_INEXACT};
+static const struct expr_function REAL_TO_KEY = {
+    .batch = real_to_exact_batch, .variant = EXPR_INEXACT, .is_exact = true};
 static const struct expr_function TIME_TO_NUMBER = {.row = time_to_number};
 static const struct expr_function TIME_TO_TIME = {.batch = time_to_time_batch};
 static const struct expr_function TIME_TO_KEY = {.batch = time_to_time_batch, .is_exact = true};
@@ -379,8 +399,8 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
         return expr_call(p, &TO_BOOLEAN_COLUMN, type, &value, 1);
     const bool to_exact = expr_class_of(type) == CLASS_EXACT && type.kind != TYPE_BOOLEAN;
     if (to_exact && value->family == CLASS_REAL) {
-        if (!exact)
-            return expr_call(p, &REAL_TO_COLUMN, type, &value, 1);
+        if (!exact || type.kind != TYPE_DECIMAL)
+            return expr_call(p, exact ? &REAL_TO_KEY : &REAL_TO_COLUMN, type, &value, 1);
         /* 16 whole digits hold every accepted double; the fraction is checked below. */
         value = expr_call(p, &REAL_TO_COLUMN, decimal_type(16, 22), &value, 1);
     } else if (!exact || type_equal(value->type, type) || value->family == CLASS_ADDRESS ||

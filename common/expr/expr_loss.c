@@ -59,6 +59,20 @@ static bool ignores_last_digits(const struct expr *e)
             (e->count > 0 && e->args[0]->family == CLASS_TIME && e->family != CLASS_TIME));
 }
 
+/* Whether a malformed result is not the node's own loss: it read empty text, or only passes on the
+ * state of an argument, which is traced separately. */
+static bool is_excused(const struct expr *e, uint32_t row)
+{
+    if (!e->program->allows_empty || e->count == 0)
+        return false;
+    for (uint32_t i = 0; i < e->count; i++)
+        if (state_of(e->args[i], row) & EXPR_MALFORMED)
+            return true;
+    const struct expr *first = e->args[0];
+    return type_is_bytes(first->type) && state_of(first, row) == EXPR_VALUE &&
+           vector_bytes(first->column, first->is_constant ? 0 : row).len == 0;
+}
+
 static struct expr_loss trace(struct expr *e, uint32_t row)
 {
     if (!e->has_losses || e->function == NULL)
@@ -71,7 +85,7 @@ static struct expr_loss trace(struct expr *e, uint32_t row)
 
     if (loss.kind == EXPR_LOSS_DIGITS && (state != EXPR_VALUE || ignores_last_digits(e)))
         loss = (struct expr_loss){0};
-    if (state & EXPR_MALFORMED)
+    if ((state & EXPR_MALFORMED) && !is_excused(e, row))
         loss = worse(loss, (struct expr_loss){EXPR_LOSS_VALUE, at, e});
     else if (state == EXPR_VALUE && e->has_marks && e->marks.fixed[at] != 0)
         loss = worse(loss, (struct expr_loss){EXPR_LOSS_DIGITS, at, e});
@@ -83,6 +97,11 @@ void expr_program_track_losses(struct expr_program *p, bool strict)
 {
     p->tracks_losses = true;
     p->is_strict = strict;
+}
+
+void expr_program_allow_empty(struct expr_program *p)
+{
+    p->allows_empty = true;
 }
 
 bool expr_has_losses(const struct expr *e)

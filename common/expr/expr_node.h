@@ -117,7 +117,7 @@ struct expr_program {
     const struct time_zone *stamp_zone; /* only during expr_bind_stamp */
     bool refuses_text_folding; /* binding then takes time in proportion to the expression */
     struct expr *newest;       /* owns all nodes, through `older` */
-    bool tracks_losses, is_strict;
+    bool tracks_losses, is_strict, allows_empty;
     uint64_t searches;
     uint32_t nodes;
     uint64_t batch;
@@ -275,6 +275,10 @@ static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
         break;
     }
 }
+
+/* The whole number that `value` prints as with 15 significant digits, or else `value`. This removes the
+ * error of binary arithmetic, as in 0.29 * 100, before a fraction is cut off. */
+double expr_nearly_whole(double value);
 
 /* Turns what a row function returned into a state. */
 static EXPR_INLINE uint8_t expr_state_of_call(struct expr *e, uint32_t row, uint8_t returned)

@@ -257,7 +257,7 @@ static int null_empty(struct row_converter *c, const struct field_rows *rows, ui
     return 0;
 }
 
-/* Applies strict_allows_empty. The conversion has already stored NULL. */
+/* Accepts the empty fields. The conversion has already stored NULL. */
 static void allow_empty(struct row_converter *c, const struct field_rows *rows, int field)
 {
     for (uint32_t r = 0; r < rows->rows; r++)
@@ -269,6 +269,14 @@ static void allow_empty(struct row_converter *c, const struct field_rows *rows, 
 static bool is_exact(const struct row_target *target)
 {
     return target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE;
+}
+
+/* A NULL key would merge unrelated rows, unless a generated value takes its place. */
+static bool allows_empty(const struct load_options *options, const struct row_target *target)
+{
+    if (target->is_auto && options->format == LOAD_CSV)
+        return options->strict_allows_empty || !options->strict_mode;
+    return options->strict_allows_empty && !is_exact(target);
 }
 
 static bool has_field(const struct row_converter *c, const struct field_rows *rows, int field)
@@ -471,8 +479,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
         null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
         return TG_NOMEM;
-    if (c->options->strict_allows_empty && (flags & CONVERT_BAD) && !is_exact(target) &&
-        target->rule != RULE_SEQUENCE)
+    if ((flags & CONVERT_BAD) && allows_empty(c->options, target))
         allow_empty(c, rows, target->field);
     return flags != 0 && filter_column(c, rows->rows, index);
 }
@@ -738,6 +745,18 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_append_str(out, "empty; to load an empty field as NULL, set empty_field_as_null");
 }
 
+/* Whether the line starts like a JSON object or an array of objects, or is the first line of one. */
+static bool resembles_json(struct slice line)
+{
+    size_t at = 0;
+
+    while (at < line.len && memchr("[{ \r", line.data[at], 4) != NULL)
+        at++;
+    if (at == 0 || line.data[0] == ' ' || line.data[0] == '\r')
+        return false;
+    return at == line.len || (line.data[at] == '"' && memchr(line.data, '{', at) != NULL);
+}
+
 static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,
                       struct buf *out)
 {
@@ -749,6 +768,8 @@ static void print_bad(const struct row_converter *c, uint32_t columns, const str
         buf_append_str(out, " delim:");
         load_text_print_separator(&c->options->line_delimiter, out);
         buf_append_str(out, ")");
+        if (resembles_json(bad->line))
+            buf_append_str(out, "; if the body is JSON, send it with format: json");
         break;
     case FIELD_BAD_UTF8:
         buf_append_str(out, "Invalid file encoding: all CSV files must be UTF-8 encoded");

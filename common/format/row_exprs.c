@@ -161,6 +161,8 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
     int err;
 
     expr_program_track_losses(m->program, o->strict_mode);
+    if (o->strict_allows_empty)
+        expr_program_allow_empty(m->program);
     for (uint32_t i = 0; i < o->columns.assignment_count; i++)
         if ((err = bind_assignment(s, &o->columns.assignments[i], msg)) != 0)
             return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);
