@@ -201,6 +201,14 @@ static int find_header(const struct string_list *headers, const char *name)
     return -1;
 }
 
+/* Whether an -H argument has this name, and a value that contains `text`. */
+static bool header_has(const struct string_list *headers, const char *name, const char *text)
+{
+    const int index = find_header(headers, name);
+
+    return index >= 0 && strcasestr(headers->items[index] + strlen(name), text) != NULL;
+}
+
 /* Returns a header that would contradict those that load_files sets, or NULL. */
 static const char *reserved_header(const struct string_list *headers)
 {
@@ -232,6 +240,10 @@ static int check_flags(const struct cli_usage *usage, struct load_flags *f)
     survey->own_columns = f->columns != NULL;
     survey->skips_bad_rows = f->filter_ratio != NULL && strtod(f->filter_ratio, NULL) > 0;
     f->files.allows_empty = f->files.strict && find_header(&f->headers, "strict_mode") < 0;
+    f->files.is_partial = find_header(&f->headers, "unique_key_update_mode") >= 0
+                              ? header_has(&f->headers, "unique_key_update_mode", "UPDATE_")
+                              : header_has(&f->headers, "partial_columns", "true");
+    f->files.may_delete = find_header(&f->headers, "merge_type") >= 0;
     if (f->files.parallel == 0 || survey->header_lines == 0)
         return cli_usage_error(usage, "--%s must be at least 1",
                                f->files.parallel == 0 ? "parallel" : "header-lines");

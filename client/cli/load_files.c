@@ -145,18 +145,42 @@ static int prepare_existing_table(struct job *job)
     return err;
 }
 
+/* Next to 2,50, the number 1.200 may be 1200. */
+static void keep_grouped_numbers(struct column_list *columns)
+{
+    bool has_decimal_comma = false;
+
+    for (uint32_t i = 0; i < columns->count; i++)
+        has_decimal_comma |= columns->types[i].has_decimal_comma;
+    for (uint32_t i = 0; has_decimal_comma && i < columns->count; i++)
+        if (type_guess_keep_grouped(&columns->types[i]))
+            fprintf(stderr,
+                    "warning: column %s stays text, because the input has decimal commas, so its "
+                    "dots may separate thousands; to load numbers, create the table and convert "
+                    "them with --columns\n",
+                    columns->names[i]);
+}
+
 static int create_table(struct job *job)
 {
     const struct load_files_options *options = job->options;
     struct tg_errmsg *msg = &job->destination.msg;
     struct buf statement = BUF_INIT;
 
+    if (options->is_partial && options->key == NULL)
+        return tg_fail(msg, TG_INVALID,
+                       "could not create table %s.%s: a partial update needs a UNIQUE key; name it "
+                       "with --key",
+                       options->db, options->table);
+    keep_grouped_numbers(&job->columns);
     buf_append_str(&statement, "CREATE TABLE ");
     ascii_backquote(options->db, &statement);
     buf_append_u8(&statement, '.');
     ascii_backquote(options->table, &statement);
     int err =
         column_list_print_definition(&job->columns, options->key, options->strict, &statement, msg);
+    if (options->is_partial)
+        buf_append_str(&statement, "\nPROPERTIES ('enable_unique_key_merge_on_write' = 'true')");
     const char *text = buf_cstr(&statement);
     TG_CHECK_MEMORY(text != NULL);
     if (err == 0 && !options->dry_run)
@@ -266,6 +290,26 @@ static bool report(const struct upload *upload, const struct json_value *respons
     return true;
 }
 
+/* A new table holds only this load, so the server's count shows repeated keys exactly, and the client
+ * need not remember any. The load has committed, so a failure is only a warning. */
+static void warn_of_shared_keys(struct job *job, uint64_t loaded)
+{
+    const struct load_files_options *options = job->options;
+    uint64_t kept = 0;
+
+    if (!job->columns.inferred || options->key == NULL || options->two_phase ||
+        options->may_delete || loaded < 2)
+        return;
+    if (destination_count_rows(&job->destination, &kept) != 0)
+        fprintf(stderr, "warning: could not check whether rows share a key: %s\n",
+                job->destination.msg.text);
+    else if (kept > 0 && kept < loaded) /* 0 until the load is visible */
+        fprintf(stderr,
+                "warning: rows share a key (%s), so the table keeps %" PRIu64 " of %" PRIu64
+                " rows, the last for each key; to keep all, load into a new table without --key\n",
+                options->key, kept, loaded);
+}
+
 static int run_transaction(struct job *job)
 {
     const struct sigaction action = {.sa_handler = on_signal,
@@ -309,6 +353,8 @@ static int run_transaction(struct job *job)
     printf("%s %" PRIu64 " row%s into %s.%s (transaction %" PRIu64 ", label %s).\n",
            options->two_phase ? "Precommitted" : "Loaded", rows, rows == 1 ? "" : "s", d->db,
            d->table, d->txn, d->label);
+    fflush(stdout);
+    warn_of_shared_keys(job, rows);
     return 0;
 }
 

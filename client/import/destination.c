@@ -3,6 +3,7 @@
 #include "client/import/destination.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -117,6 +118,30 @@ int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
         snprintf(zone, NAME_BYTES, "%.*s", (int)name.len, (const char *)name.data);
     }
     json_doc_close(doc);
+    return err;
+}
+
+int destination_count_rows(struct destination *d, uint64_t *rows)
+{
+    const struct json_value *data;
+    struct json_doc *doc;
+    struct buf text = BUF_INIT;
+
+    buf_append_str(&text, "SELECT COUNT(*) FROM ");
+    ascii_backquote(d->table, &text);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    int err = client_sql(d->client, d->db, buf_cstr(&text), &doc, &data, &d->msg);
+    if (err == 0) {
+        const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
+        const struct slice count = json_value_text(json_value_at(row, 0));
+
+        buf_clear(&text);
+        buf_append(&text, count.data, count.len);
+        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+        *rows = strtoull(buf_cstr(&text), NULL, 10);
+    }
+    json_doc_close(doc);
+    buf_close(&text);
     return err;
 }
 

@@ -23,6 +23,7 @@ int destination_columns(struct destination *destination, struct column_list *col
 int destination_definition(struct destination *destination, char zone[NAME_BYTES], bool *reordered);
 /* The default zone of loads. */
 int destination_cluster_zone(struct destination *destination, char zone[NAME_BYTES]);
+int destination_count_rows(struct destination *destination, uint64_t *rows);
 /* Runs a CREATE TABLE statement, creating the database if necessary. */
 int destination_create(struct destination *destination, const char *statement);
 /* The creation time distinguishes the table from a dropped one of the same name. */

@@ -121,6 +121,23 @@ static bool double_holds(struct slice text, const struct number *n)
            memcmp(back.digits, n->digits, n->count) == 0;
 }
 
+/* Notes what a number shows about the meaning of dots and commas. */
+static void note_punctuation(struct type_guess *guess, enum value_kind kind, struct slice text)
+{
+    const size_t start = text.data[0] == '-', lead = count_digits(text, start);
+    const bool may_group = kind == VALUE_FIELD && lead >= 1 && lead <= 3 && text.data[start] != '0';
+    size_t at = start + lead;
+
+    while (may_group && at < text.len && text.data[at] == '.' && count_digits(text, at + 1) == 3)
+        at += 4;
+    if (at == text.len)
+        guess->has_grouping_dot |= at > start + lead;
+    else if (text.data[at] == '.')
+        guess->has_decimal_dot = true;
+    else if (text.data[at] == ',' && kind == VALUE_FIELD && lead > 0)
+        guess->has_decimal_comma |= count_digits(text, at + 1) > 0;
+}
+
 /* These functions return the candidates that hold the value. */
 static unsigned add_number(struct type_guess *guess, struct slice text)
 {
@@ -231,6 +248,8 @@ void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice
         guess->has_marker = true;
         holders |= AS_TYPED;
     } else {
+        if (core.len > 0)
+            note_punctuation(guess, kind, core);
         if (core.len > 0 && (~guess->excluded & AS_TYPED))
             holders |= add_typed(guess, kind, core, zone, &spelling);
         guess->may_merge |= guess->has_value && spelling != guess->spelling;
@@ -243,6 +262,14 @@ void type_guess_add(struct type_guess *guess, enum value_kind kind, struct slice
 bool type_guess_is_typed(const struct type_guess *guess)
 {
     return guess->has_value && (~guess->excluded & AS_TYPED);
+}
+
+bool type_guess_keep_grouped(struct type_guess *guess)
+{
+    if (!type_guess_is_typed(guess) || !guess->has_grouping_dot || guess->has_decimal_dot)
+        return false;
+    guess->excluded |= AS_TYPED;
+    return true;
 }
 
 static unsigned candidates(const struct type_guess *guess, enum column_role role, bool keep_markers)

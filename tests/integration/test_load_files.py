@@ -228,6 +228,51 @@ def test_strict_includes_strict_mode(tool):
     assert tool.rows("t") == [[1, None, ""], [2, None, ""]]
 
 
+def test_empty_fields_are_null_in_expressions_and_generated_keys(tool):
+    tool.c.sql("CREATE DATABASE d")
+    tool.c.create_table("t", "k BIGINT NOT NULL AUTO_INCREMENT, v INT", "UNIQUE")
+    for value in "cast(a AS INT)", "a * 100 + b", "year(a)":
+        flags = "--strict", "--first-line=data", f"--columns=k,a,b,v={value}"
+        assert "warning" not in tool.load("t", "100,,1\n", *flags)
+        tool.load("t", "100,,1\n", *flags, "-Hstrict_mode:true", status=1)
+    for columns in "k,a,b,v=a+b", "k,a,b,v=cast(concat(ifnull(a+0,1),b) AS INT)", "a,k,v,k=k+0":
+        flags = "--strict", "--first-line=data", f"--columns={columns}"
+        body = "1,,1\n" if columns.startswith("a") else "1,,x\n"
+        assert "could not compute" in tool.load("t", body, *flags, status=1)
+    assert tool.rows("t") == [[100, None]]
+    tool.load("t", "k,v\n,1\n,2\n")
+    tool.load("t", "k,v\n,3\n", "--strict")
+    tool.load("t", "k,v\nx,4\n", status=1)
+    assert sorted(v for k, v in tool.rows("t") if k != 100) == [1, 2, 3]
+
+
+def test_dots_next_to_decimal_commas_stay_text(tool):
+    text = "id;price;amount;weight\n1;2,50;1.200;1.200\n2;13,20;15;0.125\n"
+    output = tool.load("t", text, "--create", "--strict")
+    assert re.findall(r"column (\w+) stays text", output) == ["amount"]
+    assert tool.rows("t") == [[1, "2,50", "1.200", 1.2], [2, "13,20", "15", 0.125]]
+    assert "warning" not in tool.load("u", text.replace(",", "."), "--create")
+    assert tool.rows("u")[0] == [1, 2.5, 1.2, 1.2]
+
+
+def test_new_table_warns_of_shared_keys(tool):
+    flags = "--create", "--key=id"
+    assert "keeps 2 of 4 rows" in tool.load("t", "id,v\n1,a\n1,b\n,c\n,d\n", *flags)
+    assert "keeps 1 of 2 rows" in tool.load("u", ["id,v\n1,a\n", '{"id":1}'], *flags)
+    assert "warning" not in tool.load("v", "id,v\n1,a\n2,a\n", *flags)
+
+
+def test_new_table_allows_the_partial_update(tool):
+    for table, header in (
+        ("t", "-Hpartial_columns:true"),
+        ("u", "-Hunique_key_update_mode: UPDATE_FIXED_COLUMNS"),
+    ):
+        assert "with --key" in tool.load(table, "id\n1\n", "--create", header, status=1)
+        tool.load(table, "id,a,b\n1,2,3\n", "--create", "--key=id", header)
+        tool.load(table, "id,b\n1,4\n", header)
+        assert tool.rows(table) == [[1, 2, 4]]
+
+
 def test_no_flag_is_ignored_silently(tool):
     tool.load("t", "id,v\n1,a\n", "--create")
     tool.load("u", "v,id,n\na,1,1\n", "--create", "--key=id,n")
