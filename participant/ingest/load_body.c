@@ -102,14 +102,16 @@ static struct thread_pool *available_helpers(const struct load_run *run)
 static int adapt_to_memory(struct load_run *run)
 {
     struct tablet_router *router = &run->router;
-    const bool is_short = is_short_of_memory(run, 1);
+    const bool is_short = is_short_of_memory(run, 2);
 
     run->msg.text[0] = 0;
     replicator_limit_backlog(run->replicator, is_short ? 0 : memory_share(run) / 8);
     int err = tablet_router_set_helpers(router, available_helpers(run));
     if (err == 0 && is_short)
         err = tablet_router_release(
-            router, MIN(memory_budget_available(run->context->memory) / 64, LOAD_SHARE_MIN));
+            router, is_short_of_memory(run, 1)
+                        ? MIN(memory_budget_available(run->context->memory) / 256, LOAD_SHARE_MIN)
+                        : memory_share(run));
     if (err == 0 && !memory_charge_set(&run->queue_memory, queue_memory(run)))
         err = TG_NOMEM;
     return err == 0 || run->msg.text[0] != 0 ? err : internal_error(run, err);
