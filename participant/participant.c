@@ -321,17 +321,17 @@ static void open_memory(struct participant *p)
     const struct participant_options *o = p->options;
     const uint64_t limit =
         MAX(o->memory_bytes > 0 ? o->memory_bytes : memory_budget_default(), MEMORY_BYTES_MIN);
-    const uint64_t part = limit / 4 * 3;
     const char *const raise = "retry later or raise memory_bytes";
 
     p->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};
     p->load_memory = (struct memory_budget){
         .parent = &p->memory,
-        .limit = MIN(o->loads_memory_bytes, part),
+        .limit = MIN(o->loads_memory_bytes, limit / 2),
         .holders = "loads",
-        .advice = o->loads_memory_bytes < part ? "retry later or raise loads_memory_bytes" : raise};
+        .advice =
+            o->loads_memory_bytes < limit / 2 ? "retry later or raise loads_memory_bytes" : raise};
     p->read_memory = (struct memory_budget){
-        .parent = &p->memory, .limit = part, .holders = "reads", .advice = raise};
+        .parent = &p->memory, .limit = limit / 4 * 3, .holders = "reads", .advice = raise};
     p->sql_memory = (struct memory_budget){
         .parent = &p->read_memory,
         .limit = o->sql_memory_bytes,

@@ -13,7 +13,7 @@
 
 #include "common/base/check.h"
 
-enum { STEP_BYTES = 64 * 1024, POLL_MS = 10, STUCK_POLLS_MAX = 100 };
+enum { STEP_BYTES = 64 * 1024, POLL_MS = 10, STUCK_POLLS_MAX = 1000, CROWDED_POLLS = 200 };
 
 /* The sixteenths of each budget that a charge leaves free. */
 enum { SPARE_GUARANTEED = 0, SPARE_SMALL = 1, SPARE_LARGE = 2, SPARE_RESERVE = 4 };
@@ -121,14 +121,14 @@ static const struct memory_budget *find_stuck(const struct memory_budget *b, uin
     return NULL;
 }
 
-/* Requires the lock. */
-static bool try_grow(struct memory_account *a, size_t bytes)
+/* Requires the lock. If `crowded`, the reserve is taken even without its extra room. */
+static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
 {
     const struct memory_account_options *o = &a->options;
     size_t want = roundup(a->used + bytes, (size_t)STEP_BYTES);
-    unsigned spare = want > o->small_bytes     ? SPARE_LARGE
-                     : o->guaranteed_bytes > 0 ? SPARE_GUARANTEED
-                                               : SPARE_SMALL;
+    const unsigned spare = want > o->small_bytes     ? SPARE_LARGE
+                           : o->guaranteed_bytes > 0 ? SPARE_GUARANTEED
+                                                     : SPARE_SMALL;
     const bool reserves = spare == SPARE_LARGE && a->floor < o->reserve_bytes;
 
     if (a->closed || want <= a->taken) {
@@ -137,8 +137,10 @@ static bool try_grow(struct memory_account *a, size_t bytes)
     }
     if (reserves) {
         want = MAX(want, o->reserve_bytes);
-        if (find_stuck(o->budget, want, SPARE_RESERVE, true) == NULL)
-            spare = SPARE_RESERVE;
+        /* Only its own budget needs the extra room: others may hold their part of an ancestor for hours. */
+        if (!crowded && atomic_load(&o->budget->used) + want - a->taken >
+                            memory_budget_limit_leaving(o->budget, SPARE_RESERVE))
+            return false;
     }
     /* A thread outside the account, such as the loop with a finished chunk, can neither wait nor fail. */
     const bool is_forced = want <= o->guaranteed_bytes || a != current;
@@ -167,7 +169,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
     const struct memory_account_options *o = &a->options;
     const size_t held = a->taken;
     const size_t more = MAX(a->used + bytes, o->reserve_bytes) + STEP_BYTES - held;
-    uint64_t stuck_polls = 0;
+    uint64_t stuck_polls = 0, crowded_polls = 0;
     bool granted = false;
 
     if (a->refused || find_stuck(o->budget, held + more, SPARE_LARGE, false) != NULL)
@@ -182,12 +184,15 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
         /* The larger the account, the sooner it gives up, since that helps the others most. */
         if (stuck == NULL)
             stuck_polls = 0;
-        else if (++stuck_polls > MIN(stuck->limit / (held + 1), STUCK_POLLS_MAX))
+        else if (++stuck_polls > MIN(4 * stuck->limit / (held + 1), STUCK_POLLS_MAX))
             break;
         pthread_mutex_unlock(&a->lock);
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
         pthread_mutex_lock(&a->lock);
-        granted = try_grow(a, bytes);
+        /* So many may wait for a reserve that their own memory keeps the extra room from appearing. */
+        crowded_polls =
+            find_stuck(o->budget, more, SPARE_RESERVE, true) != NULL ? crowded_polls + 1 : 0;
+        granted = try_grow(a, bytes, crowded_polls > CROWDED_POLLS);
     }
     for (struct memory_budget *b = o->budget; b != NULL; b = b->parent) {
         atomic_fetch_sub(&b->waiters, 1);
@@ -199,7 +204,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
 /* Requires the lock. */
 static bool grow(struct memory_account *a, size_t bytes)
 {
-    if (try_grow(a, bytes) || (a->options.wait_ms > 0 && wait_and_grow(a, bytes)))
+    if (try_grow(a, bytes, false) || (a->options.wait_ms > 0 && wait_and_grow(a, bytes)))
         return true;
     if (!a->refused)
         memory_budget_fail(a->options.budget, bytes, &a->refusal);

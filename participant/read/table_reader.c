@@ -14,7 +14,7 @@
 
 enum {
     READ_SMALL_BYTES = 1024 * 1024,
-    READ_RESERVE_BYTES = 12 * 1024 * 1024, /* a block, a batch and the output ahead of the client */
+    READ_RESERVE_BYTES = 16 * 1024 * 1024, /* a block, a batch and the output ahead of the client */
     READ_MEMORY_WAIT_MS = 60000,
     MERGE_INPUTS_BYTES = 32 * 1024 * 1024 /* read ahead over all tablets, as the schema suggests */
 };

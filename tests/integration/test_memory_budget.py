@@ -206,7 +206,8 @@ def test_all_at_once(cluster):
         assert wide_rows <= count_wide_rows(node) < wide_rows * 1.01
         for load in loads:
             assert load.result()["Status"] == "Success" or REFUSED in load.result()["Message"]
-        assert [response.result().status for response in scans] == [200] * 12
+        for response in scans:
+            assert response.result().status == 200, response.result().text()
     print(f"peak {peak.result()} MiB of {budget}, {commits.result()} commits")
     assert peak.result() < budget * 1.25
     assert len(c.scan("steady")) == commits.result() > 0
