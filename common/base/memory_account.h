@@ -23,7 +23,7 @@ struct memory_account_options {
     size_t small_bytes;           /* up to this, the account is small */
     size_t guaranteed_bytes;      /* granted even beyond the limits */
     /* What a large account is expected to need. It takes this much at once, and only if a quarter of
-     * the budget stays free, so that requests wait before they start instead of halfway. */
+     * its own budget stays free, so that requests wait before they start instead of halfway. */
     size_t reserve_bytes;
     uint64_t wait_ms;           /* for each charge */
     const atomic_bool *stop[2]; /* optional; either ends a wait */

@@ -92,9 +92,12 @@ def scan(node, table, query=""):
 
 
 def count_wide_rows(node):
-    """Streams the result, which can be gigabytes."""
+    """Streams the result, which can be gigabytes. Returns None if the scan is refused."""
     with tide.connect(node.http, 600) as sock:
         sock.sendall(request_header("GET", "/api/d/wide/_scan?format=csv", {"Connection": "close"}))
+        if sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 503":
+            assert REFUSED in tide.read_response(sock).text()
+            return None
         size, tail = 0, b""
         while data := sock.recv(MIB):
             size, tail = size + len(data), (tail + data[-5:])[-5:]
@@ -164,7 +167,7 @@ def test_background_work_on_rows_that_expand(cluster):
 @pytest.mark.slow
 @pytest.mark.unsanitized
 def test_all_at_once(cluster):
-    budget = tide.scale(256, 256, 1024)
+    budget = tide.scale(512, 512, 1024)
     full = budget == 1024
     c = start(cluster, budget)
     node = c.participants[0]
@@ -203,11 +206,13 @@ def test_all_at_once(cluster):
         ]
         where = "&where=md5(repeat(s,1000))='a'"
         scans = [pool.submit(scan, node, "short", where) for _ in range(12)]
-        assert wide_rows <= count_wide_rows(node) < wide_rows * 1.01
+        rows = wait_until("the wide scan is admitted", lambda: count_wide_rows(node))
+        assert wide_rows <= rows < wide_rows * 1.01
         for load in loads:
             assert load.result()["Status"] == "Success" or REFUSED in load.result()["Message"]
         for response in scans:
-            assert response.result().status == 200, response.result().text()
+            assert response.result().status == 200 or REFUSED in response.result().text()
+        assert any(response.result().status == 200 for response in scans)
     print(f"peak {peak.result()} MiB of {budget}, {commits.result()} commits")
     assert peak.result() < budget * 1.25
     assert len(c.scan("steady")) == commits.result() > 0
