@@ -216,7 +216,10 @@ static uint8_t rounded(struct expr *e, const struct expr_value *v, struct expr_v
     *out = v[0];
     if (e->family == CLASS_REAL) {
         double unit = (double)decimal_power(digits < 0 ? -digits : digits);
-        double scaled = expr_nearly_whole(digits < 0 ? v[0].f / unit : v[0].f * unit);
+        double scaled = digits < 0 ? v[0].f / unit : v[0].f * unit;
+
+        if (digits != 0) /* the scaling has its own error: 0.29 * 100 is less than 29 */
+            scaled = expr_nearly_whole(scaled);
         if (fabs(scaled) < 0x1p52) /* adding 0.0 turns -0 into 0 */
             out->f = (digits < 0 ? mode(scaled) * unit : mode(scaled) / unit) + 0.0;
         return EXPR_VALUE;

@@ -104,7 +104,7 @@ def test_load(c, value, headers, body, stored, counts):
         ("INT", "s * 100", "0.295", 29, "rounded"),
         ("INT", "s + 0", "28.9999999999999", 28, "rounded"),
         ("BIGINT", "s + 0", "123456789012345.75", 123456789012345, "rounded"),
-        ("INT", "ceil(s * 100)", "0.07", 7, None),
+        ("INT", "ceil(s * 100)", "0.07", 8, None),
         ("DOUBLE", "truncate(s, 2)", "0.29", 0.29, None),
         ("STRING", "s + 0", "123456789012.123456", "123456789012.12346", "rounded"),
         ("STRING", "s + 0", "9007199254740993", "9007199254740992", "rounded"),
