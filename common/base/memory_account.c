@@ -8,6 +8,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <time.h>
 
@@ -268,6 +269,13 @@ void *memory_realloc(void *block, size_t bytes)
 void *memory_alloc(size_t bytes)
 {
     return memory_realloc(NULL, bytes);
+}
+
+void *memory_calloc(size_t bytes)
+{
+    void *block = memory_alloc(bytes);
+
+    return block != NULL ? memset(block, 0, bytes) : NULL;
 }
 
 void memory_free(void *block)

@@ -54,8 +54,9 @@ struct memory_charge {
  * thread at a time. */
 bool memory_charge_set(struct memory_charge *charge, size_t bytes);
 
-/* Like malloc, realloc and free, with which they cannot be mixed. */
+/* Like malloc, calloc, realloc and free, with which they cannot be mixed. */
 void *memory_alloc(size_t bytes);
+void *memory_calloc(size_t bytes);
 void *memory_realloc(void *block, size_t bytes);
 void memory_free(void *block);
 

@@ -52,7 +52,7 @@ static void *grow(struct parser *p, void *array, uint32_t count, size_t size, ui
         sql_lexer_fail_at(p->lexer, TG_INVALID, "a list or UNION has more than %u parts", max);
     if (p->lexer->err != 0)
         return NULL;
-    void *grown = powerof2(count) ? realloc(array, MAX(2 * (size_t)count, 1) * size) : array;
+    void *grown = powerof2(count) ? memory_realloc(array, MAX(2 * (size_t)count, 1) * size) : array;
     if (grown == NULL)
         sql_lexer_fail_at(p->lexer, TG_NOMEM, "out of memory");
     return grown;
@@ -533,9 +533,9 @@ bool dml_parse(struct dml_context *ctx, struct slice text, struct dml_statement 
 
 static void close_select(struct dml_select *select)
 {
-    free(select->items.list);
-    free(select->group_by.list);
-    free(select->order.by.list);
+    memory_free(select->items.list);
+    memory_free(select->group_by.list);
+    memory_free(select->order.by.list);
 }
 
 void dml_statement_close(struct dml_statement *statement)
@@ -543,8 +543,8 @@ void dml_statement_close(struct dml_statement *statement)
     for (uint32_t i = 0; i < statement->select_count; i++)
         close_select(&statement->selects[i]);
     close_select(&statement->outer);
-    free(statement->selects);
-    free(statement->columns.list);
-    free(statement->values.list);
+    memory_free(statement->selects);
+    memory_free(statement->columns.list);
+    memory_free(statement->values.list);
     sql_tree_close(&statement->tree);
 }

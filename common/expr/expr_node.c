@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/expr/decimal.h"
 #include "common/model/type_widen.h"
 
@@ -35,8 +36,8 @@ void expr_program_close(struct expr_program *p)
             e->function->release(e->data);
         vector_close(&e->result);
         vector_close(&e->marks);
-        free(e->values);
-        free(e);
+        memory_free(e->values);
+        memory_free(e);
     }
     vector_close(&p->repeated);
     buf_close(&p->text);
@@ -279,9 +280,9 @@ static struct expr *new_node(struct expr_program *p, struct column_type type, ui
 {
     if (p->err != 0 || p->nodes == SQL_NODES_MAX)
         return expr_fail(p, TG_INVALID, "the expressions have more than %d terms", SQL_NODES_MAX);
-    struct expr *e = calloc(1, sizeof *e + count * sizeof(struct expr *));
-    if (e == NULL || (e->values = calloc(count + 1, sizeof *e->values)) == NULL) {
-        free(e);
+    struct expr *e = memory_calloc(sizeof *e + count * sizeof(struct expr *));
+    if (e == NULL || (e->values = memory_calloc((count + 1) * sizeof *e->values)) == NULL) {
+        memory_free(e);
         expr_no_memory(p);
         return NULL;
     }

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/memory_account.h"
 #include "common/model/type_widen.h"
 
 void sql_tree_close(struct sql_tree *tree)
@@ -14,8 +15,8 @@ void sql_tree_close(struct sql_tree *tree)
     while (tree->newest != NULL) {
         struct sql_node *node = tree->newest;
         tree->newest = node->older;
-        free(node->args);
-        free(node);
+        memory_free(node->args);
+        memory_free(node);
     }
     tree->root = NULL;
 }
@@ -35,7 +36,7 @@ bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
 
 static struct sql_node *new_node(struct sql_builder *b, enum sql_node_kind kind, struct slice text)
 {
-    struct sql_node *node = b->lexer.err == 0 ? calloc(1, sizeof *node + text.len + 1) : NULL;
+    struct sql_node *node = b->lexer.err == 0 ? memory_calloc(sizeof *node + text.len + 1) : NULL;
 
     if (node == NULL) {
         sql_lexer_fail_at(&b->lexer, TG_NOMEM, "out of memory");
@@ -63,7 +64,8 @@ struct sql_node *sql_node_add(struct sql_builder *b, struct sql_node *node, stru
 {
     if (b->lexer.err != 0)
         return NULL;
-    struct sql_node **args = realloc(node->args, (node->count + 1) * sizeof(struct sql_node *));
+    struct sql_node **args =
+        memory_realloc(node->args, (node->count + 1) * sizeof(struct sql_node *));
     if (args == NULL) {
         sql_lexer_fail_at(&b->lexer, TG_NOMEM, "out of memory");
         return NULL;

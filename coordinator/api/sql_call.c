@@ -347,11 +347,17 @@ static void parse(void *data)
     struct sql_call *call = data;
     struct dml_context *ctx = &call->ctx;
 
-    if (!dml_check(ctx, 0) || !dml_context_open(ctx) ||
-        !dml_parse(ctx, buf_slice(&call->open.text), &call->statement) ||
-        !sql_is_local(ctx, &call->statement)) {
+    /* The tree can be a hundred times as large as the text. */
+    if (call->held > 0)
+        dml_enter(ctx);
+    const bool is_local = dml_check(ctx, 0) && dml_context_open(ctx) &&
+                          dml_parse(ctx, buf_slice(&call->open.text), &call->statement) &&
+                          sql_is_local(ctx, &call->statement);
+    memory_account_enter(NULL);
+    if (!is_local) {
         dml_statement_close(&call->statement);
         call->statement = (struct dml_statement){0};
+        dml_context_close(ctx);
     } else if (call->statement.table_count == 0) {
         execute(call);
         return;

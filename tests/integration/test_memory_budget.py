@@ -164,6 +164,17 @@ def test_background_work_on_rows_that_expand(cluster):
     assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+def test_syntax_trees_are_charged(cluster):
+    c = cluster(1, 1, coordinator=["memory_bytes=64m"], participant=["sql_memory_bytes=16m"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    terms = ",".join(["coalesce(" + "1+1," * 200 + "1)"] * 1000)
+    assert REFUSED in c.sql(f"SELECT {terms}", fails=True)
+    assert REFUSED in c.sql("INSERT INTO d.t VALUES " + "(1)," * 250_000 + "(1)", fails=True)
+    for node in c.nodes():
+        wait_released(node)
+
+
 @pytest.mark.slow
 @pytest.mark.unsanitized
 def test_all_at_once(cluster):
