@@ -24,7 +24,7 @@ struct rpc_cursor {
     struct sql_cursor base; /* must be first */
     struct sql_service *service;
     struct msg_sql_open open;
-    size_t open_bytes; /* charged for it */
+    size_t open_bytes; /* charged for it while it is queued */
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
@@ -154,8 +154,13 @@ static void run_statement(struct sql_cursor *base)
     struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct dml_context *ctx = &c->base.job.ctx;
     struct dml_statement statement = {0};
+    struct memory_charge text = {0};
+    const size_t text_bytes = c->open_bytes;
 
-    if (sql_job_parse(&c->base.job, buf_slice(&c->open.text), &statement)) {
+    /* Only within their accounts does it show that statements wait for each other's memory. */
+    (void)charge_text(c, base->job.node->memory, 0);
+    if (dml_charge(ctx, &text, text_bytes) &&
+        sql_job_parse(&c->base.job, buf_slice(&c->open.text), &statement)) {
         if (statement.kind == DML_INSERT)
             ctx->env.random = random_system();
         if (statement.kind == DML_SELECT)
@@ -164,6 +169,7 @@ static void run_statement(struct sql_cursor *base)
             sql_write(&c->base.job, &statement, c->open.id, &c->last);
     }
     dml_statement_close(&statement);
+    (void)memory_charge_set(&text, 0);
 }
 
 /* ---- Requests ---- */
