@@ -182,6 +182,12 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
     for (uint64_t ms = 0; !granted && ms < o->wait_ms && !is_stopped(o); ms += POLL_MS) {
         const struct memory_budget *stuck = find_stuck(o->budget, more, SPARE_LARGE, true);
 
+        /* Other kinds of request may keep their part of an ancestor for hours, so an account that has its
+         * reserve is also stuck once all that share its budget have waited for a while. */
+        if (stuck == NULL && a->floor > 0 && ms >= CROWDED_POLLS * POLL_MS &&
+            atomic_load(&o->budget->waiters) > 1 &&
+            atomic_load(&o->budget->used) < atomic_load(&o->budget->waiters_hold) + a->floor)
+            stuck = o->budget;
         /* The larger the account, the sooner it gives up, since that helps the others most. */
         if (stuck == NULL)
             stuck_polls = 0;
