@@ -339,8 +339,8 @@ static const char *note_header(void *data, const char *name)
 static void warn_of_unknown_headers(const struct string_list *headers)
 {
     struct header_use use = {.headers = headers};
-    struct load_options options;
-    struct tg_errmsg msg;
+    struct load_options options = {0};
+    struct tg_errmsg msg = {{0}};
     int err = load_options_parse(note_header, &use, "", &options, &msg);
 
     load_options_close(&options);

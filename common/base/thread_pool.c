@@ -261,12 +261,15 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsign
 
     pthread_mutex_lock(&pool->lock);
     struct thread_pool_user *user = open_account(pool, job->user);
+    if (user == NULL) {
+        pthread_mutex_unlock(&pool->lock);
+        return TG_NOMEM;
+    }
     if (pool->closing)
         err = TG_CLOSED;
-    else if (user != NULL && !has_room(pool, user, queue_max))
+    else if (!has_room(pool, user, queue_max))
         err = TG_BUSY;
-    else if (user == NULL ||
-             (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0)))
+    else if (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0))
         err = TG_NOMEM; /* otherwise the job can wait for an existing thread */
     if (err == 0) {
         job->account = user;
@@ -277,7 +280,7 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsign
         if (++user->jobs < pool->jobs)
             (void)grow(pool, 0); /* it may be entitled to the reserve */
         pthread_cond_signal(&pool->work);
-    } else if (user != NULL) {
+    } else {
         close_account_if_idle(pool, user);
     }
     pthread_mutex_unlock(&pool->lock);

@@ -175,11 +175,11 @@ struct record_field {
 #define RECORD_F_BYTES(c, n)         RECORD_MANY(RECORD_BIN, *, , c, n, RECORD_F_UINT(uint8_t))
 #define RECORD_F_LIST(type, c, n)    RECORD_MANY(RECORD_LIST, *, , c, n, RECORD_F_##type)
 #define RECORD_F_ARRAY(type, c, n)   RECORD_MANY(RECORD_ARRAY, , [n], c, n, RECORD_F_##type)
-#define RECORD_F_ADDED(type)         RECORD_ADDED(RECORD_F_##type)
+#define RECORD_F_ADDED(type)         RECORD_ADDED(0, RECORD_F_##type)
+#define RECORD_F_SINCE(n, type)      RECORD_ADDED(n, RECORD_F_##type)
 
 #define RECORD_ADDED(...) RECORD_ADDED_(__VA_ARGS__)
-#define RECORD_ADDED_(extra, T, dims, ...) extra, T, dims, __VA_ARGS__, .added = true
-#define RECORD_F_SINCE(n, type)      RECORD_F_##type, .added = true, .level = (n)
+#define RECORD_ADDED_(n, extra, T, dims, ...) extra, T, dims, __VA_ARGS__, .added = true, .level = (n)
 #define RECORD_MANY(...) RECORD_MANY_(__VA_ARGS__)
 #define RECORD_MANY_(s, pointer, bound, count, n, extra, T, dims, ...)                 \
     uint32_t count;, T pointer, bound dims, __VA_ARGS__, .shape = s, .count_max = (n), \
