@@ -226,12 +226,15 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
     bool overwrites = txn_overwrites(txn, table->id) != OVERWRITE_NONE;
     *written = NULL;
     uint32_t count = overwrites ? list_overwritten(txn, table, written) : 0;
+    size_t total = count;
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        total += txn->loads[i].table == table->id ? txn->loads[i].tablet_count : 0;
+    *written = state_realloc(*written, total, sizeof **written);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
         TG_CHECK(load->state == LOAD_DONE);
-        *written = state_realloc(*written, (size_t)count + load->tablet_count, sizeof **written);
         for (uint32_t j = 0; j < load->tablet_count; j++) {
             struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
             TG_CHECK(tablet != NULL && tablet->table == table);
