@@ -212,7 +212,7 @@ bool inbound_has_room(struct inbound *client, size_t bytes, bool has_begun, stru
 {
     struct inbound_memory *memory = client->port->memory;
 
-    if (memory == NULL || !client->authenticated) /* inbound_hold makes room for an anonymous one */
+    if (memory == NULL || !client->authenticated) /* inbound_hold limits anonymous ones */
         return true;
     while (!fits(&memory->budget, bytes, has_begun)) {
         struct inbound *oldest = memory->stalled;

@@ -6,8 +6,8 @@
  * share INBOUND_ANONYMOUS_BYTES. When that or their port is full, the oldest of them is closed instead of
  * refusing the newest, so they cannot keep a user from logging in.
  *
- * Users share a port's connections and the memory by fair_share.h. Whose a connection is shows only at
- * its login, so a full port still accepts a few anonymous ones, and it is the login that fails.
+ * Users share a port's connections and the memory by fair_share.h. A connection's user is unknown until
+ * it logs in, so a full port still accepts a few anonymous connections and refuses their logins.
  *
  * Loop thread only. */
 #ifndef TG_COMMON_NET_INBOUND_H
@@ -19,7 +19,7 @@
 enum {
     /* A connection that holds no more is not charged; the limit on connections bounds the sum. */
     INBOUND_FREE_BYTES = 8 * 1024,
-    /* A message up to this size needs no room. The outcome of every write fits. */
+    /* A message up to this size is never refused. That covers the response to every write. */
     INBOUND_SMALL_BYTES = 32 * 1024,
     INBOUND_ANONYMOUS_BYTES = 16 * 1024 * 1024,
     /* When memory is short, a connection whose peer has stalled for this long is closed. */
@@ -66,8 +66,8 @@ void inbound_open(struct inbound *client, struct inbound_port *port, void (*resu
                   void (*evict)(void *data), void *data);
 /* Releases its memory. No callback follows, and the other functions do nothing. May be repeated. */
 void inbound_close(struct inbound *client);
-/* Makes the connection that of `user`, from fair_share_user(). Returns false if the port has no room for
- * it; then it stays anonymous, and the caller must refuse it. Later calls only change the user. */
+/* Assigns the connection to `user`, from fair_share_user(). Returns false if the port is full for that
+ * user; then it stays anonymous, and the caller must refuse it. Later calls only change the user. */
 bool inbound_authenticate(struct inbound *client, uint64_t user);
 /* Call after inbound_open. If the port is full, returns the data of its oldest anonymous connection,
  * which the caller must refuse. Otherwise returns NULL. */

@@ -208,7 +208,7 @@ static bool make_room(struct thrift_server *server, uint64_t user)
     return fair_share_room(server->options.connections_max, server->scanner_count, held) > 0;
 }
 
-/* Responds if the port has no room for the connection. */
+/* Responds with an error and returns false if the port is full for this user. */
 static bool admit(struct connection *c, uint64_t user)
 {
     if (inbound_authenticate(&c->client, user))
