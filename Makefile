@@ -18,7 +18,7 @@
 #
 # Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
 #
-#   make bench-peers   compare with other systems and update docs/performance.md; ARGS=--help
+#   make bench-peers   compare with other systems, update docs/operate/performance.md; ARGS=--help
 #   make bench-growth  CPU and memory as the cluster and its work grow; likewise
 #   make bench-aging   a cluster as it ages: LOADS=100000 CLEAN_LOADS=200000 TRANSACTIONS=1000000
 #   make tsan          tests under ThreadSanitizer

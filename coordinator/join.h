@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Joins an existing cluster with an empty data directory. The node waits until an operator adds it
- * under an unused id (rule 12 in docs/transactions.md). The log records the id with a random nonce
+ * under an unused id (rule 12 in docs/internals/transactions.md). The log records the id with a random nonce
  * kept in the directory, so no other directory can start under that id. */
 #ifndef TG_COORDINATOR_JOIN_H
 #define TG_COORDINATOR_JOIN_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks with the other coordinators that no cluster exists before bootstrapping from an empty
  * directory. A node that lost its disk must not return under its old id (rule 12 in
- * docs/transactions.md).
+ * docs/internals/transactions.md).
  *
  * Bootstrap proceeds when every peer reports no cluster and has finished its own check, so no peer
  * mistakes the new cluster for an old one. After a timeout a majority is enough, and the missing

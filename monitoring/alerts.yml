@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Prometheus cannot reach this node.
-          runbook: docs/monitoring.md#tidegatenodedown
+          runbook: docs/operate/monitoring.md#tidegatenodedown
 
       - alert: TidegateNoLeader
         expr: |
@@ -19,7 +19,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No coordinator leads, so nothing can be committed.
-          runbook: docs/monitoring.md#tidegatenoleader
+          runbook: docs/operate/monitoring.md#tidegatenoleader
 
       - alert: TidegateFrequentElections
         expr: max by (cluster) (changes(tidegate_raft_term[15m])) > 5
@@ -27,7 +27,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Leadership keeps changing.
-          runbook: docs/monitoring.md#tidegatefrequentelections
+          runbook: docs/operate/monitoring.md#tidegatefrequentelections
 
       - alert: TidegateSlowRaftCommits
         expr: |
@@ -36,7 +36,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 1% of Raft commits take more than 500 ms.
-          runbook: docs/monitoring.md#tidegateslowraftcommits
+          runbook: docs/operate/monitoring.md#tidegateslowraftcommits
 
       - alert: TidegateEventLoopSlow
         expr: tidegate_loop_longest_turn_seconds > 0.1
@@ -44,14 +44,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node's event loop is repeatedly blocked for over 100 ms.
-          runbook: docs/monitoring.md#tidegateeventloopslow
+          runbook: docs/operate/monitoring.md#tidegateeventloopslow
 
       - alert: TidegateSnapshotsRefused
         expr: increase(tidegate_raft_snapshots_refused_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: This coordinator could not restore its own snapshot, so its log grows.
-          runbook: docs/monitoring.md#tidegatesnapshotsrefused
+          runbook: docs/operate/monitoring.md#tidegatesnapshotsrefused
 
       - alert: TidegateTabletsWithoutQuorum
         expr: max by (cluster) (tidegate_tablets_without_quorum) > 0
@@ -59,7 +59,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Some tablets cannot take loads.
-          runbook: docs/monitoring.md#tidegatetabletswithoutquorum
+          runbook: docs/operate/monitoring.md#tidegatetabletswithoutquorum
 
       - alert: TidegateTabletsUnderReplicated
         expr: max by (cluster) (tidegate_tablets_under_replicated) > 0
@@ -67,7 +67,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Some tablets have too few healthy replicas.
-          runbook: docs/monitoring.md#tidegatetabletsunderreplicated
+          runbook: docs/operate/monitoring.md#tidegatetabletsunderreplicated
 
       - alert: TidegateLoadsFailing
         expr: |
@@ -77,7 +77,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 5% of loads fail or are not published in time.
-          runbook: docs/monitoring.md#tidegateloadsfailing
+          runbook: docs/operate/monitoring.md#tidegateloadsfailing
 
       - alert: TidegateLoadsDelayed
         expr: sum by (cluster) (rate(tidegate_loads_delayed_total[5m])) > 0
@@ -85,7 +85,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Compaction or archiving cannot keep up with loads.
-          runbook: docs/monitoring.md#tidegateloadsdelayed
+          runbook: docs/operate/monitoring.md#tidegateloadsdelayed
 
       - alert: TidegateTransactionStuck
         expr: max by (cluster) (tidegate_transaction_oldest_seconds) > 1800
@@ -93,7 +93,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A transaction has been open for over 30 minutes.
-          runbook: docs/monitoring.md#tidegatetransactionstuck
+          runbook: docs/operate/monitoring.md#tidegatetransactionstuck
 
       - alert: TidegateDiskFilling
         expr: |
@@ -103,7 +103,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: This node has under 1 GiB free, or will run out within four hours.
-          runbook: docs/monitoring.md#tidegatediskfilling
+          runbook: docs/operate/monitoring.md#tidegatediskfilling
 
       - alert: TidegateStoreNearLimit
         expr: tidegate_store_map_used_percent > 60
@@ -111,7 +111,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A file uses over 60% of blocks_map_bytes or meta_map_bytes.
-          runbook: docs/monitoring.md#tidegatestorenearlimit
+          runbook: docs/operate/monitoring.md#tidegatestorenearlimit
 
       - alert: TidegateStateNearLimit
         expr: tidegate_state_bytes / tidegate_state_limit_bytes > 0.8
@@ -119,7 +119,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The replicated state uses over 80% of state_memory_max.
-          runbook: docs/monitoring.md#tidegatestatenearlimit
+          runbook: docs/operate/monitoring.md#tidegatestatenearlimit
 
       - alert: TidegateCompactionFailing
         expr: rate(tidegate_compaction_failures_total[10m]) > 0
@@ -127,7 +127,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Compaction keeps failing, so reads get slower.
-          runbook: docs/monitoring.md#tidegatecompactionfailing
+          runbook: docs/operate/monitoring.md#tidegatecompactionfailing
 
       - alert: TidegateArchiveFailing
         expr: rate(tidegate_archive_failures_total[10m]) > 0
@@ -135,14 +135,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Finished transactions cannot be archived.
-          runbook: docs/monitoring.md#tidegatearchivefailing
+          runbook: docs/operate/monitoring.md#tidegatearchivefailing
 
       - alert: TidegateCorruptionFound
         expr: increase(tidegate_scrub_damaged_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: The scrubber found corrupt data on this node.
-          runbook: docs/monitoring.md#tidegatecorruptionfound
+          runbook: docs/operate/monitoring.md#tidegatecorruptionfound
 
       - alert: TidegateReplicasDiffer
         expr: |
@@ -151,14 +151,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Replicas of a tablet returned different rows.
-          runbook: docs/monitoring.md#tidegatereplicasdiffer
+          runbook: docs/operate/monitoring.md#tidegatereplicasdiffer
 
       - alert: TidegateCertificateExpiring
         expr: tidegate_tls_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}
         annotations:
           summary: A certificate expires within 30 days.
-          runbook: docs/monitoring.md#tidegatecertificateexpiring
+          runbook: docs/operate/monitoring.md#tidegatecertificateexpiring
 
       - alert: TidegateCertificateReloadFailed
         expr: tidegate_tls_last_reload_successful == 0
@@ -166,7 +166,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: This node could not load its new certificate.
-          runbook: docs/monitoring.md#tidegatecertificatereloadfailed
+          runbook: docs/operate/monitoring.md#tidegatecertificatereloadfailed
 
       - alert: TidegateLoginsFailing
         expr: sum by (cluster) (rate(tidegate_login_failures_total[5m])) > 0.1
@@ -174,7 +174,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Logins keep failing.
-          runbook: docs/monitoring.md#tidegateloginsfailing
+          runbook: docs/operate/monitoring.md#tidegateloginsfailing
 
       - alert: TidegateRoutineLoadPaused
         expr: tidegate_routine_load_paused == 1
@@ -182,7 +182,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An error has paused a Routine Load.
-          runbook: docs/monitoring.md#tidegateroutineloadpaused
+          runbook: docs/operate/monitoring.md#tidegateroutineloadpaused
 
       - alert: TidegateRoutineLoadRetrying
         expr: tidegate_routine_load_retrying == 1
@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The tasks of a Routine Load keep failing.
-          runbook: docs/monitoring.md#tidegateroutineloadretrying
+          runbook: docs/operate/monitoring.md#tidegateroutineloadretrying
 
       - alert: TidegateRoutineLoadLagging
         expr: tidegate_routine_load_lag > 1000000
@@ -198,7 +198,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A Routine Load is over a million messages behind.
-          runbook: docs/monitoring.md#tidegateroutineloadlagging
+          runbook: docs/operate/monitoring.md#tidegateroutineloadlagging
 
       - alert: TidegateLoadJobFailed
         expr: tidegate_load_jobs_failed > 0
@@ -206,4 +206,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: An error cancelled a load job in the last hour.
-          runbook: docs/monitoring.md#tidegateloadjobfailed
+          runbook: docs/operate/monitoring.md#tidegateloadjobfailed

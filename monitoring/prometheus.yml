@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Scrapes the cluster of docs/deployment.md. The alerts and the dashboard rely on the job names and
+# Scrapes the cluster of docs/operate/deployment.md. The alerts and the dashboard rely on the job names and
 # on the cluster label. Without TLS, remove scheme and tls_config.
 global:
   scrape_interval: 15s

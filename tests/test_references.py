@@ -37,7 +37,7 @@ def test_source_patches_apply():
 
 def test_reliability_document():
     """In a row or list item, `path/file` is below tests/ and contains each `some_name` after it."""
-    text = (tide.SOURCE / "docs/reliability.md").read_text().split("## Test coverage")[1]
+    text = (tide.SOURCE / "docs/internals/reliability.md").read_text().split("## Test coverage")[1]
     missing = []
     for row in re.findall(r"^ *[|-].*(?:\n +`.*)*", text, re.M):
         source = None

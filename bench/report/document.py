@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the generated parts of docs/performance.md: text between markers, and plots."""
+"""Writes the generated parts of docs/operate/performance.md: text between markers, and plots."""
 
 import re
 import subprocess
@@ -7,7 +7,7 @@ import textwrap
 
 from harness import SOURCE
 
-DOCS = SOURCE / "docs"
+DOCS = SOURCE / "docs/operate"
 
 
 def rounded(value):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures CPU time and memory as one quantity grows, and updates docs/performance.md."""
+"""Measures CPU time and memory as one quantity grows, and updates docs/operate/performance.md."""
 
 import random
 import threading

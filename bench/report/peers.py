@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares Tidegate with other systems and updates docs/performance.md."""
+"""Compares Tidegate with other systems and updates docs/operate/performance.md."""
 
 import itertools
 import random

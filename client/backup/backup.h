@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backs up and restores a database through the public API (docs/backup.md). Blocking. */
+/* Backs up and restores a database through the public API (docs/operate/backup.md). Blocking. */
 #ifndef TG_CLIENT_BACKUP_BACKUP_H
 #define TG_CLIENT_BACKUP_BACKUP_H
 

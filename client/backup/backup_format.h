@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The files of a backup and its manifest. See "Format" in docs/backup.md. */
+/* The files of a backup and its manifest. See "Format" in docs/operate/backup.md. */
 #ifndef TG_CLIENT_BACKUP_BACKUP_FORMAT_H
 #define TG_CLIENT_BACKUP_BACKUP_FORMAT_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate load DB.TABLE FILE...: see docs/loading.md. */
+/* tidegate load DB.TABLE FILE...: see docs/guide/loading.md. */
 #ifndef TG_CLIENT_CLI_LOAD_FILES_H
 #define TG_CLIENT_CLI_LOAD_FILES_H
 

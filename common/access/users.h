@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of users and their grants, and the access rules (docs/security.md). Pure functions.
+/* The table of users and their grants, and the access rules (docs/operate/security.md). Pure functions.
  *
  * root is not in the table: its password is configured, and it has every privilege. */
 #ifndef TG_COMMON_ACCESS_USERS_H

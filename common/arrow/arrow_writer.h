@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes column batches in the Arrow IPC streaming format. A stream is a schema, any number of
- * batches and an end marker; a writer may produce several streams. docs/arrow.md lists the types.
+ * batches and an end marker; a writer may produce several streams. docs/reference/arrow.md lists the types.
  * No I/O; one thread at a time. Errors are sticky in out->err. */
 #ifndef TG_COMMON_ARROW_ARROW_WRITER_H
 #define TG_COMMON_ARROW_ARROW_WRITER_H

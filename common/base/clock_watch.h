@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects wall-clock jumps by comparison with the monotonic clock. This only alerts operators;
- * correctness does not depend on it (docs/transactions.md, rules 9 and 14). */
+ * correctness does not depend on it (docs/internals/transactions.md, rules 9 and 14). */
 #ifndef TG_COMMON_BASE_CLOCK_WATCH_H
 #define TG_COMMON_BASE_CLOCK_WATCH_H
 

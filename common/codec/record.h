@@ -37,7 +37,7 @@
  * the old behaviour. Trailing ADDED fields are omitted while zero and decode as zero when absent.
  * An older reader skips unknown fields in an RPC but fails with TG_UNSUPPORTED on a replicated or
  * stored record, where ignoring them would make replicas diverge. INLINE and bare records have no
- * length of their own and cannot grow. See "Records" in docs/formats.md.
+ * length of their own and cannot grow. See "Records" in docs/internals/formats.md.
  *
  * There is no shared mutable state; all functions may be called from any thread. */
 #ifndef TG_COMMON_CODEC_RECORD_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses SELECT, INSERT and DELETE (docs/sql.md). Variables are replaced by their values and
+/* Parses SELECT, INSERT and DELETE (docs/guide/sql.md). Variables are replaced by their values and
  * qualifiers are checked, so later steps see plain expressions. */
 #ifndef TG_COMMON_DML_STATEMENT_H
 #define TG_COMMON_DML_STATEMENT_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Typed expressions over column batches; docs/expressions.md describes the language.
+/* Typed expressions over column batches; docs/reference/expressions.md describes the language.
  *
  * A program holds the expressions of one load or read. Bind them once; then for each batch call
  * expr_begin, expr_feed for the inputs, and expr_eval. Constants are folded, and an input is

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses the expressions of docs/expressions.md. Thread-safe. */
+/* Parses the expressions of docs/reference/expressions.md. Thread-safe. */
 #ifndef TG_COMMON_EXPR_SQL_PARSE_H
 #define TG_COMMON_EXPR_SQL_PARSE_H
 
@@ -12,7 +12,7 @@ enum { SQL_EXPRESSION_BYTES_MAX = 1024 * 1024 };
 int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
                          struct tg_errmsg *msg);
 
-#define SQL_ENGINE_HINT "read the tables with DuckDB or Spark instead (see docs/sql.md)"
+#define SQL_ENGINE_HINT "read the tables with DuckDB or Spark instead (see docs/guide/sql.md)"
 
 /* Consumes one expression of a statement, up to the first token that cannot continue it. Also
  * accepts `name.*`, as a column with an empty name. Returns NULL after an error. */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits Arrow IPC streams into batches of field text, so that Arrow values are converted by the
  * same rules as those of other formats. It is called like csv_splitter.h, and holds one record batch
- * at a time. docs/arrow.md describes how columns are matched. */
+ * at a time. docs/reference/arrow.md describes how columns are matched. */
 #ifndef TG_COMMON_FORMAT_ARROW_ROWS_H
 #define TG_COMMON_FORMAT_ARROW_ROWS_H
 

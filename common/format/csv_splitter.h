@@ -4,7 +4,7 @@
  * The caller repeats: csv_splitter_buffer, copy input, csv_splitter_filled; once the buffer is full
  * or the input ends, csv_splitter_split until rows->done. One thread at a time.
  *
- * The syntax is that of Doris 4.x, except as listed in docs/doris-compatibility.md. */
+ * The syntax is that of Doris 4.x, except as listed in docs/reference/doris-compatibility.md. */
 #ifndef TG_COMMON_FORMAT_CSV_SPLITTER_H
 #define TG_COMMON_FORMAT_CSV_SPLITTER_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a load did not store as it was given, in order to tell whether a schema change that overtook the
- * load would have kept it (docs/schema-change.md#loads-and-reads). In doubt, the answer is yes: the
+ * load would have kept it (docs/guide/schema-change.md#loads-and-reads). In doubt, the answer is yes: the
  * load is then sent again, and has the new schema. Pure. */
 #ifndef TG_COMMON_FORMAT_LOAD_LOSSES_H
 #define TG_COMMON_FORMAT_LOAD_LOSSES_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The validated headers of a _stream_load request, parsed before its transaction begins. Checks
  * that need the schema are in row_mapping.h. Semantics follow Doris 4.x, except as listed in
- * docs/doris-compatibility.md. */
+ * docs/reference/doris-compatibility.md. */
 #ifndef TG_COMMON_FORMAT_LOAD_OPTIONS_H
 #define TG_COMMON_FORMAT_LOAD_OPTIONS_H
 

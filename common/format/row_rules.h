@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of each row of a partial update from JSON, in which a column keeps its value if the row
- * lacks its field (docs/key-models.md#partial-updates). They are a STRING vector whose values have the
+ * lacks its field (docs/guide/key-models.md#partial-updates). They are a STRING vector whose values have the
  * form of rowset_meta.rules. For mappings that are by_row. Pure. */
 #ifndef TG_COMMON_FORMAT_ROW_RULES_H
 #define TG_COMMON_FORMAT_ROW_RULES_H

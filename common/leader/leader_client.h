@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sends requests to the coordinator leader and retries them across leader changes. Requests must be
- * idempotent (see the request keys in docs/transactions.md).
+ * idempotent (see the request keys in docs/internals/transactions.md).
  *
  * A participant discovers the leader by probing the coordinators. A coordinator supplies hooks that
  * name the leader and bypass the network when it is the leader itself.

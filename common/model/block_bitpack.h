@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bit packing of unsigned integers in groups of 256, in eight interleaved 32-bit lanes. A final
- * partial group is sequential. Part of the block format (docs/formats.md). */
+ * partial group is sequential. Part of the block format (docs/internals/formats.md). */
 #ifndef TG_COMMON_MODEL_BLOCK_BITPACK_H
 #define TG_COMMON_MODEL_BLOCK_BITPACK_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Offsets and limits of block format version 1. See docs/formats.md and the diagram in
+/* Offsets and limits of block format version 1. See docs/internals/formats.md and the diagram in
  * rowset_block.c. */
 #ifndef TG_COMMON_MODEL_BLOCK_FORMAT_H
 #define TG_COMMON_MODEL_BLOCK_FORMAT_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What storage knows of a schema: each column's id, type and initial value. A rowset of an altered table
- * records that, and a run has the union of the columns of its inputs (docs/schema-change.md).
+ * records that, and a run has the union of the columns of its inputs (docs/guide/schema-change.md).
  *
  * A set is a struct schema whose columns have only those members. The key comes first in every set, and
  * therefore in every union. Pure. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The definitions of a table's indexes (docs/indexes.md). */
+/* The definitions of a table's indexes (docs/guide/indexes.md). */
 #ifndef TG_COMMON_MODEL_INDEX_H
 #define TG_COMMON_MODEL_INDEX_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a load asks of its commit besides adding rows. See docs/commits.md. All functions are pure. */
+/* What a load asks of its commit besides adding rows. See docs/guide/commits.md. All functions are pure. */
 #ifndef TG_COMMON_MODEL_LOAD_INTENT_H
 #define TG_COMMON_MODEL_LOAD_INTENT_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated record of a Routine Load or Broker Load. See docs/jobs.md. All functions are pure. */
+/* The replicated record of a Routine Load or Broker Load. See docs/guide/jobs.md. All functions are pure. */
 #ifndef TG_COMMON_MODEL_LOAD_JOB_H
 #define TG_COMMON_MODEL_LOAD_JOB_H
 

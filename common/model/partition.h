@@ -44,7 +44,7 @@ RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
     F(UINT(version_t), restored)
 RECORD_DECLARE(partition_gap, PARTITION_GAP_FIELDS);
 
-/* How far the bulk versions of a DUPLICATE partition are sorted (docs/clustering.md). */
+/* How far the bulk versions of a DUPLICATE partition are sorted (docs/guide/clustering.md). */
 #define CLUSTERING_FIELDS(F)                                                                     \
     F(UINT(version_t), mark)      /* new reads take the bulk versions up to it in key order */   \
     F(UINT(uint64_t), read_epoch) /* the first whose reads carry that mark */                    \

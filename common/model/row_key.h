@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The key encoding, whose memcmp order is the key order (NULLs first), and the bucket hash. Both
- * are persistent formats, described in docs/formats.md and pinned by golden tests. */
+ * are persistent formats, described in docs/internals/formats.md and pinned by golden tests. */
 #ifndef TG_COMMON_MODEL_ROW_KEY_H
 #define TG_COMMON_MODEL_ROW_KEY_H
 

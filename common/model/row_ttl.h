@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Row TTL (docs/retention.md#row-ttl). It is part of the schema, so each version keeps its own. */
+/* Row TTL (docs/guide/retention.md#row-ttl). It is part of the schema, so each version keeps its own. */
 #ifndef TG_COMMON_MODEL_ROW_TTL_H
 #define TG_COMMON_MODEL_ROW_TTL_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rowset metadata: the block list and its encoding (docs/formats.md). */
+/* Rowset metadata: the block list and its encoding (docs/internals/formats.md). */
 #include "common/model/rowset.h"
 
 #include <stdlib.h>

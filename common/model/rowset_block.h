@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A block holds a few thousand rows in columnar form. It is encoded once at ingest, stored and
- * replicated unchanged, and verified on every read. For the layout see docs/formats.md. */
+ * replicated unchanged, and verified on every read. For the layout see docs/internals/formats.md. */
 #ifndef TG_COMMON_MODEL_ROWSET_BLOCK_H
 #define TG_COMMON_MODEL_ROWSET_BLOCK_H
 

@@ -18,7 +18,7 @@ enum {
 
 enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 
-/* What a loaded value does to the value that its key already has (docs/key-models.md). Stored. */
+/* What a loaded value does to the value that its key already has (docs/guide/key-models.md). Stored. */
 enum column_rule {
     RULE_REPLACE = 0,
     RULE_SUM,
@@ -38,7 +38,7 @@ enum column_rule {
 /* Column ids of hidden columns, in rowsets of UNIQUE and AGGREGATE tables. */
 #define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
 #define COLUMN_ID_RULES       0xFFFFFF02u /* STRING: rowset_meta.rules, unless the block has it */
-/* BIGINT columns of runs (docs/storage.md). READ_TABLET_CHANGES also returns the first. */
+/* BIGINT columns of runs (docs/internals/storage.md). READ_TABLET_CHANGES also returns the first. */
 #define COLUMN_ID_VERSION       0xFFFFFF03u /* the version that wrote the row */
 #define COLUMN_ID_ORDINAL       0xFFFFFF04u /* DUPLICATE: orders the rows of one version */
 #define COLUMN_ID_SUPERSEDED    0xFFFFFF05u /* history: the version that wrote the next image */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The column clauses of ALTER TABLE, and their effect on a schema (docs/schema-change.md). Pure. */
+/* The column clauses of ALTER TABLE, and their effect on a schema (docs/guide/schema-change.md). Pure. */
 #ifndef TG_COMMON_MODEL_SCHEMA_CHANGE_H
 #define TG_COMMON_MODEL_SCHEMA_CHANGE_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which time zone applies to a table (docs/time-zones.md).
+/* Which time zone applies to a table (docs/guide/time-zones.md).
  *
  * A DATETIME has no zone, so all that write or compare the values of a table must assume the same
  * one. The leader sends these names with each load plan and read point; participants keep none.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transaction states and transitions; see docs/transactions.md. */
+/* Transaction states and transitions; see docs/internals/transactions.md. */
 #ifndef TG_COMMON_MODEL_TXN_H
 #define TG_COMMON_MODEL_TXN_H
 

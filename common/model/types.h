@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Column types: memory layout, parsing, printing and comparison. Text forms follow Doris 4.x,
- * except as listed in docs/doris-compatibility.md. All functions are thread-safe. */
+ * except as listed in docs/reference/doris-compatibility.md. All functions are thread-safe. */
 #ifndef TG_COMMON_MODEL_TYPES_H
 #define TG_COMMON_MODEL_TYPES_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node's certificates and TLS policy (docs/tls.md). Loop thread only.
+/* A node's certificates and TLS policy (docs/operate/tls.md). Loop thread only.
  *
  * They belong to the loop (loop_tls), so no module can open an unprotected link to another node by
  * forgetting an argument. */

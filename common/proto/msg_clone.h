@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repair of a lagging replica. The leader starts and polls a clone (MSG_CLONE). The participant
  * lists the versions it lacks (MSG_CLONE_LIST) and copies their rowsets (MSG_CLONE_READ). The other
- * messages serve snapshot clones and range repair; see "Repair" in docs/storage.md. */
+ * messages serve snapshot clones and range repair; see "Repair" in docs/internals/storage.md. */
 #ifndef TG_COMMON_PROTO_MSG_CLONE_H
 #define TG_COMMON_PROTO_MSG_CLONE_H
 

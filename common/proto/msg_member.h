@@ -10,7 +10,7 @@
 
 enum { UUID_BYTES = 37 };
 
-/* The highest feature level that this build understands. See docs/upgrading.md. */
+/* The highest feature level that this build understands. See docs/operate/upgrading.md. */
 enum { FEATURE_LEVEL_MAX = 2 };
 
 #define MSG_REGISTER_FIELDS(F)                                                                 \

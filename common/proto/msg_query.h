@@ -65,7 +65,7 @@ RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
     F(ADDED(RECORD(users_poll)), poll)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
-/* JSON for the "data" member of the response envelope (docs/http-api.md). */
+/* JSON for the "data" member of the response envelope (docs/reference/http-api.md). */
 #define MSG_QUERY_REPLY_FIELDS(F) F(BUF(QUERY_REPLY_MAX), data)
 MESSAGE_DECLARE(msg_query_reply, MSG_QUERY_REPLY_FIELDS);
 

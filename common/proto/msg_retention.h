@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of a heartbeat that drive clean and requested compaction (docs/retention.md).
+/* The parts of a heartbeat that drive clean and requested compaction (docs/guide/retention.md).
  *
  * Delivery is level-triggered: a participant reports the state of a replica, and the response has an
  * order for as long as that report is behind. Orders may be repeated, and a deposed leader may send
@@ -79,7 +79,7 @@ enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
     /* The record omits the parents of expired restores. A replica that has bound this version */ \
     /* knows all of those restores; any other must not adopt the record yet. */                   \
     F(ADDED(UINT(version_t)), required_version)                                                   \
-    /* Copy the bulk DUPLICATE versions up to this one into runs (docs/clustering.md). */         \
+    /* Copy the bulk DUPLICATE versions up to this one into runs (docs/guide/clustering.md). */   \
     F(ADDED(UINT(version_t)), clustered)
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 

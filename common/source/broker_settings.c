@@ -42,7 +42,8 @@ static int set_property(struct object_settings *s, const struct named_text *prop
         *known[i].value = property->value;
         return 0;
     }
-    return tg_fail(msg, TG_UNSUPPORTED, "property \"%s\" is not supported; see docs/broker-load.md",
+    return tg_fail(msg, TG_UNSUPPORTED,
+                   "property \"%s\" is not supported; see docs/guide/broker-load.md",
                    property->name);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The source properties and paths of a Broker Load (docs/broker-load.md). Pure. Errors are TG_INVALID or
+/* The source properties and paths of a Broker Load (docs/guide/broker-load.md). Pure. Errors are TG_INVALID or
  * TG_UNSUPPORTED, and their messages hold no secret. */
 #ifndef TG_COMMON_SOURCE_BROKER_SETTINGS_H
 #define TG_COMMON_SOURCE_BROKER_SETTINGS_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which hosts a load job may connect to. Pure. See "Restrict hosts" in docs/broker-load.md. */
+/* Which hosts a load job may connect to. Pure. See "Restrict hosts" in docs/guide/broker-load.md. */
 #ifndef TG_COMMON_SOURCE_HOST_POLICY_H
 #define TG_COMMON_SOURCE_HOST_POLICY_H
 

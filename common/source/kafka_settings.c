@@ -70,7 +70,7 @@ static size_t next_entry(const char **at)
 
 static int refuse(const char *name, struct tg_errmsg *msg)
 {
-    const char *advice = "see docs/routine-load.md for the list";
+    const char *advice = "see docs/guide/routine-load.md for the list";
 
     if (strstr(name, ".location") != NULL)
         advice = "jobs cannot read local files; give the text in property.ssl.ca.pem, "

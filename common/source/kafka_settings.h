@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The properties of FROM KAFKA, other than partitions and offsets. Pure. See docs/routine-load.md. */
+/* The properties of FROM KAFKA, other than partitions and offsets. Pure. See docs/guide/routine-load.md. */
 #ifndef TG_COMMON_SOURCE_KAFKA_SETTINGS_H
 #define TG_COMMON_SOURCE_KAFKA_SETTINGS_H
 

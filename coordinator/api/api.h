@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The coordinator's HTTP API (docs/http-api.md). Any coordinator accepts any request and forwards
+/* The coordinator's HTTP API (docs/reference/http-api.md). Any coordinator accepts any request and forwards
  * it to the leader if necessary. Runs on the event loop. */
 #ifndef TG_COORDINATOR_API_API_H
 #define TG_COORDINATOR_API_API_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes that participants serve. They are relayed, except that Doris clients get the 307 that they
- * expect; see "Relay or redirect" in docs/http-api.md. */
+ * expect; see "Relay or redirect" in docs/reference/http-api.md. */
 #ifndef TG_COORDINATOR_API_API_FORWARD_H
 #define TG_COORDINATOR_API_API_FORWARD_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A batch is one Raft entry: a header, its commands, and zero padding to the multiple of 8 bytes
- * that libraft requires. See "Commands" in docs/formats.md. */
+ * that libraft requires. See "Commands" in docs/internals/formats.md. */
 #ifndef TG_COORDINATOR_APPLY_BATCH_H
 #define TG_COORDINATOR_APPLY_BATCH_H
 

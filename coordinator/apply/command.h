@@ -350,7 +350,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(node_id), node)     \
     F(UINT(uint64_t), placement_epoch) /* refused if the table's has changed */
 
-/* ---- Load jobs (see docs/jobs.md) ---- */
+/* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
 /* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. */
 #define COMMAND_LOAD_JOB_FIELDS(F) \

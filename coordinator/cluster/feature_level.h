@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides when the cluster's feature level rises; see docs/upgrading.md. Does no I/O. */
+/* Decides when the cluster's feature level rises; see docs/operate/upgrading.md. Does no I/O. */
 #ifndef TG_COORDINATOR_CLUSTER_FEATURE_LEVEL_H
 #define TG_COORDINATOR_CLUSTER_FEATURE_LEVEL_H
 

@@ -15,7 +15,7 @@ enum {
     PEER_TIMEOUT_MS = 1000,           /* request timeout */
     PEER_ALIVE_MS = 2500,             /* a peer is alive for this long after a response */
     PEER_FRESH_MS = 10000,            /* its clock and disk status are used for this long */
-    PEER_CLOCK_AHEAD_US_MAX = 500000, /* tolerated skew (docs/transactions.md rule 14) */
+    PEER_CLOCK_AHEAD_US_MAX = 500000, /* tolerated skew (docs/internals/transactions.md rule 14) */
     PEER_TABLE_MAX = COORDINATORS_MAX
 };
 

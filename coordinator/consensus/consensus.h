@@ -56,7 +56,7 @@ enum consensus_step {
     CONSENSUS_STEP_REMOVE
 };
 
-/* The local wall clock compared with the peers' (docs/transactions.md, rule 14). */
+/* The local wall clock compared with the peers' (docs/internals/transactions.md, rule 14). */
 enum consensus_clock {
     CONSENSUS_CLOCK_OK = 0,
     CONSENSUS_CLOCK_UNKNOWN, /* no peer has reported its time yet */

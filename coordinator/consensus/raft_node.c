@@ -201,7 +201,7 @@ static void node_turn(struct loop_turn_hook *hook)
 
 /* ---- watchdogs ---- */
 
-/* New work is also refused while another voter is below its disk reserve (docs/transactions.md,
+/* New work is also refused while another voter is below its disk reserve (docs/internals/transactions.md,
  * rule 19). */
 static void node_update_admission(struct raft_node *node)
 {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The web console (docs/console.md): the files in web/, embedded at build time. They are a client of
+/* The web console (docs/guide/console.md): the files in web/, embedded at build time. They are a client of
  * the public HTTP API, so this module has no access to the state. */
 #ifndef TG_COORDINATOR_CONSOLE_CONSOLE_H
 #define TG_COORDINATOR_CONSOLE_CONSOLE_H

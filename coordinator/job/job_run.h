@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which tasks and commands a load job needs, without I/O. A run is what the leader knows about
- * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/jobs.md. */
+ * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/guide/jobs.md. */
 #ifndef TG_COORDINATOR_JOB_JOB_RUN_H
 #define TG_COORDINATOR_JOB_JOB_RUN_H
 

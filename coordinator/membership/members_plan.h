@@ -54,7 +54,7 @@ int members_check_drop(const struct consensus_servers *servers, const struct mem
 enum members_admission {
     MEMBERS_JOIN_WAIT = 0, /* the id has not been added yet */
     MEMBERS_JOIN_ADMITTED, /* admitted */
-    MEMBERS_JOIN_REFUSED   /* the id was used before (docs/transactions.md, rule 12) */
+    MEMBERS_JOIN_REFUSED   /* the id was used before (docs/internals/transactions.md, rule 12) */
 };
 enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
                                           uint64_t nonce, struct tg_errmsg *msg);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The MySQL port (docs/mysql.md): connects each socket to a mysql_session, and its statements to
+/* The MySQL port (docs/reference/mysql.md): connects each socket to a mysql_session, and its statements to
  * sql_call. Event loop only. */
 #ifndef TG_COORDINATOR_MYSQL_MYSQL_SERVER_H
 #define TG_COORDINATOR_MYSQL_MYSQL_SERVER_H

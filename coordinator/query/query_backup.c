@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _backup and _labels (docs/backup.md). */
+/* _backup and _labels (docs/operate/backup.md). */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

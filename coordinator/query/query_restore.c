@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _restore (docs/restore.md). */
+/* _restore (docs/guide/restore.md). */
 #include <string.h>
 
 #include "common/base/time_text.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _compact, _cluster, _clean, _savepoint and _hold (docs/retention.md). Each parses its parameters,
+/* _compact, _cluster, _clean, _savepoint and _hold (docs/guide/retention.md). Each parses its parameters,
  * resolves the table after a barrier, proposes its command if it has one, and prints the outcome. */
 #include <string.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SET GLOBAL time_zone, and the zones that statements record (docs/time-zones.md).
+/* SET GLOBAL time_zone, and the zones that statements record (docs/guide/time-zones.md).
  *
  * Loads and reads get the zone from the leader. Followers also resolve reads of the past and evaluate
  * SELECT without a table, so the statement responds only once those that are alive have applied it. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Explains a clean: what it would free, and what keeps the rest ("What keeps my data?" in
- * docs/retention.md). Bytes are the replicas' estimates, summed over all of them. */
+ * docs/guide/retention.md). Bytes are the replicas' estimates, summed over all of them. */
 #ifndef TG_COORDINATOR_RETENTION_CLEAN_REPORT_H
 #define TG_COORDINATOR_RETENTION_CLEAN_REPORT_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serializes the whole replicated state (rule 18). See "Snapshot" in docs/formats.md. */
+/* Serializes the whole replicated state (rule 18). See "Snapshot" in docs/internals/formats.md. */
 #ifndef TG_COORDINATOR_SNAPSHOT_SNAPSHOT_H
 #define TG_COORDINATOR_SNAPSHOT_SNAPSHOT_H
 

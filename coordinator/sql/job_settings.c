@@ -110,7 +110,7 @@ static int set_property(const struct ddl *ddl, const struct named_text *property
     if (strcmp(name, "timezone") == 0 && property->value[0] == '\0')
         return tg_fail(msg, TG_INVALID, "'timezone' cannot be empty; name a zone such as 'UTC'");
     if (!job_property_is_header(job->kind, name))
-        return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/jobs.md", name);
+        return tg_fail(msg, TG_INVALID, "unknown property '%s'; see docs/guide/jobs.md", name);
     for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
         if (job->kind == ROUTINE_LOAD || properties_get(&job->targets[i].headers, name) == NULL)
             err = set(&job->targets[i].headers, property, msg);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The system variables of an SQL session (docs/mysql.md). A value is accepted only if statements then
+/* The system variables of an SQL session (docs/reference/mysql.md). A value is accepted only if statements then
  * behave as it says, except for autocommit. Names ignore case. */
 #ifndef TG_COORDINATOR_SQL_VARIABLES_H
 #define TG_COORDINATOR_SQL_VARIABLES_H

@@ -3,7 +3,7 @@
  * clocks, sockets or randomness. It belongs to the coordinator's loop thread, where any module may
  * read it. Only coordinator/apply and coordinator/snapshot modify it.
  *
- * "Rule N" in these modules refers to the list in docs/transactions.md. */
+ * "Rule N" in these modules refers to the list in docs/internals/transactions.md. */
 #ifndef TG_COORDINATOR_STATE_STATE_H
 #define TG_COORDINATOR_STATE_STATE_H
 

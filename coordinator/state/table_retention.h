@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What keeps a table's old versions, and which of them have expired (docs/retention.md).
+/* What keeps a table's old versions, and which of them have expired (docs/guide/retention.md).
  *
  *     0 ...... deleted ...... issued.horizon ...... expired ...... horizon ... readable ... visible
  *

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The schema of each version of a table (docs/schema-change.md). A column has the same id in all of
+/* The schema of each version of a table (docs/guide/schema-change.md). A column has the same id in all of
  * them, but not the same index. */
 #ifndef TG_COORDINATOR_STATE_TABLE_SCHEMAS_H
 #define TG_COORDINATOR_STATE_TABLE_SCHEMAS_H

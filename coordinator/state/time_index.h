@@ -42,7 +42,7 @@ uint64_t time_index_rank(const struct time_index *index, uint64_t time);
 /* Allocated bytes, including spare capacity. */
 size_t time_index_bytes(const struct time_index *index);
 
-/* Appends one msgpack value ("Snapshot" in docs/formats.md). Equal sequences give equal bytes. */
+/* Appends one msgpack value ("Snapshot" in docs/internals/formats.md). Equal sequences give equal bytes. */
 void time_index_encode(const struct time_index *index, struct buf *out);
 /* Decodes untrusted bytes into an empty index, which the caller closes even on error. TG_CORRUPT is
  * sticky in the cursor. */

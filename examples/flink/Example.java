@@ -12,7 +12,7 @@ import org.apache.flink.table.api.TableEnvironment;
 /**
  * Streams 1,000 rows into shop.orders exactly once, then queries the table with Flink SQL.
  *
- * <p>Arguments: the HTTP and MySQL addresses of a coordinator. See docs/engines.md.
+ * <p>Arguments: the HTTP and MySQL addresses of a coordinator. See docs/guide/engines.md.
  */
 public class Example {
     static final Map<String, String> LOCAL = Map.of(

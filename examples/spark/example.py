@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Writes 1,000 rows to shop.orders with two-phase commit, then joins them with shop.cities.
 
-The argument is the HTTP address of a coordinator. See docs/engines.md."""
+The argument is the HTTP address of a coordinator. See docs/guide/engines.md."""
 
 import sys
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies a partition into the staged partition of a rebucketing (docs/clustering.md). The copy is a load
+/* Copies a partition into the staged partition of a rebucketing (docs/guide/clustering.md). The copy is a load
  * whose rows come from a read, so it is stopped, aborted and cleaned up like any other. */
 #ifndef TG_PARTICIPANT_API_REBUCKETER_H
 #define TG_PARTICIPANT_API_REBUCKETER_H

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
  * combines adjacent runs, or rewrites one. Both leave out what has expired.
- * See docs/storage.md for the policy. */
+ * See docs/internals/storage.md for the policy. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H
 #define TG_PARTICIPANT_COMPACT_COMPACTION_H
 

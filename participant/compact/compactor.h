@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Schedules flushes, merges, packing and cleaning (docs/storage.md), on its own
+/* Schedules flushes, merges, packing and cleaning (docs/internals/storage.md), on its own
  * and as the leader orders. Only recently changed tablets are examined. Thread-safe. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTOR_H
 #define TG_PARTICIPANT_COMPACT_COMPACTOR_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses the runs to merge or rewrite next. See docs/storage.md for the policy. Pure. */
+/* Chooses the runs to merge or rewrite next. See docs/internals/storage.md for the policy. Pure. */
 #ifndef TG_PARTICIPANT_COMPACT_MERGE_PLAN_H
 #define TG_PARTICIPANT_COMPACT_MERGE_PLAN_H
 

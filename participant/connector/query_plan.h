@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A connector's plan: a SELECT, fixed to one version, that scanners run tablet by tablet on any
- * participant (docs/connector-reads.md).
+ * participant (docs/guide/connector-reads.md).
  *
  * No node remembers a plan. It is not signed either, because it grants nothing: each scanner is
  * authorized like a statement. */

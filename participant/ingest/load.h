@@ -10,7 +10,7 @@
  * WRITING pauses for EXTENDING when a row needs a partition that the plan does not list.
  *
  * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
- * status is LOAD_UNKNOWN (rule 11 in docs/transactions.md). */
+ * status is LOAD_UNKNOWN (rule 11 in docs/internals/transactions.md). */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_H
 #define TG_PARTICIPANT_INGEST_LOAD_H
 

@@ -2,7 +2,7 @@
 /* Streams a load's encoded blocks to the replicas of their tablets, then seals the rowsets.
  *
  * A replica that fails or stalls is dropped from the load and lags once the load commits. The
- * load continues as long as every tablet has a quorum (rule 20 in docs/transactions.md). A
+ * load continues as long as every tablet has a quorum (rule 20 in docs/internals/transactions.md). A
  * replicator is used by one thread. A bucket, of whichever partition, is an index into the plan's tablets. */
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H

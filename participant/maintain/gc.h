@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Garbage collection. Drops staged rowsets and tablets on a background thread, but only when the
- * leader authorizes it (rule 10 in docs/transactions.md). The queue is bounded; a later heartbeat
+ * leader authorizes it (rule 10 in docs/internals/transactions.md). The queue is bounded; a later heartbeat
  * response repeats whatever did not fit. Thread-safe. */
 #ifndef TG_PARTICIPANT_MAINTAIN_GC_H
 #define TG_PARTICIPANT_MAINTAIN_GC_H

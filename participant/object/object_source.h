@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The source of Broker Load tasks: objects on S3 and at http(s) URLs. See docs/broker-load.md. */
+/* The source of Broker Load tasks: objects on S3 and at http(s) URLs. See docs/guide/broker-load.md. */
 #ifndef TG_PARTICIPANT_OBJECT_OBJECT_SOURCE_H
 #define TG_PARTICIPANT_OBJECT_OBJECT_SOURCE_H
 

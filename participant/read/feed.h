@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Executes a request for changes (docs/change-feed.md). The arguments and results are those of
+/* Executes a request for changes (docs/guide/change-feed.md). The arguments and results are those of
  * read_output_run. */
 #ifndef TG_PARTICIPANT_READ_FEED_H
 #define TG_PARTICIPANT_READ_FEED_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Formats the rows of a change feed (docs/change-feed.md). Errors are sticky in `out`. No I/O. */
+/* Formats the rows of a change feed (docs/guide/change-feed.md). Errors are sticky in `out`. No I/O. */
 #ifndef TG_PARTICIPANT_READ_FEED_TEXT_H
 #define TG_PARTICIPANT_READ_FEED_TEXT_H
 

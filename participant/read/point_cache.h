@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Read points of past versions and times, reused while the leader's read lease lasts. The leader logs
- * no command that could change such a point until the lease has ended (docs/storage.md).
+ * no command that could change such a point until the lease has ended (docs/internals/storage.md).
  *
  * Performs no I/O. Only point_cache_release is thread-safe. Times are monotonic. */
 #ifndef TG_PARTICIPANT_READ_POINT_CACHE_H

@@ -18,7 +18,7 @@
 /* Once parsed, the last two are forms of READ_CHANGES. */
 enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES, READ_HISTORY, READ_DB_CHANGES };
 
-/* See docs/change-feed.md. */
+/* See docs/guide/change-feed.md. */
 enum feed_mode { FEED_LOG, FEED_CDC, FEED_NET, FEED_KEYS, FEED_HISTORY };
 
 enum {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The meaning of a loaded row: deletes, sequence columns, partial updates and aggregation
- * (docs/key-models.md). Pure. Reads and flushes apply the rows of a key one at a time in (version,
+ * (docs/guide/key-models.md). Pure. Reads and flushes apply the rows of a key one at a time in (version,
  * ordinal) order, so all replicas derive the same images, bit for bit. */
 #ifndef TG_PARTICIPANT_ROWSET_APPLY_ROW_H
 #define TG_PARTICIPANT_ROWSET_APPLY_ROW_H

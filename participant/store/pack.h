@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A pack is a sequence of changelog entries in one checksummed zstd frame, on disk and between
- * replicas. See "Packs" in docs/formats.md. No I/O. */
+ * replicas. See "Packs" in docs/internals/formats.md. No I/O. */
 #ifndef TG_PARTICIPANT_STORE_PACK_H
 #define TG_PARTICIPANT_STORE_PACK_H
 

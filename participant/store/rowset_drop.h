@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deletes rowsets, versions and tablets once the coordinators authorize it (rule 10 in
- * docs/transactions.md). These functions block, so call them from a background thread. A drop
+ * docs/internals/transactions.md). These functions block, so call them from a background thread. A drop
  * interrupted by a crash can be repeated safely. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_DROP_H
 #define TG_PARTICIPANT_STORE_ROWSET_DROP_H

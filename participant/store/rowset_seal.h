@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sealing commits the rowset metadata of a message in one transaction, after all its extents are
- * durable (rule 6 in docs/transactions.md). Private to this module. */
+ * durable (rule 6 in docs/internals/transactions.md). Private to this module. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_SEAL_H
 #define TG_PARTICIPANT_STORE_ROWSET_SEAL_H
 

@@ -65,7 +65,7 @@ int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_
                         rowset_id rowset, uint64_t *offset);
 
 /* Holds a tablet for a clone: rowsets of finished transactions can be staged in it again and are
- * exempt from garbage collection (rule 10 in docs/transactions.md). Waits for a running drop.
+ * exempt from garbage collection (rule 10 in docs/internals/transactions.md). Waits for a running drop.
  * Returns TG_BUSY if this tablet, or too many tablets, are already held. */
 int rowset_store_hold(struct store *store, tablet_id tablet);
 void rowset_store_unhold(struct store *store, tablet_id tablet);

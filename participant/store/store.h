@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A participant's local storage: three LMDB environments, each with its own writer thread. See
- * "LMDB layout" in docs/formats.md.
+ * "LMDB layout" in docs/internals/formats.md.
  *
  *   DATA/meta         identity, tablets, versions, rowset metadata, content of small rowsets
  *   DATA/blocks-64k   content of larger rowsets, in extents of up to 65,520 bytes
@@ -43,7 +43,7 @@ void store_close(struct store *store);
 int store_shrink(const char *dir, const struct store_options *options, uint64_t *freed_bytes,
                  struct tg_errmsg *msg);
 
-/* ---- node identity (rule 13 in docs/transactions.md) ---- */
+/* ---- node identity (rule 13 in docs/internals/transactions.md) ---- */
 enum { STORE_UUID_BYTES = 37 };
 struct store_identity {
     char node_uuid[STORE_UUID_BYTES];    /* "" in a new store */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The store's keys and values; see also "LMDB layout" in docs/formats.md. Ids in keys are
+/* The store's keys and values; see also "LMDB layout" in docs/internals/formats.md. Ids in keys are
  * big-endian so that they sort numerically; numbers in values are little-endian. Each value starts
  * with a format byte and a checksum over key and value. (A rowset's checksum covers only its
  * header; metadata and content have their own.) Decoders return TG_CORRUPT on any mismatch.

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A manifest lists one replica's runs (docs/storage.md). It is immutable and reference-counted, and
+/* A manifest lists one replica's runs (docs/internals/storage.md). It is immutable and reference-counted, and
  * keeps its parts on disk for as long as anyone holds it. No I/O; thread-safe. */
 #ifndef TG_PARTICIPANT_TABLET_MANIFEST_H
 #define TG_PARTICIPANT_TABLET_MANIFEST_H

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a version of a local tablet from its runs and its changelog. Rows, their order and resume
- * positions are the same on every replica, whatever it has compacted (docs/storage.md). Blocks on
+ * positions are the same on every replica, whatever it has compacted (docs/internals/storage.md). Blocks on
  * I/O; not thread-safe. */
 #ifndef TG_PARTICIPANT_TABLET_TABLET_CURSOR_H
 #define TG_PARTICIPANT_TABLET_TABLET_CURSOR_H

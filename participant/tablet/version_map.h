@@ -79,7 +79,7 @@ struct version_view version_view_between(struct version_view view, version_t aft
                                          version_t version);
 
 /* Returns the rowsets visible at `version`, starting at the latest replacing version. If the last bound version is below `required`, the result is TG_BEHIND
- * and never stale data (rule 1 in docs/transactions.md). */
+ * and never stale data (rule 1 in docs/internals/transactions.md). */
 int version_map_at(const struct version_map *map, version_t version, version_t required,
                    struct version_view *view);
 

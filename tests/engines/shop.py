@@ -51,8 +51,8 @@ def wait_transactions(c, status, number):
 
 
 def run_example(c, name):
-    """Runs the commands that docs/engines.md gives for an example, and checks their output."""
-    text = (tide.SOURCE / "docs/engines.md").read_text().replace("\\\n", "")
+    """Runs the commands that docs/guide/engines.md gives for an example, and checks their output."""
+    text = (tide.SOURCE / "docs/guide/engines.md").read_text().replace("\\\n", "")
     lines = re.search(rf"```console\n(\$ cd examples/{name}\n.*?)```", text, re.S)[1].splitlines()
     script = "\n".join(line[2:] for line in lines if line.startswith("$ "))
     script = script.replace("/tmp/", c.top + "/")

@@ -130,7 +130,7 @@ def test_exactly_once_through_worker_kills(connect, kafka, c):
 
 
 def test_connector_retry_loses_buffered_rows(connect, kafka, c):
-    """See "Connector defects" in docs/engines.md. The control has retries; the example has none."""
+    """See "Connector defects" in docs/guide/engines.md. The control has retries; the example has none."""
     create_control(c)
     kafka.create_topic("retry")
     tables = {"orders": batches(2), "control": batches(2) | {"max.retries": 10}}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs docs/clients.md, and exchanges Arrow streams with pandas, Polars and DuckDB."""
+"""Runs docs/guide/clients.md, and exchanges Arrow streams with pandas, Polars and DuckDB."""
 
 import contextlib
 import datetime
@@ -25,7 +25,7 @@ INTERPRETERS = {"sh": ["bash", "-ec"], "js": ["node", "--input-type=module", "-e
 
 def test_documented_recipes(cluster):
     c = cluster(start=False)
-    recipes = RECIPE.findall((tide.SOURCE / "docs/clients.md").read_text())
+    recipes = RECIPE.findall((tide.SOURCE / "docs/guide/clients.md").read_text())
     assert {language for language, _, _ in recipes} == {"sh", "python", "js"}
     env = {**os.environ, "PATH": f"{tide.BIN}:{os.environ['PATH']}"}
     names = {}

@@ -74,7 +74,7 @@ def write_with_failures(spark, c, trigger, failures, two_phase=True):
     precommitted when the second task failed, as it does on its first `failures` attempts.
 
     It fails one row into its third load. With more rows in flight, the connector would also
-    interrupt some later task; see "Connector defects" in docs/engines.md."""
+    interrupt some later task; see "Connector defects" in docs/guide/engines.md."""
 
     def ids(partition, _):
         for number in range(3000 * partition, 3000 * (partition + 1)):
@@ -140,7 +140,7 @@ def test_overwrite(spark, c):
 
 
 def test_connector_truncates_before_an_overwrite_that_fails(spark, c):
-    """See "Connector defects" in docs/engines.md."""
+    """See "Connector defects" in docs/guide/engines.md."""
     write(orders(spark.range(100)), c, "orders")
     c.sql("CREATE SAVEPOINT intact ON shop.orders")
     failing = orders(spark.range(100)).where("assert_true(id < 0, 'injected failure') IS NULL")
@@ -168,7 +168,7 @@ def test_write_every_scalar_type(spark, c, format):
 
 
 def test_connector_cannot_write_arrow(spark, c):
-    """See "Connector defects" in docs/engines.md."""
+    """See "Connector defects" in docs/guide/engines.md."""
     with pytest.raises(Py4JJavaError, match="NoSuchMethodError.*ArrowWriter.create"):
         write(orders(spark.range(1)), c, "orders", {"doris.sink.properties.format": "arrow"})
 
@@ -223,7 +223,7 @@ def test_filters_equal_spark(spark, c):
 
 
 def test_connector_drops_part_of_a_condition(spark, c):
-    """See "Connector defects" in docs/engines.md."""
+    """See "Connector defects" in docs/guide/engines.md."""
     cities = read(spark, c, "cities")
     condition = "city = 'Oslo' OR country <=> 'India'"
     assert cities.where(condition).count() == 1

@@ -312,7 +312,9 @@ def test_progress_and_cancel_of_a_stalled_download(c, s3):
 
 def test_documented_example(c, s3):
     s3.objects["orders/day=2026-03-01/part-0.csv.gz"] = gzip.compress(b"id,cents\n7,1250\n")
-    script = (tide.SOURCE / "docs/broker-load.md").read_text().split("```")[1].removeprefix("sql")
+    script = (
+        (tide.SOURCE / "docs/guide/broker-load.md").read_text().split("```")[1].removeprefix("sql")
+    )
     script = re.sub(r"(?s)WITH S3 \(.*?\)", with_s3(s3.url), script).replace("//shop", "//b")
     assert " Label: march\n" in tide.run("tidegate", "sql", "--url", c.address(), "-Dd", script)
     wait_load(c, "march")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Overwrites, conditional commits and commit metadata (docs/commits.md)."""
+"""Overwrites, conditional commits and commit metadata (docs/guide/commits.md)."""
 
 import json
 import re

@@ -54,55 +54,57 @@ def test_readme_and_http_api(cluster):
     """The API examples use the README's cluster, so they run before it is stopped."""
     readme = commands("README.md")
     stop = max(i for i, command in enumerate(readme) if "cluster stop" in command)
-    run_commands(readme[:stop] + commands("docs/http-api.md") + readme[stop:], cluster(start=False))
+    run_commands(
+        readme[:stop] + commands("docs/reference/http-api.md") + readme[stop:], cluster(start=False)
+    )
 
 
 def test_tls(cluster):
-    run_commands(commands("docs/tls.md"), cluster(start=False))
+    run_commands(commands("docs/operate/tls.md"), cluster(start=False))
 
 
 def test_backup(cluster):
-    run_commands(commands("docs/backup.md"), cluster(start=False))
+    run_commands(commands("docs/operate/backup.md"), cluster(start=False))
 
 
 def test_security(cluster):
-    run_commands(commands("docs/security.md"), cluster(start=False))
+    run_commands(commands("docs/operate/security.md"), cluster(start=False))
 
 
 def test_operations(cluster):
-    run_commands(commands("docs/operations.md"), cluster(start=False))
+    run_commands(commands("docs/operate/operations.md"), cluster(start=False))
 
 
 def test_loading(cluster):
-    run_commands(commands("docs/loading.md"), cluster(start=False))
+    run_commands(commands("docs/guide/loading.md"), cluster(start=False))
 
 
 def test_sql(cluster):
-    run_commands(commands("docs/sql.md"), cluster(start=False))
+    run_commands(commands("docs/guide/sql.md"), cluster(start=False))
 
 
 def test_mysql(cluster):
-    run_commands(commands("docs/mysql.md"), cluster(start=False))
+    run_commands(commands("docs/reference/mysql.md"), cluster(start=False))
 
 
 def test_retention(cluster):
-    run_commands(commands("docs/retention.md"), cluster(start=False))
+    run_commands(commands("docs/guide/retention.md"), cluster(start=False))
 
 
 def test_restore(cluster):
-    run_commands(commands("docs/restore.md"), cluster(start=False))
+    run_commands(commands("docs/guide/restore.md"), cluster(start=False))
 
 
 def test_clustering(cluster):
-    run_commands(commands("docs/clustering.md"), cluster(start=False))
+    run_commands(commands("docs/guide/clustering.md"), cluster(start=False))
 
 
 def test_partitions(cluster):
-    run_commands(commands("docs/partitions.md"), cluster(start=False))
+    run_commands(commands("docs/guide/partitions.md"), cluster(start=False))
 
 
 def test_commits(cluster):
-    run_commands(commands("docs/commits.md"), cluster(start=False))
+    run_commands(commands("docs/guide/commits.md"), cluster(start=False))
 
 
 def test_demo(cluster):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The modes of the change feed, _history and tidegate diff (docs/change-feed.md)."""
+"""The modes of the change feed, _history and tidegate diff (docs/guide/change-feed.md)."""
 
 import json
 from collections import Counter

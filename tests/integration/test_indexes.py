@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Indexes and filters on replicas (docs/indexes.md). INDEX_ROWS sets the size of the large table."""
+"""Indexes and filters on replicas (docs/guide/indexes.md). INDEX_ROWS sets the size of the large table."""
 
 import json
 import os

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Merge-on-write, sequence columns, partial updates and AGGREGATE tables (docs/key-models.md)."""
+"""Merge-on-write, sequence columns, partial updates and AGGREGATE tables (docs/guide/key-models.md)."""
 
 import json
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A load stores what its body says, or reports why not: docs/doris-compatibility.md.
+"""A load stores what its body says, or reports why not: docs/reference/doris-compatibility.md.
 
 Each table row is (table, headers, body, expected). UNIQUE tables may start with rows in them.
 """

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When a tablet has no copy left, operations on it block or fail with an explanation until an
- * operator runs declare-lost (rule 4 in docs/transactions.md). */
+ * operator runs declare-lost (rule 4 in docs/internals/transactions.md). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

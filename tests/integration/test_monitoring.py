@@ -19,7 +19,7 @@ ALERTS = (MONITORING / "alerts.yml").read_text()
 
 def test_alerts_have_tests_and_runbook_entries():
     names = re.findall(r"alert: (\w+)", ALERTS)
-    runbook = (tide.SOURCE / "docs/monitoring.md").read_text()
+    runbook = (tide.SOURCE / "docs/operate/monitoring.md").read_text()
     assert re.findall(r"^### (\w+)", runbook, re.M) == names
     assert re.findall(r"monitoring.md#(\w+)", ALERTS) == [name.lower() for name in names]
     assert re.findall(r'alertname="(\w+)', (MONITORING / "alerts_test.yml").read_text()) == names

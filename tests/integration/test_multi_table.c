@@ -236,7 +236,7 @@ static void test_join_unknown_or_finished_txn_fails(void **state)
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
-/* The abort still succeeds (rule 15 in docs/transactions.md). */
+/* The abort still succeeds (rule 15 in docs/internals/transactions.md). */
 static void test_dropped_table_fails_commit(void **state)
 {
     struct test_load result;

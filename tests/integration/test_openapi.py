@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""docs/openapi.yaml is valid, lists exactly the servers' routes, and describes their responses."""
+"""docs/reference/openapi.yaml is valid, lists exactly the servers' routes, and describes their responses."""
 
 import json
 import re
@@ -13,7 +13,7 @@ import yaml
 import routes
 import tide
 
-SPEC = yaml.load((tide.SOURCE / "docs/openapi.yaml").read_text(), yaml.CSafeLoader)
+SPEC = yaml.load((tide.SOURCE / "docs/reference/openapi.yaml").read_text(), yaml.CSafeLoader)
 
 
 def expand(node):

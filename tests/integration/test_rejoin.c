@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A participant with an empty or outdated data directory is refused. With --rejoin it is restored
- * from the others (rules 3, 4 and 13 in docs/transactions.md). */
+ * from the others (rules 3, 4 and 13 in docs/internals/transactions.md). */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>

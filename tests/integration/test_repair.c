@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Lagging and corrupt replicas are repaired automatically (rules 3 and 4 in
- * docs/transactions.md). */
+ * docs/internals/transactions.md). */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Row TTL (docs/retention.md#row-ttl)."""
+"""Row TTL (docs/guide/retention.md#row-ttl)."""
 
 from datetime import datetime, timedelta
 from urllib.parse import quote

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Changing the columns and the name of a table (docs/schema-change.md)."""
+"""Changing the columns and the name of a table (docs/guide/schema-change.md)."""
 
 import contextlib
 import copy

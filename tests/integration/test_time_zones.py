@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The cluster's time zone, and what records it (docs/time-zones.md)."""
+"""The cluster's time zone, and what records it (docs/guide/time-zones.md)."""
 
 import hashlib
 import re

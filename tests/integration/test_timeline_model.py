@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Applies every timeline action to a partitioned table in random order, while nodes are killed, and
-compares each kind of read with a model. docs/reliability.md lists the properties."""
+compares each kind of read with a model. docs/internals/reliability.md lists the properties."""
 
 import contextlib
 import dataclasses

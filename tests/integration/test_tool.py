@@ -31,7 +31,7 @@ def listed(c, role="participants"):
 
 
 def drop(c, number):
-    """Follows the procedure in docs/operations.md."""
+    """Follows the procedure in docs/operate/operations.md."""
     node(c, "decommission", str(number))
     wait_until("it is decommissioned", lambda: "decommissioned" in node(c, "list"))
     c.tool("stop", f"participant-{number}")

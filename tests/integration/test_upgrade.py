@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A rolling upgrade under load, as docs/upgrading.md describes it."""
+"""A rolling upgrade under load, as docs/operate/upgrading.md describes it."""
 
 import re
 

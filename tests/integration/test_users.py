@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Users, grants, the login throttle and secrets (docs/security.md)."""
+"""Users, grants, the login throttle and secrets (docs/operate/security.md)."""
 
 import json
 import os

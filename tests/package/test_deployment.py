@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the ```sh blocks of docs/deployment.md with the real package and nginx.
+"""Runs the ```sh blocks of docs/operate/deployment.md with the real package and nginx.
 
 Each machine is a set of network, mount and PID namespaces with private copies of /etc, /usr and
 /var. ssh, scp and systemctl are stand-ins."""
@@ -107,7 +107,7 @@ def machines(private_network, tmp_path):
 @pytest.mark.privileged
 @pytest.mark.unsanitized
 def test_deployment_guide(machines):
-    guide = (tide.SOURCE / "docs/deployment.md").read_text()
+    guide = (tide.SOURCE / "docs/operate/deployment.md").read_text()
     # On a busy machine, a needless election would renew the dead node's lease.
     guide = guide.replace("$4 = true", "$4 = true\nelection_timeout_ms = 2000")
     deploy, replace = (

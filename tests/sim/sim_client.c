@@ -150,7 +150,7 @@ static void on_failed(void *data, int err, struct slice header)
 {
     struct sim_load *load = data;
     struct msg_txn_reply reply;
-    /* Report failure only once the abort is in the log (rule 11 in docs/transactions.md). */
+    /* Report failure only once the abort is in the log (rule 11 in docs/internals/transactions.md). */
     if (err == 0 && msg_txn_reply_decode(header, &reply) == 0 && reply.state == TXN_ABORTED)
         load_record_outcome(load, OUTCOME_ABORTED);
     load_end(load);

@@ -82,7 +82,7 @@ def filled(kafka, topic, keys):
 
 def test_documentation(cluster, kafka):
     c = cluster()
-    text = (tide.SOURCE / "docs/routine-load.md").read_text()
+    text = (tide.SOURCE / "docs/guide/routine-load.md").read_text()
     kafka.create_topic("orders")
     kafka.produce("orders", re.findall(r"echo '(.*)'", text))
     script = re.search(r"```sql\n(.*?);\n```", text, re.S)[1]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Upgrades from the previous release, as docs/upgrading.md describes them.
+"""Upgrades from the previous release, as docs/operate/upgrading.md describes them.
 
 The previous release is the reference. What it returned before the upgrade must be returned at every
 step, and the statements that it ran must give the same rows when later builds run them."""

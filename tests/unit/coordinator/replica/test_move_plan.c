@@ -303,7 +303,7 @@ static void test_move_to_dead_node_abandoned(void **state)
 }
 
 /* A transaction begun under an older placement pins the old replica of its tablets only (rule 17 in
- * docs/transactions.md). */
+ * docs/internals/transactions.md). */
 static void test_open_txn_blocks_removal(void **state)
 {
     struct fixture *f = *state;

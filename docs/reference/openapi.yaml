@@ -1,0 +1,2404 @@
+# SPDX-License-Identifier: Apache-2.0
+# tests/integration/test_openapi.py compares this file with the servers, and runs its examples.
+openapi: 3.1.0
+info:
+  title: Tidegate
+  version: 0.1.0
+  license: {name: Apache 2.0, identifier: Apache-2.0}
+  description: |
+    The HTTP API of coordinators and participants. As in Apache Doris, HTTP 200 does not always
+    mean success; each response says what to check. Every GET route also accepts HEAD.
+
+    A time is RFC 3339 with an offset, or microseconds since 1970. Responses may gain fields.
+
+    `x-requires` lists the privileges needed on the database or table in the path. ANY is any
+    privilege, and LOAD_IN_DB is LOAD_PRIV on some table. With LOGIN, privileges decide what
+    is listed or which statements run.
+externalDocs: {url: http-api.md}
+servers:
+  - &coordinator
+    url: '{coordinator}'
+    variables: {coordinator: {default: 'http://127.0.0.1:8030'}}
+security: [{basic: []}]
+tags:
+  - {name: Loads}
+  - {name: Reads}
+  - {name: SQL}
+  - {name: Tables}
+  - {name: Timeline}
+  - {name: Backup}
+  - {name: Cluster}
+  - {name: Node}
+  - {name: Console}
+
+paths:
+  /api/{db}/{table}/_stream_load:
+    put: &load
+      operationId: load
+      tags: [Loads]
+      summary: Load rows in one transaction
+      description: Without a response the outcome is unknown; retry with the same label.
+      servers:
+        - *coordinator
+        - &participant
+          url: '{participant}'
+          variables: {participant: {default: 'http://127.0.0.1:8040'}}
+      x-requires: [LOAD_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/txn_label'
+        - $ref: '#/components/parameters/txn_id'
+        - $ref: '#/components/parameters/timeout'
+        - $ref: '#/components/parameters/if_version'
+        - $ref: '#/components/parameters/if_unchanged_since'
+        - name: two_phase_commit
+          in: header
+          description: Stops at PRECOMMITTED
+          schema: {type: boolean}
+        - name: group_commit
+          in: header
+          schema: {type: string, enum: [off_mode, sync_mode, async_mode]}
+        - {name: comment, in: header, description: Echoed in the response, schema: {type: string}}
+        - name: format
+          in: header
+          schema:
+            type: string
+            enum:
+              - csv
+              - csv_with_names
+              - csv_with_names_and_types
+              - json
+              - arrow
+              - postgres_text
+              - mysql_text
+        - name: compress_type
+          in: header
+          schema: {type: string, enum: [gz, bz2, zstd, lzop, lzo, lz4, deflate]}
+        - name: Content-Encoding
+          in: header
+          description: Applies unless there is a compress_type
+          schema: {type: string, enum: [gzip, deflate, zstd, lz4, bzip2, identity]}
+        - name: columns
+          in: header
+          description: The input fields in order, and name=expression
+          schema: {type: string}
+        - {name: where, in: header, description: Loads only matching rows, schema: {type: string}}
+        - name: max_filter_ratio
+          in: header
+          description: The fraction of rows that may be bad
+          schema: {type: number}
+        - name: strict_mode
+          in: header
+          description: Filters a row instead of storing NULL or a truncated string
+          schema: {type: boolean}
+        - name: report_conversions
+          in: header
+          description: Lists the changed values by column in the response
+          schema: {type: boolean}
+        - {name: timezone, in: header, description: The zone of the table or the cluster by default, schema: {type: string}}
+        - name: overwrite
+          in: header
+          description: Replaces the table or the named partitions
+          schema: {type: boolean}
+        - name: partitions
+          in: header
+          description: Filters the rows of other partitions
+          schema: {type: string}
+        - name: partial_columns
+          in: header
+          description: Updates only the named columns
+          schema: {type: boolean}
+        - name: unique_key_update_mode
+          in: header
+          schema: {type: string, enum: [UPSERT, UPDATE_FIXED_COLUMNS, UPDATE_FLEXIBLE_COLUMNS]}
+        - name: partial_update_new_key_behavior
+          in: header
+          schema: {type: string, enum: [APPEND, ERROR]}
+        - name: function_column.sequence_col
+          in: header
+          description: The field that orders the rows of a key
+          schema: {type: string}
+        - {name: negative, in: header, description: Subtracts from sums, schema: {type: boolean}}
+        - {name: merge_type, in: header, schema: {type: string, enum: [APPEND, DELETE, MERGE]}}
+        - name: delete
+          in: header
+          description: With MERGE, matching rows delete their key
+          schema: {type: string}
+        - name: hidden_columns
+          in: header
+          description: Further fields, such as __DORIS_DELETE_SIGN__
+          schema: {type: string}
+        - name: column_separator
+          in: header
+          description: A tab by default
+          schema: {type: string}
+        - {name: line_delimiter, in: header, schema: {type: string}}
+        - {name: enclose, in: header, description: The quote character, schema: {type: string}}
+        - {name: escape, in: header, schema: {type: string}}
+        - {name: skip_lines, in: header, schema: {type: integer, format: int64}}
+        - {name: trim_double_quotes, in: header, schema: {type: boolean}}
+        - {name: empty_field_as_null, in: header, schema: {type: boolean}}
+        - {name: strict_allows_empty, in: header, schema: {type: boolean}}
+        - {name: read_json_by_line, in: header, schema: {type: boolean}}
+        - {name: strip_outer_array, in: header, schema: {type: boolean}}
+        - {name: json_root, in: header, description: The path to the rows, schema: {type: string}}
+        - name: jsonpaths
+          in: header
+          description: A JSON array with a path for each field
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}, example: "2\t3.20\n"}
+      responses:
+        '200':
+          description: The outcome; check `Status`
+          content: {application/json: {schema: {$ref: '#/components/schemas/LoadResult'}}}
+        '307':
+          description: >-
+            After `Expect: 100-continue`, a coordinator may name a participant to send to.
+          headers: {Location: {schema: {type: string}}}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      <<: *load
+      operationId: loadWithPost
+
+  /api/{db}/{table}/_load:
+    post:
+      <<: *load
+      operationId: loadWithStatus
+      summary: Load rows, with the outcome in the HTTP status
+      description: >-
+        Every header except Content-Encoding can also be sent as a URL parameter of the same name.
+        Unknown, repeated and conflicting parameters are errors. It never redirects.
+      responses:
+        '200':
+          description: The rows are stored, by this load or by an earlier one with its label
+          content: {application/json: {schema: {$ref: '#/components/schemas/LoadResult'}}}
+        4XX:
+          description: The request or its rows are wrong; do not repeat it, except after 429
+          content: &load_failure
+            application/json:
+              schema:
+                anyOf:
+                  - $ref: '#/components/schemas/LoadResult'
+                  - $ref: '#/components/schemas/Error'
+            text/plain: {schema: {type: string}}
+        5XX:
+          description: Repeat the request, with the same label
+          content: *load_failure
+
+  /api/{db}/_stream_load_2pc:
+    put:
+      operationId: changeTransaction
+      tags: [Loads]
+      summary: Begin, precommit, commit or abort a transaction
+      servers: [*coordinator, *participant]
+      x-requires: [LOAD_IN_DB]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/txn_operation'
+        - $ref: '#/components/parameters/txn_id'
+        - $ref: '#/components/parameters/txn_label'
+        - $ref: '#/components/parameters/timeout'
+        - $ref: '#/components/parameters/if_version'
+        - $ref: '#/components/parameters/if_unchanged_since'
+      responses:
+        '200': {$ref: '#/components/responses/TransactionResult'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_stream_load_2pc:
+    put:
+      operationId: changeTableTransaction
+      tags: [Loads]
+      summary: Change a transaction; the table is ignored
+      servers: [*coordinator, *participant]
+      x-requires: [LOAD_IN_DB]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/txn_operation'
+        - $ref: '#/components/parameters/txn_id'
+        - $ref: '#/components/parameters/txn_label'
+        - $ref: '#/components/parameters/timeout'
+        - $ref: '#/components/parameters/if_version'
+        - $ref: '#/components/parameters/if_unchanged_since'
+      responses:
+        '200': {$ref: '#/components/responses/TransactionResult'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/get_load_state:
+    get:
+      operationId: getLoadState
+      tags: [Loads]
+      summary: Get the state of a label
+      x-requires: [ANY]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/label'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/TransactionState'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_cancel:
+    post:
+      operationId: cancelLoad
+      tags: [Loads]
+      summary: Abort a transaction in PREPARE
+      x-requires: [LOAD_IN_DB]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/label'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data: {anyOf: [{type: 'null'}, {$ref: '#/components/schemas/Message'}]}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_transactions:
+    get:
+      operationId: listTransactions
+      tags: [Loads]
+      summary: List up to 1,000 unfinished transactions
+      x-requires: [LOGIN]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Transactions'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_load_stats:
+    get:
+      operationId: getLoadStats
+      tags: [Loads]
+      summary: Get the load rate and latency of the last hour
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/LoadStats'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_load_errors:
+    get:
+      operationId: listLoadErrors
+      tags: [Loads]
+      summary: List up to 1,000 recent loads that failed or filtered rows
+      x-requires: [LOGIN]
+      parameters:
+        - $ref: '#/components/parameters/only_db'
+        - $ref: '#/components/parameters/only_table'
+        - {name: txn, in: query, schema: {type: integer, format: int64}}
+        - {name: time_us, in: query, schema: {type: integer, format: int64}}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/LoadErrors'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/nodes/{id}/_load_error_log:
+    get:
+      operationId: getBadRows
+      tags: [Loads]
+      summary: Get the first 50 bad rows of a load
+      servers: [*coordinator, *participant]
+      security: []
+      parameters: [{$ref: '#/components/parameters/id'}, {$ref: '#/components/parameters/file'}]
+      responses:
+        '200': {$ref: '#/components/responses/Text'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_load_error_log:
+    get:
+      operationId: getLocalBadRows
+      tags: [Loads]
+      summary: Get bad rows from the participant that ran the load
+      servers: [*participant]
+      security: []
+      parameters: [{$ref: '#/components/parameters/file'}]
+      responses:
+        '200': {$ref: '#/components/responses/Text'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_scan:
+    get:
+      operationId: scan
+      tags: [Reads]
+      summary: Read a table
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/version'
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/columns'
+        - $ref: '#/components/parameters/where'
+        - $ref: '#/components/parameters/partitions'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/format'
+        - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/include_deleted'
+        - $ref: '#/components/parameters/order'
+        - $ref: '#/components/parameters/explain'
+        - $ref: '#/components/parameters/ignore_indexes'
+        - name: for_backup
+          in: query
+          description: With format=arrow, adds hidden rows and tombstones
+          schema: {type: boolean}
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_get:
+    get:
+      operationId: getRows
+      tags: [Reads]
+      summary: Read the rows of a key
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/key'
+        - $ref: '#/components/parameters/version'
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/columns'
+        - $ref: '#/components/parameters/where'
+        - $ref: '#/components/parameters/partitions'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/format'
+        - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/include_deleted'
+        - $ref: '#/components/parameters/order'
+        - $ref: '#/components/parameters/explain'
+        - $ref: '#/components/parameters/ignore_indexes'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_range:
+    get:
+      operationId: getRange
+      tags: [Reads]
+      summary: Read a range of keys in order
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - name: from
+          in: query
+          description: The first key
+          schema: {type: array, items: {type: string}}
+        - name: to
+          in: query
+          description: The key at which to stop, exclusive
+          schema: {type: array, items: {type: string}}
+        - $ref: '#/components/parameters/version'
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/columns'
+        - $ref: '#/components/parameters/where'
+        - $ref: '#/components/parameters/partitions'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/format'
+        - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/include_deleted'
+        - $ref: '#/components/parameters/order'
+        - $ref: '#/components/parameters/explain'
+        - $ref: '#/components/parameters/ignore_indexes'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_changes:
+    get:
+      operationId: getChanges
+      tags: [Reads]
+      summary: Read the changes of a table
+      description: Either after or token is required.
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - {name: mode, in: query, schema: {type: string, enum: [log, cdc, net, keys]}}
+        - $ref: '#/components/parameters/after'
+        - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/token'
+        - $ref: '#/components/parameters/before'
+        - $ref: '#/components/parameters/wait_for_changes'
+        - $ref: '#/components/parameters/version'
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/columns'
+        - $ref: '#/components/parameters/where'
+        - $ref: '#/components/parameters/partitions'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/format'
+        - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/include_deleted'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_changes:
+    get:
+      operationId: getDatabaseChanges
+      tags: [Reads]
+      summary: Read the changes of all tables in commit order
+      description: Either after or token is required. Bounds are times.
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - {name: mode, in: query, schema: {type: string, enum: [log, cdc]}}
+        - {name: format, in: query, schema: {type: string, enum: [json, csv]}}
+        - $ref: '#/components/parameters/after'
+        - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/token'
+        - $ref: '#/components/parameters/before'
+        - $ref: '#/components/parameters/wait_for_changes'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/consistency'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_history:
+    get:
+      operationId: getHistory
+      tags: [Reads]
+      summary: Read the versions of a key
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/key'
+        - $ref: '#/components/parameters/after'
+        - $ref: '#/components/parameters/until'
+        - $ref: '#/components/parameters/token'
+        - $ref: '#/components/parameters/before'
+        - $ref: '#/components/parameters/version'
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - $ref: '#/components/parameters/columns'
+        - $ref: '#/components/parameters/where'
+        - $ref: '#/components/parameters/partitions'
+        - $ref: '#/components/parameters/limit'
+        - $ref: '#/components/parameters/format'
+        - $ref: '#/components/parameters/timezone'
+        - $ref: '#/components/parameters/consistency'
+        - $ref: '#/components/parameters/include_deleted'
+      responses:
+        '200': {$ref: '#/components/responses/Rows'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_query_plan:
+    post:
+      operationId: planQuery
+      tags: [Reads]
+      summary: Plan a parallel read for the Thrift scan service
+      servers: [*coordinator, *participant]
+      x-requires: [SELECT_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, properties: {sql: {type: string}}, required: [sql]}
+            example: {sql: SELECT id FROM shop.orders}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/QueryPlan'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/query/{catalog}:
+    post:
+      operationId: runStatement
+      tags: [SQL]
+      summary: Run a statement
+      x-requires: [LOGIN]
+      parameters:
+        - $ref: '#/components/parameters/catalog'
+        - $ref: '#/components/parameters/timezone'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, properties: {stmt: {type: string}}, required: [stmt]}
+            example: {stmt: SELECT * FROM shop.orders}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/query/{catalog}/{db}:
+    post:
+      operationId: runStatementInDatabase
+      tags: [SQL]
+      summary: Run a statement with a default database
+      x-requires: [LOGIN]
+      parameters:
+        - $ref: '#/components/parameters/catalog'
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/timezone'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, properties: {stmt: {type: string}}, required: [stmt]}
+            example: {stmt: 'INSERT INTO orders VALUES (3, 4.10)'}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_tables:
+    get:
+      operationId: listTables
+      tags: [Tables]
+      summary: List up to 10,000 tables with their sizes
+      x-requires: [LOGIN]
+      parameters:
+        - $ref: '#/components/parameters/only_db'
+        - $ref: '#/components/parameters/only_table'
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Tables'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_schema:
+    get:
+      operationId: getSchema
+      tags: [Tables]
+      summary: Get the columns
+      x-requires: [ANY]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/TableSchema'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{catalog}/{db}/{table}/_schema:
+    get:
+      operationId: getSchemaInCatalog
+      tags: [Tables]
+      summary: Get the columns, naming a catalog
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/catalog'
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/TableSchema'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/enable_light_schema_change/{db}/{table}:
+    get:
+      operationId: checkSchemaChange
+      tags: [Tables]
+      summary: Get the columns, as Flink does before ALTER TABLE
+      x-requires: [ANY]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/TableSchema'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_count:
+    get:
+      operationId: estimateRows
+      tags: [Tables]
+      summary: Estimate the number of rows
+      x-requires: [SELECT_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}, {$ref: '#/components/parameters/table'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/RowCount'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_savepoint:
+    post:
+      operationId: createSavepoint
+      tags: [Timeline]
+      summary: Keep a version, by default the latest
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/name'
+        - $ref: '#/components/parameters/version'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Savepoint'}}}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: listSavepoints
+      tags: [Timeline]
+      summary: List savepoints
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/only_name'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Savepoints'
+                          - $ref: '#/components/schemas/Savepoint'
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: dropSavepoint
+      tags: [Timeline]
+      summary: Drop a savepoint
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/name'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Dropped'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_hold:
+    post:
+      operationId: setHold
+      tags: [Timeline]
+      summary: Keep a version and all later changes for a time
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/name'
+        - $ref: '#/components/parameters/version'
+        - name: ttl
+          in: query
+          description: Seconds; 86400 for a new hold
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Hold'}}}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: listHolds
+      tags: [Timeline]
+      summary: List holds
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/only_name'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Holds'
+                          - $ref: '#/components/schemas/Hold'
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: dropHold
+      tags: [Timeline]
+      summary: Drop a hold
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/name'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Dropped'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_restore:
+    post:
+      operationId: restore
+      tags: [Timeline]
+      summary: Commit a version with the rows of an earlier one
+      x-requires: [ALTER_PRIV, LOAD_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - name: version
+          in: query
+          description: The target
+          schema: {type: integer, format: int64}
+          example: 1
+        - $ref: '#/components/parameters/as_of'
+        - $ref: '#/components/parameters/savepoint'
+        - name: if_version
+          in: query
+          description: Fails unless this is the last committed version
+          schema: {type: integer, format: int64}
+        - name: force
+          in: query
+          description: Proceeds even if a precommitted transaction then cannot commit
+          schema: {type: boolean}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Restore'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_compact:
+    post:
+      operationId: compact
+      tags: [Timeline]
+      summary: Compact all replicas
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/wait_for_job'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Job'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_cluster:
+    post:
+      operationId: clusterTable
+      tags: [Timeline]
+      summary: Sort a table or change its buckets
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - {name: partition, in: query, schema: {type: string}}
+        - {name: buckets, in: query, schema: {type: integer, format: int64}}
+        - $ref: '#/components/parameters/wait_for_job'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Job'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_clean:
+    post:
+      operationId: clean
+      tags: [Timeline]
+      summary: Expire old versions and free their space
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - name: keep
+          in: query
+          description: The number of versions to keep
+          schema: {type: integer, format: int64}
+        - {name: dry_run, in: query, schema: {type: boolean}, example: true}
+        - $ref: '#/components/parameters/wait_for_job'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/CleanReport'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_timeline:
+    get:
+      operationId: getTimeline
+      tags: [Timeline]
+      summary: List the instants of a table, newest first
+      servers: [*coordinator, *participant]
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - $ref: '#/components/parameters/instants_from'
+        - $ref: '#/components/parameters/instants_to'
+        - $ref: '#/components/parameters/instants_action'
+        - $ref: '#/components/parameters/instants_state'
+        - $ref: '#/components/parameters/instants_label'
+        - $ref: '#/components/parameters/instants_limit'
+        - $ref: '#/components/parameters/instants_version'
+        - $ref: '#/components/parameters/cursor'
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Timeline'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_timeline:
+    get:
+      operationId: getDatabaseTimeline
+      tags: [Timeline]
+      summary: List the instants of a database, newest first
+      servers: [*coordinator, *participant]
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/instants_from'
+        - $ref: '#/components/parameters/instants_to'
+        - $ref: '#/components/parameters/instants_action'
+        - $ref: '#/components/parameters/instants_state'
+        - $ref: '#/components/parameters/instants_label'
+        - $ref: '#/components/parameters/instants_limit'
+        - $ref: '#/components/parameters/instants_version'
+        - $ref: '#/components/parameters/cursor'
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Timeline'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_backup:
+    get:
+      operationId: planBackup
+      tags: [Backup]
+      summary: Describe all tables at one instant
+      x-requires: [SELECT_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/BackupPlan'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_labels:
+    get:
+      operationId: listLabels
+      tags: [Backup]
+      summary: List a page of visible labels
+      x-requires: [SELECT_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - name: first_txn
+          in: query
+          description: The next_txn of the previous page
+          schema: {type: integer, format: int64}
+        - name: time_us
+          in: query
+          description: Only those visible at this time
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Labels'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: importLabels
+      tags: [Backup]
+      summary: Mark up to 1,000 labels as used
+      x-requires: [ADMIN_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}]
+      requestBody:
+        required: true
+        description: Lines of LABEL [USER]
+        content:
+          text/plain:
+            schema: {type: string}
+            example: |
+              sunday root
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/cluster:
+    get:
+      operationId: getCluster
+      tags: [Cluster]
+      summary: Summarize nodes, tables and transactions
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Cluster'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/nodes:
+    get:
+      operationId: listParticipants
+      tags: [Cluster]
+      summary: List participants
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Participants'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/nodes/{id}/{action}:
+    post:
+      operationId: changeParticipant
+      tags: [Cluster]
+      summary: Decommission, recommission or drop a participant
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/id'
+        - name: action
+          in: path
+          required: true
+          schema: {type: string, enum: [decommission, recommission, drop]}
+          example: recommission
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/ParticipantState'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/coordinators:
+    get:
+      operationId: listCoordinators
+      tags: [Cluster]
+      summary: List coordinators
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Coordinators'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/coordinators/{action}:
+    post:
+      operationId: changeCoordinator
+      tags: [Cluster]
+      summary: Change the coordinators or their leader
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - name: action
+          in: path
+          required: true
+          schema: {type: string, enum: [add, set-address, drop, transfer]}
+        - name: id
+          in: query
+          description: Required, except for transfer
+          schema: {type: integer, format: int64}
+        - name: raft
+          in: query
+          description: host:port, for add and set-address
+          schema: {type: string}
+        - name: rpc
+          in: query
+          description: host:port, for add and set-address
+          schema: {type: string}
+        - name: http
+          in: query
+          description: host:port, for add and set-address
+          schema: {type: string}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Coordinators'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_replicas:
+    get:
+      operationId: listReplicas
+      tags: [Cluster]
+      summary: List tablets and their replicas
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/only_db'
+        - $ref: '#/components/parameters/only_table'
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Tablets'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_declare_lost:
+    post:
+      operationId: declareLost
+      tags: [Cluster]
+      summary: Give up data that no replica holds
+      description: This cannot be undone. Read "Lost data" in docs/operate/operations.md first.
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - {name: tablet, in: query, schema: {type: integer, format: int64, minimum: 1}}
+        - {name: force, in: query, schema: {type: boolean}}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/LostTablets'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/backends:
+    get:
+      operationId: listBackends
+      tags: [Cluster]
+      summary: List participants for Doris connectors
+      x-requires: [LOGIN]
+      parameters: [{name: is_alive, in: query, schema: {type: boolean}}]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Backends'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /rest/v2/manager/node/frontends:
+    get:
+      operationId: listFrontends
+      tags: [Cluster]
+      summary: List coordinators for Doris connectors
+      x-requires: [LOGIN]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Frontends'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /:
+    get:
+      operationId: getName
+      tags: [Node]
+      summary: Get the name of the program
+      servers: [*coordinator, *participant]
+      security: []
+      responses:
+        '200': {$ref: '#/components/responses/Text'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [Node]
+      summary: Get Prometheus metrics
+      servers: [*coordinator, *participant]
+      security: []
+      responses:
+        '200': {$ref: '#/components/responses/Text'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/health:
+    get:
+      operationId: getHealth
+      tags: [Node]
+      summary: Check that the node is serving
+      servers: [*coordinator, *participant]
+      security: []
+      responses:
+        '200':
+          description: A coordinator counts participants; a participant has the status OK.
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - allOf:
+                      - $ref: '#/components/schemas/Envelope'
+                      - {properties: {data: {$ref: '#/components/schemas/Health'}}}
+                  - {type: object, properties: {status: {type: string}, msg: {type: string}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/bootstrap:
+    get:
+      operationId: getBootstrap
+      tags: [Node]
+      summary: Check that there is a leader
+      security: []
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Bootstrap'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/state:
+    get:
+      operationId: getStateHash
+      tags: [Node]
+      summary: Hash the replicated state, which is expensive
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StateHash'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_tablets:
+    get:
+      operationId: listLocalTablets
+      tags: [Node]
+      summary: List a page of the stored tablets
+      servers: [*participant]
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - name: after
+          in: query
+          description: The last tablet of the previous page
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/LocalTablets'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_rowsets:
+    get:
+      operationId: listRowsets
+      tags: [Node]
+      summary: Count rowsets by status, which scans the store
+      servers: [*participant]
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - name: all
+          in: query
+          description: Lists bound rowsets too
+          schema: {type: boolean}
+          example: true
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Rowsets'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_scrub:
+    get:
+      operationId: getScrub
+      tags: [Node]
+      summary: Get the progress of the corruption scan
+      servers: [*participant]
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Scrub'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_whoami:
+    get:
+      operationId: getSession
+      tags: [Console]
+      summary: Identify the user and the coordinator
+      x-requires: [LOGIN]
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Session'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /ui:
+    get:
+      operationId: getConsole
+      tags: [Console]
+      summary: Open the web console
+      x-requires: [LOGIN]
+      responses:
+        '200': {description: The page, content: {text/html: {}}}
+        '304': {description: Not modified}
+        default: {$ref: '#/components/responses/Error'}
+
+  /ui/:
+    get:
+      operationId: redirectToConsole
+      tags: [Console]
+      summary: Redirect to /ui
+      security: []
+      responses:
+        '302': {description: The redirect}
+        default: {$ref: '#/components/responses/Error'}
+
+  /ui/{file}:
+    get:
+      operationId: getConsoleFile
+      tags: [Console]
+      summary: Get a file of the console
+      x-requires: [LOGIN]
+      parameters: [{name: file, in: path, required: true, schema: {type: string}, example: main.js}]
+      responses:
+        '200':
+          description: The file
+          content: {text/javascript: {}, text/css: {}, text/html: {}, image/svg+xml: {}}
+        '304': {description: Not modified}
+        default: {$ref: '#/components/responses/Error'}
+
+components:
+  securitySchemes: {basic: {type: http, scheme: basic}}
+  parameters:
+    db: {name: db, in: path, required: true, schema: {type: string}, example: shop}
+    table: {name: table, in: path, required: true, schema: {type: string}, example: orders}
+    catalog:
+      name: catalog
+      in: path
+      required: true
+      schema: {type: string, enum: [internal, default_cluster]}
+      example: internal
+    id:
+      name: id
+      in: path
+      required: true
+      description: A participant
+      schema: {type: integer, format: int64}
+      example: 1
+    version:
+      name: version
+      in: query
+      description: A retained version
+      schema: {type: integer, format: int64}
+    as_of:
+      name: as_of
+      in: query
+      description: A time, instead of a version
+      schema: {type: string}
+    savepoint:
+      name: savepoint
+      in: query
+      description: A savepoint, instead of a version
+      schema: {type: string}
+    columns:
+      name: columns
+      in: query
+      description: Column names, separated by commas
+      schema: {type: string}
+    where: {name: where, in: query, description: An SQL condition, schema: {type: string}}
+    timezone:
+      name: timezone
+      in: query
+      description: An offset or tz name; that of the table or the cluster by default
+      schema: {type: string}
+    limit:
+      name: limit
+      in: query
+      description: The most rows to return
+      schema: {type: integer, format: int64}
+    format:
+      name: format
+      in: query
+      schema: {type: string, enum: [json, csv, csv_with_names, arrow]}
+    consistency:
+      name: consistency
+      in: query
+      description: local allows a stale read
+      schema: {type: string, enum: [strong, local]}
+    include_deleted:
+      name: include_deleted
+      in: query
+      description: Adds deleted keys and the field _deleted
+      schema: {type: boolean}
+    partitions:
+      name: partitions
+      in: query
+      description: Partition names, separated by commas
+      schema: {type: string}
+    order: {name: order, in: query, schema: {type: string, enum: [none, key]}}
+    ignore_indexes: {name: ignore_indexes, in: query, schema: {type: boolean}}
+    explain:
+      name: explain
+      in: query
+      description: Counts the blocks read and skipped
+      schema: {type: boolean}
+    key:
+      name: key
+      in: query
+      required: true
+      description: One value for each key column
+      schema: {type: array, items: {type: string}}
+      example: ['1']
+    after:
+      name: after
+      in: query
+      description: Exclusive lower bound, as a version, a time or earliest
+      schema: {type: string}
+      example: earliest
+    until: {name: until, in: query, description: Inclusive upper bound, schema: {type: string}}
+    token:
+      name: token
+      in: query
+      description: The X-Tidegate-Token of the previous page; replaces after
+      schema: {type: string}
+    before:
+      name: before
+      in: query
+      description: Whether an update includes the old row
+      schema: {type: boolean}
+    label: {name: label, in: query, required: true, schema: {type: string}, example: monday}
+    name:
+      name: name
+      in: query
+      required: true
+      description: 'Up to 64 letters, digits and -_.:'
+      schema: {type: string}
+      example: audit
+    file:
+      name: file
+      in: query
+      required: true
+      description: From ErrorURL or /api/_load_errors
+      schema: {type: string}
+    wait_for_job:
+      name: wait_ms
+      in: query
+      description: How long to wait for completion; 20000 by default and at most
+      schema: {type: integer, format: int64}
+      example: 0
+    wait_for_changes:
+      name: wait_ms
+      in: query
+      description: How long to wait for a new version, up to 60000
+      schema: {type: integer, format: int64}
+    only_db: {name: db, in: query, description: Only this database, schema: {type: string}}
+    only_table:
+      name: table
+      in: query
+      description: Only tables of this name
+      schema: {type: string}
+    only_name:
+      name: name
+      in: query
+      description: Returns this one instead of a list
+      schema: {type: string}
+    instants_from: {name: from, in: query, description: The earliest time, schema: {type: string}}
+    instants_to: {name: to, in: query, description: The latest time, schema: {type: string}}
+    instants_action:
+      name: action
+      in: query
+      schema:
+        type: string
+        enum:
+          - deltacommit
+          - commit
+          - replacecommit
+          - rollback
+          - restore
+          - savepoint
+          - compaction
+          - logcompaction
+          - clustering
+          - indexing
+          - clean
+          - archive
+    instants_state:
+      name: state
+      in: query
+      schema: {type: string, enum: [REQUESTED, INFLIGHT, COMPLETED]}
+    instants_label: {name: label, in: query, description: A LIKE pattern, schema: {type: string}}
+    instants_limit:
+      name: limit
+      in: query
+      description: 100 by default, up to 10000
+      schema: {type: integer, format: int64}
+    instants_version:
+      name: version
+      in: query
+      description: The instant that created this version; only for a table
+      schema: {type: integer, format: int64}
+    cursor:
+      name: cursor
+      in: query
+      description: The next_cursor of the previous response
+      schema: {type: string}
+    txn_operation:
+      name: txn_operation
+      in: header
+      required: true
+      schema: {type: string, enum: [begin, precommit, commit, abort]}
+      example: begin
+    txn_id:
+      name: txn_id
+      in: header
+      description: An existing transaction
+      schema: {type: integer, format: int64}
+    txn_label:
+      name: label
+      in: header
+      description: Names the transaction; reuse it for every retry
+      schema: {type: string}
+    timeout:
+      name: timeout
+      in: header
+      description: Seconds allowed until precommit or commit
+      schema: {type: integer, format: int64}
+    if_version:
+      name: if_version
+      in: header
+      description: Commits only if the table is at this version
+      schema: {type: integer, format: int64}
+    if_unchanged_since:
+      name: if_unchanged_since
+      in: header
+      description: Commits only if no later version changed the same partitions
+      schema: {type: integer, format: int64}
+  responses:
+    Error:
+      description: >-
+        400 malformed request, 401 wrong credentials, 403 not allowed, 404 not found, 409 conflict,
+        410 expired version; retry after 429, 503 and 504.
+      content:
+        application/json: {schema: {$ref: '#/components/schemas/Error'}}
+        text/plain: {schema: {type: string}}
+    Text: {description: Plain text, content: {text/plain: {schema: {type: string}}}}
+    Rows:
+      description: >-
+        A stream of rows. If the read fails midway, so does the transfer. JSON numbers may have 39
+        digits.
+      headers:
+        X-Tidegate-Version:
+          description: The version that was read
+          schema: {type: integer, format: int64}
+        X-Tidegate-As-Of: {description: Its completion time, schema: {type: integer, format: int64}}
+        X-Tidegate-Token: {description: Where a feed continues, schema: {type: string}}
+        X-Tidegate-More: {description: The page ended before until, schema: {type: boolean}}
+      content: {application/x-ndjson: {}, text/csv: {}, application/vnd.apache.arrow.stream: {}}
+    TransactionResult:
+      description: The outcome; check `status`
+      content: {application/json: {schema: {$ref: '#/components/schemas/TransactionResult'}}}
+  schemas:
+    Envelope:
+      type: object
+      properties:
+        msg: {type: string}
+        code: {type: integer, format: int64, description: 0 on success}
+        data: {}
+        count: {type: integer, format: int64, description: Always 0}
+      required: [msg, code]
+    Message: {type: string, description: 'What went wrong, if `code` is not 0'}
+    Error:
+      type: object
+      properties:
+        msg: {type: string}
+        code: {type: integer, format: int64}
+        data: {$ref: '#/components/schemas/Message'}
+        count: {type: integer, format: int64}
+        earliest_version: {type: integer, format: int64, description: With HTTP 410}
+    TransactionState:
+      type: string
+      enum: [UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE, ABORTED]
+    LoadResult:
+      type: object
+      properties:
+        TxnId: {type: integer, format: int64}
+        Label: {type: string}
+        Comment: {type: string}
+        TwoPhaseCommit: {type: string, enum: ['true', 'false']}
+        GroupCommit: {type: boolean}
+        Status:
+          type: string
+          enum: [Success, Publish Timeout, Label Already Exists, Fail, Unknown]
+          description: Publish Timeout means committed, but not yet visible. Only _load has Unknown.
+        ExistingJobStatus: {type: string, description: FINISHED if the earlier load committed}
+        Message: {type: string}
+        NumberTotalRows: {type: integer, format: int64}
+        NumberLoadedRows: {type: integer, format: int64}
+        NumberFilteredRows: {type: integer, format: int64}
+        NumberUnselectedRows: {type: integer, format: int64}
+        NumberChangedValues: {type: integer, format: int64}
+        Conversions: {type: array, items: {$ref: '#/components/schemas/Conversion'}}
+        LoadBytes: {type: integer, format: int64}
+        LoadTimeMs: {type: integer, format: int64}
+        BeginTxnTimeMs: {type: integer, format: int64}
+        StreamLoadPutTimeMs: {type: integer, format: int64}
+        ReadDataTimeMs: {type: integer, format: int64}
+        WriteDataTimeMs: {type: integer, format: int64}
+        ReceiveDataTimeMs: {type: integer, format: int64}
+        CommitAndPublishTimeMs: {type: integer, format: int64}
+        ErrorURL: {type: string}
+        FirstErrorMsg: {type: string}
+        status: {type: string, description: FAILED if a coordinator refused the load}
+        msg: {type: string, description: The reason for that}
+    Conversion:
+      type: object
+      properties:
+        Column: {type: string}
+        Change: {type: string}
+        Count: {type: integer, format: int64}
+        Example: {type: string}
+    TransactionResult:
+      type: object
+      properties:
+        status: {type: string, description: Success or the name of an error}
+        msg: {type: string}
+        txn_id: {type: string}
+        label: {type: string}
+    StatementResult:
+      type: object
+      properties:
+        type: {type: string, enum: [result_set, exec_status]}
+        meta: {type: array, items: {$ref: '#/components/schemas/ResultColumn'}}
+        data: {type: array, items: {type: array, items: {}}}
+        status: {type: object}
+        affected_rows: {type: integer, format: int64}
+        changed_values: {type: integer, format: int64}
+        txn_id: {type: integer, format: int64}
+        state: {$ref: '#/components/schemas/TransactionState'}
+        label: {type: string}
+        no_effect: {type: array, items: {type: string}}
+        time: {type: integer, format: int64, description: Milliseconds}
+    ResultColumn: {type: object, properties: {name: {type: string}, type: {type: string}}}
+    QueryPlan:
+      type: object
+      properties:
+        status: {type: integer, format: int64, description: 200 on success}
+        exception: {type: string}
+        opaqued_query_plan: {type: string}
+        partitions:
+          description: By tablet id
+          type: object
+          additionalProperties:
+            type: object
+            properties:
+              routings: {type: array, items: {type: string}}
+              version: {type: integer, format: int64}
+    TableSchema:
+      type: object
+      properties:
+        status: {type: integer, format: int64}
+        keysType: {type: string, enum: [DUP_KEYS, UNIQUE_KEYS, AGG_KEYS]}
+        properties: {type: array, items: {$ref: '#/components/schemas/Column'}}
+    Column:
+      type: object
+      properties:
+        name: {type: string}
+        type: {type: string}
+        comment: {type: string}
+        aggregation_type: {type: string}
+        precision: {type: string}
+        scale: {type: string}
+    RowCount:
+      type: object
+      properties:
+        status: {type: integer, format: int64}
+        size: {type: integer, format: int64, description: A key loaded twice counts twice}
+    Timeline:
+      type: object
+      properties:
+        version: {type: integer, format: int64}
+        committed: {type: integer, format: int64}
+        created_us: {type: integer, format: int64}
+        created: {type: string}
+        closed_us: {type: integer, format: int64}
+        closed: {type: string}
+        instants: {type: array, items: {$ref: '#/components/schemas/Instant'}}
+        left_off: {type: boolean}
+        next_cursor: {type: string}
+    Instant:
+      type: object
+      properties:
+        txn: {type: [integer, 'null'], format: int64}
+        action:
+          type: string
+          enum:
+            - deltacommit
+            - commit
+            - replacecommit
+            - rollback
+            - restore
+            - savepoint
+            - compaction
+            - logcompaction
+            - clustering
+            - indexing
+            - clean
+            - archive
+        state: {type: string, enum: [REQUESTED, INFLIGHT, COMPLETED]}
+        requested_us: {type: integer, format: int64}
+        requested: {type: string}
+        completed_us: {type: [integer, 'null'], format: int64}
+        completed: {type: [string, 'null']}
+        version: {type: [integer, 'null'], format: int64}
+        lost: {type: boolean}
+        rows: {type: integer, format: int64}
+        bytes: {type: integer, format: int64, description: On one replica}
+        input_bytes: {type: integer, format: int64}
+        rowsets: {type: integer, format: int64}
+        partition_count: {type: integer, format: int64}
+        partitions: {type: array, items: {$ref: '#/components/schemas/PartitionChange'}}
+        tables:
+          type: array
+          items: {$ref: '#/components/schemas/TableChange'}
+          description: In the timeline of a database
+        restored_version: {type: integer, format: int64}
+        label: {type: [string, 'null']}
+        user: {type: [string, 'null']}
+        transaction_state: {$ref: '#/components/schemas/TransactionState'}
+        reason: {type: string}
+        automatic: {type: boolean}
+        statistics: {$ref: '#/components/schemas/Statistics'}
+    TableChange:
+      type: object
+      properties:
+        table: {type: string}
+        version: {type: [integer, 'null'], format: int64}
+        lost: {type: boolean}
+        rows: {type: integer, format: int64}
+        bytes: {type: integer, format: int64, description: On one replica}
+        input_bytes: {type: integer, format: int64}
+        rowsets: {type: integer, format: int64}
+        partition_count: {type: integer, format: int64}
+        partitions: {type: array, items: {$ref: '#/components/schemas/PartitionChange'}}
+    PartitionChange:
+      type: object
+      properties:
+        name: {type: string}
+        change: {type: string, enum: [written, replaced, dropped]}
+        rows: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        rowsets: {type: integer, format: int64}
+    Statistics:
+      type: object
+      properties:
+        jobs: {type: integer, format: int64}
+        bytes_written: {type: integer, format: int64}
+        bytes_freed: {type: integer, format: int64}
+        versions: {type: integer, format: int64}
+        instants: {type: integer, format: int64}
+    Savepoint:
+      type: object
+      properties:
+        name: {type: string}
+        version: {type: integer, format: int64}
+        version_time: {type: string}
+        created: {type: string}
+    Savepoints:
+      type: object
+      properties: {savepoints: {type: array, items: {$ref: '#/components/schemas/Savepoint'}}}
+    Hold:
+      type: object
+      properties:
+        name: {type: string}
+        version: {type: integer, format: int64}
+        ttl: {type: integer, format: int64, description: Seconds}
+        expires_in: {type: integer, format: int64, description: Seconds}
+        user: {type: string, description: Who created it; empty if connector reads share it}
+    Holds:
+      type: object
+      properties: {holds: {type: array, items: {$ref: '#/components/schemas/Hold'}}}
+    Dropped: {type: object, properties: {dropped: {type: string}}}
+    Job:
+      type: object
+      properties:
+        state: {type: string, enum: [REQUESTED, INFLIGHT, COMPLETED]}
+        instant: {$ref: '#/components/schemas/Instant'}
+    CleanReport:
+      type: object
+      properties:
+        state: {type: string, enum: [REQUESTED, INFLIGHT, COMPLETED]}
+        instant: {$ref: '#/components/schemas/Instant'}
+        dry_run: {type: boolean}
+        earliest_version: {type: integer, format: int64}
+        latest_version: {type: integer, format: int64}
+        expiring_versions: {type: integer, format: int64}
+        latest_bytes: {type: integer, format: int64}
+        live_bytes: {type: integer, format: int64}
+        reclaimable_bytes: {type: integer, format: int64}
+        unreported_replicas: {type: integer, format: int64}
+        kept: {type: array, items: {$ref: '#/components/schemas/KeptVersions'}}
+    KeptVersions:
+      type: object
+      properties:
+        reason: {type: string}
+        name: {type: string}
+        node: {type: integer, format: int64}
+        first_version: {type: integer, format: int64}
+        last_version: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+    Restore:
+      type: object
+      properties:
+        state: {type: string, enum: [INFLIGHT, COMPLETED]}
+        txn: {type: integer, format: int64}
+        version: {type: integer, format: int64}
+        restored_version: {type: integer, format: int64}
+    Tables:
+      type: object
+      properties:
+        tables: {type: array, items: {$ref: '#/components/schemas/Table'}}
+        tables_left_off: {type: integer, format: int64}
+    Table:
+      type: object
+      properties:
+        db: {type: string}
+        table: {type: string}
+        key_model: {type: string, enum: [DUPLICATE, UNIQUE, AGGREGATE]}
+        version: {type: integer, format: int64}
+        earliest_version: {type: integer, format: int64}
+        changed_us: {type: integer, format: int64}
+        rows: {type: integer, format: int64, description: A key loaded twice counts twice}
+        tablets: {type: integer, format: int64}
+        replication: {type: integer, format: int64}
+        stored_bytes: {type: integer, format: int64, description: Over all replicas and versions}
+        unreported_replicas: {type: integer, format: int64, description: Missing from stored_bytes}
+        replicas_behind: {type: integer, format: int64}
+        replicas_offline: {type: integer, format: int64}
+        tablets_low: {type: integer, format: int64, description: Under-replicated}
+    Transactions:
+      type: object
+      properties:
+        transactions: {type: array, items: {$ref: '#/components/schemas/Transaction'}}
+        transactions_left_off: {type: integer, format: int64}
+    Transaction:
+      type: object
+      properties:
+        txn: {type: integer, format: int64}
+        db: {type: string}
+        tables: {type: array, items: {type: string}}
+        label: {type: string}
+        user: {type: string}
+        begin_us: {type: integer, format: int64}
+        state: {$ref: '#/components/schemas/TransactionState'}
+        state_ms: {type: integer, format: int64, description: Time in this state}
+        running_loads: {type: integer, format: int64}
+        rows: {type: integer, format: int64}
+        failed: {type: boolean, description: A load failed; it can only be aborted}
+    LoadStats:
+      type: object
+      properties:
+        interval_s: {type: integer, format: int64}
+        intervals:
+          type: array
+          items: {$ref: '#/components/schemas/LoadInterval'}
+          description: Oldest first; the last is in progress
+        missing_participants: {type: array, items: {type: integer, format: int64}}
+    LoadInterval:
+      description: The loads that ended in an interval. Sizes and latency are of successful ones.
+      type: object
+      properties:
+        start_us: {type: integer, format: int64}
+        succeeded: {type: integer, format: int64}
+        failed: {type: integer, format: int64}
+        rows: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        p50_ms: {type: [integer, 'null'], format: int64}
+        p99_ms: {type: [integer, 'null'], format: int64}
+    LoadErrors:
+      type: object
+      properties:
+        loads: {type: array, items: {$ref: '#/components/schemas/LoadError'}}
+        missing_participants: {type: array, items: {type: integer, format: int64}}
+    LoadError:
+      type: object
+      properties:
+        participant: {type: integer, format: int64}
+        time_us: {type: integer, format: int64}
+        txn: {type: integer, format: int64, description: 0 if none began}
+        db: {type: string}
+        table: {type: string}
+        label: {type: string}
+        user: {type: string}
+        status: {type: string, enum: [success, publish_timeout, fail, unknown]}
+        message: {type: string}
+        total_rows: {type: integer, format: int64}
+        filtered_rows: {type: integer, format: int64}
+        error_file: {type: string, description: For _load_error_log}
+    Session:
+      type: object
+      properties:
+        user: {type: string}
+        admin: {type: boolean}
+        coordinator: {type: integer, format: int64}
+    Health:
+      type: object
+      properties:
+        online_backend_num: {type: integer, format: int64}
+        total_backend_num: {type: integer, format: int64}
+    Bootstrap:
+      description: Placeholders for Doris clients
+      type: object
+      properties:
+        replayedJournalId: {type: integer, format: int64}
+        queryPort: {type: integer, format: int64}
+        rpcPort: {type: integer, format: int64}
+        arrowFlightSqlPort: {type: integer, format: int64}
+        version: {type: string}
+    Backends:
+      type: object
+      properties: {backends: {type: array, items: {$ref: '#/components/schemas/Backend'}}}
+    Backend:
+      type: object
+      properties:
+        ip: {type: string}
+        http_port: {type: integer, format: int64}
+        is_alive: {type: boolean}
+    Frontends:
+      type: object
+      properties:
+        columnNames: {type: array, items: {type: string}}
+        rows: {type: array, items: {type: array, items: {type: string}}}
+    Cluster:
+      type: object
+      properties:
+        answered_by: {type: integer, format: int64}
+        coordinators: {type: array, items: {$ref: '#/components/schemas/CoordinatorStatus'}}
+        cluster: {$ref: '#/components/schemas/LeaderStatus'}
+    CoordinatorStatus:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        http: {type: string}
+        rpc: {type: string}
+        alive: {type: boolean}
+        leads: {type: boolean}
+        leader: {type: integer, format: int64}
+        term: {type: integer, format: int64}
+        applied_index: {type: integer, format: int64}
+        cluster_uuid: {type: string}
+    LeaderStatus:
+      description: Null without a leader
+      type: [object, 'null']
+      properties:
+        cluster_uuid: {type: string}
+        leader: {type: integer, format: int64}
+        term: {type: integer, format: int64}
+        applied_index: {type: integer, format: int64}
+        closed_us: {type: integer, format: int64}
+        participants: {type: array, items: {$ref: '#/components/schemas/ParticipantStatus'}}
+        replicas_behind: {type: integer, format: int64}
+        transactions: {$ref: '#/components/schemas/TransactionCounts'}
+        tables: {type: array, items: {$ref: '#/components/schemas/TableStatus'}}
+        tables_left_off: {type: integer, format: int64}
+    ParticipantStatus:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        http: {type: string}
+        rpc: {type: string}
+        alive: {type: boolean}
+        epoch: {type: integer, format: int64}
+        heard_ms_ago: {type: [integer, 'null'], format: int64}
+        live_loads: {type: integer, format: int64}
+        disk_free_bytes: {type: integer, format: int64}
+        disk_total_bytes: {type: integer, format: int64}
+    TransactionCounts:
+      type: object
+      properties:
+        open: {type: integer, format: int64}
+        publishing: {type: integer, format: int64}
+        finished: {type: integer, format: int64}
+    TableStatus:
+      type: object
+      properties:
+        db: {type: string}
+        table: {type: string}
+        id: {type: integer, format: int64}
+        buckets: {type: integer, format: int64}
+        replication: {type: integer, format: int64}
+        version: {type: integer, format: int64}
+        committed: {type: integer, format: int64}
+        rows: {type: integer, format: int64}
+        replicas_behind: {type: integer, format: int64}
+        replicas_catching: {type: integer, format: int64}
+    Participants:
+      type: object
+      properties:
+        nodes: {type: array, items: {$ref: '#/components/schemas/Participant'}}
+        tablets_moving: {type: integer, format: int64}
+        moves_wait_for_txn: {type: [integer, 'null'], format: int64}
+        tablets_low: {type: integer, format: int64, description: Under-replicated}
+        replicas_behind: {type: integer, format: int64}
+    Participant:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        http: {type: string}
+        rpc: {type: string}
+        zone: {type: string}
+        feature_level: {type: integer, format: int64}
+        alive: {type: boolean}
+        silent_ms: {type: integer, format: int64}
+        state: {type: string, enum: [active, draining, decommissioned]}
+        tablets: {type: integer, format: int64}
+        behind: {type: integer, format: int64}
+        joining: {type: integer, format: int64}
+        waits_for_txn: {type: [integer, 'null'], format: int64}
+        live_loads: {type: integer, format: int64}
+        disk_free_bytes: {type: integer, format: int64}
+        disk_total_bytes: {type: integer, format: int64}
+        placement_error: {type: [string, 'null']}
+    ParticipantState:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        state: {type: string, enum: [active, draining, decommissioned, dropped]}
+    Coordinators:
+      type: object
+      properties:
+        leader: {type: integer, format: int64}
+        log_index: {type: integer, format: int64}
+        next_id: {type: integer, format: int64}
+        coordinators: {type: array, items: {$ref: '#/components/schemas/Coordinator'}}
+    Coordinator:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        http: {type: string}
+        rpc: {type: string}
+        raft: {type: string}
+        standing: {type: string, enum: [joins, votes, leaves]}
+        role: {type: string, enum: [none, spare, standby, voter]}
+        alive: {type: boolean}
+        leads: {type: boolean}
+        log_index: {type: integer, format: int64}
+        clock_ahead_us: {type: integer, format: int64}
+        disk: {type: string, enum: [free, reserve, full]}
+    StateHash:
+      type: object
+      properties: {applied_index: {type: integer, format: int64}, state_hash: {type: string}}
+    Tablets:
+      type: object
+      properties:
+        tablets: {type: array, items: {$ref: '#/components/schemas/Tablet'}}
+        tablets_left_off: {type: integer, format: int64}
+    Tablet:
+      type: object
+      properties:
+        tablet: {type: integer, format: int64}
+        table: {type: string}
+        partition: {type: string}
+        bucket: {type: integer, format: int64}
+        version: {type: integer, format: int64}
+        digest: {type: [string, 'null']}
+        disputed: {type: boolean}
+        replicas: {type: array, items: {$ref: '#/components/schemas/Replica'}}
+    Replica:
+      type: object
+      properties:
+        participant: {type: integer, format: int64}
+        standing: {type: string, enum: [good, behind, catching]}
+        lacks_from: {type: integer, format: int64}
+    LostTablets:
+      type: object
+      properties: {tablets: {type: array, items: {$ref: '#/components/schemas/LostTablet'}}}
+    LostTablet:
+      type: object
+      properties:
+        tablet: {type: integer, format: int64}
+        kept_version: {type: integer, format: int64}
+        last_version: {type: integer, format: int64}
+        lost: {type: boolean}
+        changes_through: {type: integer, format: int64}
+        first_bulk_version: {type: integer, format: int64}
+        last_bulk_version: {type: integer, format: int64}
+        keys: {$ref: '#/components/schemas/KeyRange'}
+    KeyRange: {type: object, properties: {first: {type: string}, last: {type: string}}}
+    LocalTablets:
+      type: object
+      properties:
+        tablets: {type: array, items: {$ref: '#/components/schemas/LocalTablet'}}
+        more: {type: boolean}
+    LocalTablet:
+      type: object
+      properties:
+        tablet: {type: integer, format: int64}
+        version: {type: integer, format: int64}
+        digest: {type: string}
+    Rowsets:
+      type: object
+      properties:
+        bound: {type: integer, format: int64}
+        sealed: {type: integer, format: int64}
+        open: {type: integer, format: int64}
+        dropping: {type: integer, format: int64}
+        missing: {type: integer, format: int64}
+        leaked: {type: integer, format: int64}
+        rowsets: {type: array, items: {$ref: '#/components/schemas/Rowset'}}
+        more: {type: boolean}
+    Rowset:
+      type: object
+      properties:
+        tablet: {type: integer, format: int64}
+        rowset: {type: integer, format: int64}
+        txn: {type: integer, format: int64}
+        standing: {type: string, enum: [bound, sealed, open, dropping, missing, leaked]}
+    Scrub:
+      type: object
+      properties:
+        under_way: {type: boolean}
+        tablet: {type: integer, format: int64}
+        passes: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        rowsets: {type: integer, format: int64}
+        damaged: {type: integer, format: int64}
+        last_pass_ms: {type: integer, format: int64}
+        last_pass_bytes: {type: integer, format: int64}
+    BackupPlan:
+      type: object
+      properties:
+        database: {type: string}
+        time_us: {type: integer, format: int64}
+        first_txn: {type: integer, format: int64}
+        next_txn: {type: integer, format: int64}
+        unfinished: {type: array, items: {type: string}, description: Labels}
+        routine_loads:
+          type: array
+          description: The properties with which each job continues from this instant
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              kafka_topic: {type: string}
+              kafka_partitions: {type: string}
+              kafka_offsets: {type: string}
+        tables: {type: array, items: {$ref: '#/components/schemas/BackupTable'}}
+    BackupTable:
+      type: object
+      properties:
+        name: {type: string}
+        version: {type: integer, format: int64}
+        version_us: {type: integer, format: int64}
+        replication_num: {type: integer, format: int64}
+        has_tombstones: {type: boolean}
+        definition: {type: string}
+        properties: {type: string}
+        dynamic_properties: {type: string}
+        partitions: {type: array, items: {$ref: '#/components/schemas/BackupPartition'}}
+    BackupPartition:
+      type: object
+      properties:
+        name: {type: string}
+        written_version: {type: integer, format: int64}
+        definition: {type: string}
+    Labels:
+      type: object
+      properties:
+        next_txn: {type: integer, format: int64}
+        labels: {type: array, items: {type: string}}
