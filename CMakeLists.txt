@@ -23,54 +23,55 @@ include(Modules)      # tidegate_module(), tidegate_program()
 include(Faults)       # FAILPOINTS
 
 # ---- common: shared code; depends on neither server --------------------------------------------
-tidegate_module(common/base  FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
-tidegate_module(common/codec USES common/base FOREIGN dep_msgpack)
-tidegate_module(common/model USES common/codec FOREIGN dep_xxhash dep_lz4)
-tidegate_module(common/expr  USES common/model FOREIGN dep_pcre2 dep_crypto dep_zlib)
+tidegate_module(common/base    FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
+tidegate_module(common/codec   USES common/base FOREIGN dep_msgpack)
+tidegate_module(common/types   USES common/codec)
+tidegate_module(common/catalog USES common/types FOREIGN dep_xxhash)
+tidegate_module(common/expr    USES common/catalog FOREIGN dep_pcre2 dep_crypto dep_zlib)
 tidegate_grammar(common/expr sql_grammar)
-tidegate_module(common/arrow USES common/model FOREIGN dep_nanoarrow)
-tidegate_module(common/proto USES common/model)
-tidegate_module(common/access USES common/proto FOREIGN dep_crypto)
-tidegate_module(common/source USES common/model)
-tidegate_module(common/object USES common/source FOREIGN dep_curl dep_expat dep_crypto)
-tidegate_module(common/dml   USES common/expr common/proto)
+tidegate_module(common/arrow   USES common/types FOREIGN dep_nanoarrow)
+tidegate_module(common/proto   USES common/catalog)
+tidegate_module(common/access  USES common/proto FOREIGN dep_crypto)
+tidegate_module(common/source  USES common/catalog)
+tidegate_module(common/s3      USES common/source FOREIGN dep_curl dep_expat dep_crypto)
+tidegate_module(common/select  USES common/expr common/proto)
 # At -O2, gcc vectorizes only loops of known length.
-set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
-                            common/arrow/arrow_writer.c common/model/block_decode.c
-                            common/model/vector.c
+set_source_files_properties(common/expr/functions_logic.c common/select/aggregate.c
+                            common/arrow/arrow_writer.c participant/block/block_decode.c
+                            common/types/vector.c
                             PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
-tidegate_module(common/format USES common/arrow common/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
-tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
-tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
-tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
-tidegate_module(common/leader USES common/proto common/rpc)
-tidegate_module(common/login USES common/access common/leader common/http FOREIGN dep_sodium)
+tidegate_module(common/format  USES common/expr common/proto FOREIGN dep_zlib dep_zstd dep_archive)
+tidegate_module(common/net     USES common/base FOREIGN dep_uv dep_ssl dep_crypto dep_sodium)
+tidegate_module(common/http    USES common/net FOREIGN dep_uv dep_llhttp)
+tidegate_module(common/rpc     USES common/net common/codec FOREIGN dep_uv)
+tidegate_module(common/leader  USES common/proto common/rpc)
+tidegate_module(common/login   USES common/access common/leader common/http FOREIGN dep_sodium)
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/sql        USES common/expr common/access common/source)
+tidegate_module(coordinator/parser     USES common/expr common/access common/source)
 tidegate_module(coordinator/state      USES common/access)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)
 tidegate_module(coordinator/consensus/libraft_compat USES common/base FOREIGN dep_raft dep_uv)
 tidegate_module(coordinator/consensus  USES coordinator/consensus/libraft_compat coordinator/apply
                                        coordinator/snapshot ${COMMON} FOREIGN dep_raft dep_uv)
-tidegate_module(coordinator/cluster    USES coordinator/state ${COMMON})
-tidegate_module(coordinator/membership USES coordinator/consensus coordinator/cluster)
-tidegate_module(coordinator/timeline   USES coordinator/consensus coordinator/cluster)
-tidegate_module(coordinator/archive    USES coordinator/consensus coordinator/cluster)
+tidegate_module(coordinator/health     USES coordinator/state ${COMMON})
+tidegate_module(coordinator/membership USES coordinator/consensus coordinator/health)
+tidegate_module(coordinator/archive    USES coordinator/consensus coordinator/health)
 tidegate_module(coordinator/txn        USES coordinator/archive)
 tidegate_module(coordinator/replica    USES coordinator/txn)
-tidegate_module(coordinator/retention  USES coordinator/consensus coordinator/cluster)
-tidegate_module(coordinator/job        USES coordinator/consensus coordinator/cluster)
-tidegate_module(coordinator/query      USES coordinator/sql coordinator/archive coordinator/timeline
+tidegate_module(coordinator/retention  USES coordinator/consensus coordinator/health)
+tidegate_module(coordinator/job        USES coordinator/consensus coordinator/health)
+tidegate_module(coordinator/ops        USES coordinator/parser coordinator/archive
                                        coordinator/retention coordinator/job)
-tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/query)
+tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/ops)
+tidegate_module(coordinator/statement  USES coordinator/rpc common/select)
 tidegate_module(coordinator/console    USES common/http)
 tidegate_embed(coordinator/console     coordinator/console/web/* "${CHART_JS}")
-tidegate_module(coordinator/api        USES coordinator/console coordinator/rpc common/dml)
-tidegate_module(coordinator/mysql      USES coordinator/api FOREIGN dep_uv)
-tidegate_module(coordinator            USES coordinator/mysql FOREIGN dep_uv)
+tidegate_module(coordinator/api        USES coordinator/statement coordinator/console)
+tidegate_module(coordinator/mysql      USES coordinator/statement FOREIGN dep_uv)
+tidegate_module(coordinator            USES coordinator/api coordinator/mysql FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)
 # Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
 set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=uv_fs_fdatasync
@@ -78,30 +79,32 @@ set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=u
 target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 
 # ---- participant -------------------------------------------------------------------------------
-tidegate_module(participant/store    USES ${COMMON} FOREIGN dep_lmdb dep_zstd)
+tidegate_module(participant/block    USES common/catalog FOREIGN dep_xxhash dep_lz4)
+tidegate_module(participant/convert  USES common/format common/arrow)
+tidegate_module(participant/store    USES participant/block ${COMMON} FOREIGN dep_lmdb dep_zstd)
 tidegate_module(participant/rowset   USES participant/store)
 tidegate_module(participant/tablet   USES participant/rowset)
 tidegate_module(participant/compact  USES participant/tablet)
 tidegate_module(participant/index    USES common/expr participant/tablet)
 tidegate_module(participant/link     USES ${COMMON})
-tidegate_module(participant/ingest   USES common/format participant/tablet participant/link)
-tidegate_module(participant/job      USES participant/ingest)
-tidegate_module(participant/kafka    USES participant/job common/source FOREIGN dep_rdkafka)
-tidegate_module(participant/object   USES participant/job common/object)
+tidegate_module(participant/ingest   USES participant/convert participant/tablet participant/link)
+tidegate_module(participant/task     USES participant/ingest)
+tidegate_module(participant/task/kafka USES participant/task common/source FOREIGN dep_rdkafka)
+tidegate_module(participant/task/object USES participant/task common/s3)
 tidegate_module(participant/read     USES common/arrow participant/index participant/link)
-tidegate_module(participant/sql      USES common/dml participant/ingest participant/read)
+tidegate_module(participant/sql      USES common/select participant/ingest participant/read)
 tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
-tidegate_module(participant/maintain USES participant/tablet participant/link)
-tidegate_module(participant/api      USES participant/connector participant/maintain participant/job)
-tidegate_module(participant          USES participant/api participant/compact participant/kafka
-                                     participant/object FOREIGN dep_uv)
+tidegate_module(participant/repair   USES participant/tablet participant/link)
+tidegate_module(participant/api      USES participant/connector participant/repair participant/task)
+tidegate_module(participant          USES participant/api participant/compact participant/task/kafka
+                                     participant/task/object FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------
 tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
 tidegate_module(client/import        USES client common/arrow common/format)
-tidegate_module(client/backup        USES client/import common/arrow common/object
+tidegate_module(client/backup        USES client/import common/arrow common/s3
                                      FOREIGN dep_zstd dep_crypto)
 tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)

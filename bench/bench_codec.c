@@ -10,8 +10,8 @@
 #include <time.h>
 
 #include "common/base/check.h"
-#include "common/model/rowset_block.h"
-#include "common/model/vector.h"
+#include "common/types/vector.h"
+#include "participant/block/rowset_block.h"
 
 enum { ROWS = 512 * 1024, ROUNDS = 5, STRING_MAX = 64 };
 

@@ -13,8 +13,8 @@
 #include "bench/support.h"
 #include "common/base/log.h"
 #include "common/format/csv_splitter.h"
-#include "common/format/error_log.h"
-#include "common/format/json_parser.h"
+#include "participant/convert/error_log.h"
+#include "participant/convert/json_parser.h"
 #include "participant/ingest/tablet_router.h"
 #include "participant/read/result_writer.h"
 

@@ -161,9 +161,9 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
     return err;
 }
 
-static int open_api(struct coordinator *c, struct tg_errmsg *msg)
+static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
 {
-    struct api_options options = {
+    struct frontend_options options = {
         .login = {c->guard, c->options->trusted_proxies, c->options->allowed_hosts,
                   c->options->host},
         .memory = &c->memory,
@@ -179,7 +179,7 @@ static int open_api(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err == 0)
         err = query_workers_open(c->loop, &c->dispatch.workers);
-    return err != 0 ? err : api_open(&c->link, &options, random_system(), &c->api);
+    return err != 0 ? err : frontend_open(&c->link, &options, random_system(), &c->frontend);
 }
 
 static int open_http(struct coordinator *c, struct tg_errmsg *msg)
@@ -194,7 +194,7 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
         .idle_timeout_ms = 60000,
         .drain_timeout_ms = HTTP_DRAIN_MS_MAX,
     };
-    struct http_server_handlers handlers = {.on_request = api_handle, .ctx = c->api};
+    struct http_server_handlers handlers = {.on_request = api_handle, .ctx = c->frontend};
     int err = http_server_open(c->loop, &options, &handlers, &c->http, msg);
 
     return err != 0 ? tg_wrap(msg, err, "http port") : 0;
@@ -211,7 +211,7 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
                                            .login_timeout_ms = 10000,
                                            .guard = c->guard,
                                            .memory = &c->client_memory};
-    int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->api, &options, &c->mysql, msg)
+    int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->frontend, &options, &c->mysql, msg)
                                  : tg_fail(msg, TG_INVALID, "%" PRIu64 " is not a port", port);
 
     if (err == 0)
@@ -256,7 +256,7 @@ static void serve(struct coordinator *c)
     if (err == 0)
         err = open_txns(c, &msg);
     if (err == 0)
-        err = open_api(c, &msg);
+        err = open_frontend(c, &msg);
     if (err == 0)
         err = raft_node_start(c->raft, &msg);
     if (err == 0) {

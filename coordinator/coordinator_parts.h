@@ -7,12 +7,14 @@
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
+#include "coordinator/archive/rpc_archive.h"
+#include "coordinator/archive/timeline_daemon.h"
 #include "coordinator/archive/txn_archiver.h"
-#include "coordinator/cluster/feature_level.h"
-#include "coordinator/cluster/peer_watch.h"
-#include "coordinator/cluster/rpc_participants.h"
 #include "coordinator/consensus/raft_node.h"
 #include "coordinator/data_dir.h"
+#include "coordinator/health/feature_level.h"
+#include "coordinator/health/peer_watch.h"
+#include "coordinator/health/rpc_participants.h"
 #include "coordinator/join.h"
 #include "coordinator/membership/members_daemon.h"
 #include "coordinator/mysql/mysql_server.h"
@@ -23,8 +25,6 @@
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/retention/clean_daemon.h"
 #include "coordinator/rpc/rpc_handlers.h"
-#include "coordinator/timeline/rpc_archive.h"
-#include "coordinator/timeline/timeline_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 
@@ -83,7 +83,7 @@ struct coordinator {
     struct move_daemon *mover;
     struct clean_daemon *cleaner;
     struct leader_link link;
-    struct api *api;
+    struct frontend *frontend;
     struct guard *guard;
     struct user_sync user_sync;
     struct http_server *http;

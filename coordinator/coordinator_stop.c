@@ -20,7 +20,7 @@ static void close_rest(void *data)
     leader_link_close(&c->link);
     rpc_participants_close(c->participants);
     rpc_archive_close(c->archive_store);
-    api_close(c->api);
+    frontend_close(c->frontend);
     query_workers_close(c->dispatch.workers);
     preflight_close(c->preflight);
     join_close(c->join);

@@ -6,8 +6,8 @@
 #include <stddef.h>
 
 #include "common/base/config.h"
-#include "common/model/ids.h"
 #include "common/net/tls.h"
+#include "common/types/ids.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 

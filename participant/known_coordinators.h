@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 struct known_coordinators {
     uint32_t count;

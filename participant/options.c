@@ -7,8 +7,8 @@
 
 #include "common/base/config_rows.h"
 #include "common/login/http_login.h"
-#include "common/model/ids.h"
 #include "common/net/auth.h"
+#include "common/types/ids.h"
 
 #define OPTIONS struct participant_options
 

@@ -7,9 +7,9 @@
 
 #include "common/base/address.h"
 #include "common/base/config.h"
-#include "common/model/ids.h"
 #include "common/net/tls.h"
 #include "common/source/host_policy.h"
+#include "common/types/ids.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 

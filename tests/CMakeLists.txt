@@ -54,7 +54,7 @@ add_dependencies(check_integration programs)
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c")
 # TSan does not support the C11 threads of librdkafka.
 if(SANITIZE MATCHES "thread")
-  list(FILTER sources EXCLUDE REGEX "/unit/participant/kafka/")
+  list(FILTER sources EXCLUDE REGEX "/unit/participant/task/kafka/")
 endif()
 foreach(source IN LISTS sources)
   file(RELATIVE_PATH path "${CMAKE_CURRENT_SOURCE_DIR}/unit" "${source}")

@@ -13,8 +13,8 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/random.h"
-#include "common/model/ids.h"
-#include "common/model/time_zone.h"
+#include "common/types/ids.h"
+#include "common/types/time_zone.h"
 
 enum { LABELS_PER_REQUEST = 1000 };
 

@@ -6,7 +6,7 @@
 #include "client/backup/storage.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
-#include "common/object/object_client.h"
+#include "common/s3/object_client.h"
 
 #define CLAIM "writer"
 

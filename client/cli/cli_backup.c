@@ -8,7 +8,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "common/base/time_text.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 enum { FILE_MB_DEFAULT = 64, FILE_MB_MAX = 512, UNFINISHED_SHOWN = 20 };
 enum verb { CREATE, VERIFY, RESTORE, VERB_COUNT };

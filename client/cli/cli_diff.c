@@ -11,7 +11,7 @@
 #include "client/cli/cli_connect.h"
 #include "common/base/check.h"
 #include "common/base/time_text.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */ };
 

@@ -14,7 +14,7 @@
 #include "client/cli/table_print.h"
 #include "common/base/check.h"
 #include "common/expr/sql_lexer.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 enum { STATEMENT_BYTES_MAX = 16 * 1024 * 1024, HISTORY_ENTRIES = 1000 };
 

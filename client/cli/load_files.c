@@ -16,8 +16,8 @@
 #include "client/import/upload.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/model/time_zone.h"
 #include "common/proto/txn_2pc_response.h"
+#include "common/types/time_zone.h"
 
 enum { CONTROL_TIMEOUT_MS = 60000 }; /* for requests other than the loads */
 

@@ -10,7 +10,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/model/schema.h"
+#include "common/catalog/schema.h"
 
 #define HIDDEN_PREFIX "__DORIS_"
 

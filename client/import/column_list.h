@@ -8,7 +8,7 @@
 
 #include "client/import/type_guess.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 /* The comment of a table whose columns are in another order than the fields it was created from. */
 #define COLUMN_LIST_REORDERED "Created by tidegate load, which moved the key to the front"

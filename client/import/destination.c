@@ -9,7 +9,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/model/time_zone.h"
+#include "common/types/time_zone.h"
 
 enum { END_ATTEMPTS = 5, QUERY_BYTES = 1024 };
 

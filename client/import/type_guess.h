@@ -6,7 +6,7 @@
 #ifndef TG_CLIENT_IMPORT_TYPE_GUESS_H
 #define TG_CLIENT_IMPORT_TYPE_GUESS_H
 
-#include "common/model/types.h"
+#include "common/types/types.h"
 
 enum value_kind {
     VALUE_FIELD,   /* a CSV field, which may be of any type */

@@ -115,7 +115,7 @@ static int change_user(struct users *users, struct user *user, const struct user
     case USER_REVOKE:
         return remove_grant(user, &change->grant, msg);
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 int user_change_apply(struct users *users, const struct user_change *change, uint64_t version,

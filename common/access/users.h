@@ -8,7 +8,7 @@
 #include "common/access/password.h"
 #include "common/base/err.h"
 #include "common/codec/record.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 #define ROOT_USER "root"
 

@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_ARROW_ARROW_FIELD_H
 #define TG_COMMON_ARROW_ARROW_FIELD_H
 
-#include "common/model/vector.h"
+#include "common/types/vector.h"
 
 enum {
     ARROW_SCALE_MAX = 76,

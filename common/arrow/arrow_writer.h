@@ -5,8 +5,8 @@
 #ifndef TG_COMMON_ARROW_ARROW_WRITER_H
 #define TG_COMMON_ARROW_ARROW_WRITER_H
 
-#include "common/model/result_column.h"
-#include "common/model/vector.h"
+#include "common/types/result_column.h"
+#include "common/types/vector.h"
 
 enum arrow_mapping {
     ARROW_NATURAL,

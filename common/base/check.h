@@ -32,7 +32,7 @@ void *tg_must_malloc(size_t size);
 void *tg_must_realloc(void *old, size_t size);
 void *tg_must_calloc(size_t count, size_t size);
 
-#define TG_UNREACHABLE() tg_check_failed(__FILE__, __LINE__, "unreachable")
+#define TG_NOT_REACHED() tg_check_failed(__FILE__, __LINE__, "unreachable")
 
 _Noreturn static inline void tg_check_failed(const char *file, int line, const char *what)
 {

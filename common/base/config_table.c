@@ -159,7 +159,7 @@ int config_set(const struct config_option *option, const char *text, void *into,
         return 0;
     }
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 int config_defaults(const struct config_option *options, size_t count, void *into,

@@ -17,7 +17,7 @@ static inline uint64_t fair_share_reserve(uint64_t limit)
 }
 
 /* How much more a user may take who holds `held` of `total`. */
-static inline uint64_t fair_share_room(uint64_t limit, uint64_t total, uint64_t held)
+static inline uint64_t fair_share_available(uint64_t limit, uint64_t total, uint64_t held)
 {
     const uint64_t room = total < limit ? limit - total : 0;
     const uint64_t reserve = fair_share_reserve(limit);

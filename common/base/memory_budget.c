@@ -95,8 +95,8 @@ uint64_t memory_budget_share(const struct memory_budget *budget, const struct me
 
     for (; budget != NULL; budget = budget->parent) {
         const uint64_t used = atomic_load(&budget->used);
-        const uint64_t own = fair_share_room(memory_budget_limit_leaving(budget, spare), used,
-                                             user != NULL ? atomic_load(&user->used) : used);
+        const uint64_t own = fair_share_available(memory_budget_limit_leaving(budget, spare), used,
+                                                  user != NULL ? atomic_load(&user->used) : used);
         share = own < share ? own : share;
     }
     return share;

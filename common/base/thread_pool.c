@@ -92,8 +92,9 @@ static struct thread_pool_job **next_job(struct thread_pool *pool)
              link = &(*link)->next)
             if ((*link)->account->running < (*best)->account->running)
                 best = link;
-    return fair_share_room(thread_limit(pool), pool->running, (*best)->account->running) > 0 ? best
-                                                                                             : NULL;
+    return fair_share_available(thread_limit(pool), pool->running, (*best)->account->running) > 0
+               ? best
+               : NULL;
 }
 
 static struct thread_pool_job *unlink_job(struct thread_pool *pool, struct thread_pool_job **link)
@@ -247,12 +248,13 @@ void thread_pool_close(struct thread_pool *pool)
     free(pool);
 }
 
-static bool has_room(const struct thread_pool *pool, const struct thread_pool_user *user,
-                     unsigned queue_max)
+static bool can_queue(const struct thread_pool *pool, const struct thread_pool_user *user,
+                      unsigned queue_max)
 {
     const uint64_t limit = (uint64_t)thread_limit(pool) + queue_max;
 
-    return queue_max == 0 ? pool->jobs < limit : fair_share_room(limit, pool->jobs, user->jobs) > 0;
+    return queue_max == 0 ? pool->jobs < limit
+                          : fair_share_available(limit, pool->jobs, user->jobs) > 0;
 }
 
 static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsigned queue_max)
@@ -267,7 +269,7 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsign
     }
     if (pool->closing)
         err = TG_CLOSED;
-    else if (!has_room(pool, user, queue_max))
+    else if (!can_queue(pool, user, queue_max))
         err = TG_BUSY;
     else if (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0))
         err = TG_NOMEM; /* otherwise the job can wait for an existing thread */

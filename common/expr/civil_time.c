@@ -7,7 +7,7 @@
 #include <strings.h>
 
 #include "common/base/calendar.h"
-#include "common/model/types.h"
+#include "common/types/types.h"
 
 static const char *const MONTHS[] = {"January",  "February", "March",  "April",     "May",
                                      "June",     "July",     "August", "September", "October",

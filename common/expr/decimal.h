@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_EXPR_DECIMAL_H
 #define TG_COMMON_EXPR_DECIMAL_H
 
-#include "common/model/types.h"
+#include "common/types/types.h"
 
 extern const __int128 DECIMAL_POWERS[DECIMAL_PRECISION_MAX + 1];
 

@@ -11,8 +11,8 @@
 
 #include "common/base/random.h"
 #include "common/expr/sql_tree.h"
-#include "common/model/time_zone.h"
-#include "common/model/vector.h"
+#include "common/types/time_zone.h"
+#include "common/types/vector.h"
 
 enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one batch */ };
 

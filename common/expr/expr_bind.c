@@ -8,7 +8,7 @@
 
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
 static const char LARGEINT_MIN_TEXT[] = "-170141183460469231731687303715884105728";

@@ -8,8 +8,8 @@
 #include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
-#include "common/model/type_convert.h"
-#include "common/model/type_widen.h"
+#include "common/types/type_convert.h"
+#include "common/types/type_widen.h"
 
 #define DOUBLE_EXACT_MAX 0x1p53 /* from here on, doubles skip integers */
 

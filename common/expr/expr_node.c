@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
 #include "common/expr/decimal.h"
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 
 enum { FOLDED_BYTES_MAX = 8 * 1024 * 1024 };
 

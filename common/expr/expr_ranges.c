@@ -5,10 +5,10 @@
 
 #include <stdlib.h>
 
+#include "common/catalog/row_key.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
-#include "common/model/row_key.h"
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 
 enum { PRODUCT_RANGES_MAX = 4096, PRODUCT_BYTES_MAX = 1024 * 1024 };
 enum { BELOW = 1, AT = 2, ABOVE = 4, ANYWHERE = 7 };

@@ -3,8 +3,8 @@
 #ifndef TG_COMMON_EXPR_SCHEMA_PROGRAM_H
 #define TG_COMMON_EXPR_SCHEMA_PROGRAM_H
 
+#include "common/catalog/index.h"
 #include "common/expr/expr_ranges.h"
-#include "common/model/index.h"
 
 /* Errors after opening are sticky in `program`. */
 struct schema_program {

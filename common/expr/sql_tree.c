@@ -8,7 +8,7 @@
 #include <strings.h>
 
 #include "common/base/memory_account.h"
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 
 void sql_tree_close(struct sql_tree *tree)
 {

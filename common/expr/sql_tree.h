@@ -4,7 +4,7 @@
 #define TG_COMMON_EXPR_SQL_TREE_H
 
 #include "common/expr/sql_lexer.h"
-#include "common/model/types.h"
+#include "common/types/types.h"
 
 enum { SQL_DEPTH_MAX = 200, SQL_NODES_MAX = 8192 };
 

@@ -4,7 +4,7 @@
 #define TG_COMMON_EXPR_SQL_TYPE_H
 
 #include "common/expr/sql_lexer.h"
-#include "common/model/type_tree.h"
+#include "common/types/type_tree.h"
 
 /* Consumes a type such as DECIMAL(15,2), without validating its parameters. Returns lexer->err. */
 int sql_type_parse(struct sql_lexer *lexer, struct column_type *type);

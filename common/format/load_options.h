@@ -10,12 +10,12 @@
 
 #include "common/base/err.h"
 #include "common/base/json_path.h"
+#include "common/catalog/load_intent.h"
+#include "common/catalog/table_zones.h"
 #include "common/format/csv_format.h"
 #include "common/format/load_text.h"
-#include "common/model/ids.h"
-#include "common/model/load_intent.h"
-#include "common/model/table_zones.h"
-#include "common/model/time_zone.h"
+#include "common/types/ids.h"
+#include "common/types/time_zone.h"
 
 enum load_format { LOAD_CSV = 1, LOAD_JSON = 2, LOAD_ARROW = 3 };
 enum load_compression {

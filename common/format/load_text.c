@@ -8,7 +8,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/utf8.h"
-#include "common/model/schema.h"
+#include "common/catalog/schema.h"
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 

@@ -10,7 +10,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/expr/sql_parse.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 enum { LOAD_SEPARATOR_MAX = 64, LOAD_COLUMNS_MAX = COLUMNS_MAX + 64 };
 

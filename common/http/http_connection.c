@@ -273,7 +273,7 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
     int err = http_head_scan(&connection->scan, bytes, len, &end);
     struct tg_errmsg msg;
     if ((err == 0 ? end : len) > INBOUND_FREE_BYTES &&
-        !inbound_has_room(&connection->client, 3 * (size_t)HTTP_HEAD_BYTES_MAX, true, &msg)) {
+        !inbound_may_buffer(&connection->client, 3 * (size_t)HTTP_HEAD_BYTES_MAX, true, &msg)) {
         http_connection_reject(connection, 503, msg.text);
         return skipped + len;
     }

@@ -202,7 +202,7 @@ bool http_exchange_reserve(struct http_exchange *exchange, size_t bytes)
     if (exchange->response_done || exchange->abort_requested || exchange->reset_requested)
         return false;
     if (held + bytes <= INBOUND_SMALL_BYTES ||
-        inbound_has_room(&connection->client, bytes, exchange->response_sent, &msg))
+        inbound_may_buffer(&connection->client, bytes, exchange->response_sent, &msg))
         return true;
     if (exchange->response_sent)
         exchange->reset_requested = true;

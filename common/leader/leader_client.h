@@ -14,9 +14,9 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
+#include "common/types/ids.h"
 
 enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
 

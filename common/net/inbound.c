@@ -89,8 +89,8 @@ static bool has_slot(const struct inbound_port *port, uint64_t user)
     const unsigned slots = shared_slots(port);
 
     return port->user_count < port->connections_max ||
-           fair_share_room(slots, slots + port->user_count - port->connections_max,
-                           holding_of(port, user).connections) > 0;
+           fair_share_available(slots, slots + port->user_count - port->connections_max,
+                                holding_of(port, user).connections) > 0;
 }
 
 /* Moves the client to the end of a list, or of none. */
@@ -204,11 +204,11 @@ static bool fits_reserve(const struct inbound *client, size_t bytes)
     const struct memory_budget *budget = &client->port->memory->budget;
     const uint64_t used = atomic_load(&budget->used);
 
-    return bytes <= fair_share_room(budget->limit, MAX(used, budget->limit),
-                                    holding_of(client->port, client->user).bytes);
+    return bytes <= fair_share_available(budget->limit, MAX(used, budget->limit),
+                                         holding_of(client->port, client->user).bytes);
 }
 
-bool inbound_has_room(struct inbound *client, size_t bytes, bool has_begun, struct tg_errmsg *msg)
+bool inbound_may_buffer(struct inbound *client, size_t bytes, bool has_begun, struct tg_errmsg *msg)
 {
     struct inbound_memory *memory = client->port->memory;
 

@@ -80,7 +80,8 @@ uint8_t *inbound_read_space(struct inbound *client, size_t *len);
 
 /* Whether the connection may allocate `bytes` more. A quarter of the budget is kept for responses that
  * have begun, which can no longer fail with a message. Explains a refusal in msg, which may be NULL. */
-bool inbound_has_room(struct inbound *client, size_t bytes, bool has_begun, struct tg_errmsg *msg);
+bool inbound_may_buffer(struct inbound *client, size_t bytes, bool has_begun,
+                        struct tg_errmsg *msg);
 /* Sets the connection's charge. `awaits_peer` says that only the peer can free it, by reading a response
  * or by completing a request. */
 void inbound_hold(struct inbound *client, size_t bytes, bool awaits_peer);

@@ -3,9 +3,9 @@
 #ifndef TG_COMMON_PROTO_MSG_ADMIN_H
 #define TG_COMMON_PROTO_MSG_ADMIN_H
 
-#include "common/model/ids.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_clone.h"
+#include "common/types/ids.h"
 
 /* ---- MSG_NODE_ADMIN: change a participant's membership ---- */
 

@@ -5,11 +5,11 @@
 #ifndef TG_COMMON_PROTO_MSG_CLONE_H
 #define TG_COMMON_PROTO_MSG_CLONE_H
 
-#include "common/model/ids.h"
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
+#include "common/types/ids.h"
 
 /* ---- MSG_CLONE: leader to participant ---- */
 

@@ -3,9 +3,9 @@
 #ifndef TG_COMMON_PROTO_MSG_COORDINATOR_H
 #define TG_COMMON_PROTO_MSG_COORDINATOR_H
 
-#include "common/model/ids.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_status.h"
+#include "common/types/ids.h"
 
 enum coordinator_admin {
     COORDINATOR_ADMIN_LIST = 1,

@@ -4,8 +4,8 @@
 #define TG_COMMON_PROTO_MSG_LOAD_HISTORY_H
 
 #include "common/base/err.h"
-#include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 enum {
     LOAD_INTERVAL_US = 10 * 1000 * 1000,

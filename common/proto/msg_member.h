@@ -4,9 +4,9 @@
 #ifndef TG_COMMON_PROTO_MSG_MEMBER_H
 #define TG_COMMON_PROTO_MSG_MEMBER_H
 
-#include "common/model/ids.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_retention.h"
+#include "common/types/ids.h"
 
 enum { UUID_BYTES = 37 };
 

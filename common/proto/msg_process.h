@@ -4,8 +4,8 @@
 #ifndef TG_COMMON_PROTO_MSG_PROCESS_H
 #define TG_COMMON_PROTO_MSG_PROCESS_H
 
-#include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 enum { PROCESSES_LISTED_MAX = 10000, PROCESS_INFO_BYTES = 256 };
 

@@ -4,8 +4,8 @@
 #define TG_COMMON_PROTO_MSG_PUBLISH_H
 
 #include "common/base/checksum.h"
-#include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 enum {
     PUBLISH_BINDS_MAX = 16384,

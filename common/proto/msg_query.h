@@ -3,8 +3,8 @@
 #ifndef TG_COMMON_PROTO_MSG_QUERY_H
 #define TG_COMMON_PROTO_MSG_QUERY_H
 
-#include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 /* The comments name the fields that each kind uses. */
 enum query_kind {
@@ -29,7 +29,7 @@ enum query_kind {
     QUERY_HOLD_LIST = 18,
     QUERY_RESTORE = 19,
     QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
-    QUERY_CLUSTER_TABLE,
+    QUERY_CLUSTERING,
     QUERY_USERS,  /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
     QUERY_BACKUP, /* db */
     QUERY_LABELS_LIST,   /* db; text: the HTTP query string */

@@ -4,14 +4,14 @@
 #ifndef TG_COMMON_PROTO_MSG_READ_H
 #define TG_COMMON_PROTO_MSG_READ_H
 
-#include "common/model/ids.h"
-#include "common/model/index.h"
-#include "common/model/partition.h"
-#include "common/model/row_key.h"
-#include "common/model/schema.h"
-#include "common/model/table_zones.h"
-#include "common/model/time_zone.h"
+#include "common/catalog/index.h"
+#include "common/catalog/partition.h"
+#include "common/catalog/row_key.h"
+#include "common/catalog/schema.h"
+#include "common/catalog/table_zones.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
+#include "common/types/time_zone.h"
 
 /* ---- MSG_READ_POINT ---- */
 

@@ -5,9 +5,9 @@
 #ifndef TG_COMMON_PROTO_MSG_REPLICATE_H
 #define TG_COMMON_PROTO_MSG_REPLICATE_H
 
-#include "common/model/ids.h"
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 enum { REPLICATE_PIECES_MAX = 4096, REPLICATE_SEALS_MAX = 4096 };
 

@@ -7,10 +7,10 @@
 #ifndef TG_COMMON_PROTO_MSG_RETENTION_H
 #define TG_COMMON_PROTO_MSG_RETENTION_H
 
-#include "common/model/ids.h"
-#include "common/model/index.h"
-#include "common/model/retention.h"
+#include "common/catalog/index.h"
+#include "common/catalog/retention.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 /* What a running read needs. Pins of one table may be combined into an onward pin at the lowest. */
 #define READ_PIN_FIELDS(F)                                                                  \
@@ -54,7 +54,7 @@ enum { REPORT_SPANS_MAX = 16 };
     F(ADDED(UINT(uint32_t)), index_schema)                                                          \
     /* The adopted clustering mark, and how far it may rise next: not at all while work remains. */ \
     F(ADDED(UINT(version_t)), clustered)                                                            \
-    F(ADDED(UINT(version_t)), cluster_limit)                                                        \
+    F(ADDED(UINT(version_t)), clustering_limit)                                                     \
     F(ADDED(UINT(uint64_t)), bulk_versions) /* flushed, but in no run */                            \
     F(ADDED(RECORD(work_totals)), indexing)
 RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);

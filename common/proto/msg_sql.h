@@ -8,8 +8,8 @@
 #define TG_COMMON_PROTO_MSG_SQL_H
 
 #include "common/base/uuid.h"
-#include "common/model/types.h"
 #include "common/proto/msg_query.h"
+#include "common/types/types.h"
 
 enum {
     SQL_FETCH_WAIT_MS = 2000,

@@ -3,8 +3,8 @@
 #ifndef TG_COMMON_PROTO_MSG_STATUS_H
 #define TG_COMMON_PROTO_MSG_STATUS_H
 
-#include "common/model/ids.h"
 #include "common/proto/msg_member.h"
+#include "common/types/ids.h"
 
 /* Startup phase. All but STATUS_SERVING imply an empty data directory. */
 enum status_phase {

@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_TASK_H
 #define TG_COMMON_PROTO_MSG_TASK_H
 
-#include "common/model/load_job.h"
+#include "common/catalog/load_job.h"
 #include "common/proto/message.h"
 
 enum {

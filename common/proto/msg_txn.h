@@ -5,15 +5,15 @@
 #define TG_COMMON_PROTO_MSG_TXN_H
 
 #include "common/base/checksum.h"
-#include "common/model/auto_values.h"
-#include "common/model/ids.h"
-#include "common/model/load_intent.h"
-#include "common/model/load_job.h"
-#include "common/model/partition.h"
-#include "common/model/schema.h"
-#include "common/model/table_zones.h"
-#include "common/model/txn.h"
+#include "common/catalog/auto_values.h"
+#include "common/catalog/load_intent.h"
+#include "common/catalog/load_job.h"
+#include "common/catalog/partition.h"
+#include "common/catalog/schema.h"
+#include "common/catalog/table_zones.h"
+#include "common/catalog/txn.h"
 #include "common/proto/message.h"
+#include "common/types/ids.h"
 
 /* ---- MSG_TXN_BEGIN: start a load, in a new or an existing transaction ---- */
 

@@ -4,7 +4,7 @@
 #ifndef TG_COMMON_SOURCE_BROKER_SETTINGS_H
 #define TG_COMMON_SOURCE_BROKER_SETTINGS_H
 
-#include "common/model/load_job.h"
+#include "common/catalog/load_job.h"
 #include "common/source/object_url.h"
 
 /* *settings borrows from `source`. */

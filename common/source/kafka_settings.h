@@ -4,7 +4,7 @@
 #define TG_COMMON_SOURCE_KAFKA_SETTINGS_H
 
 #include "common/base/err.h"
-#include "common/model/properties.h"
+#include "common/catalog/properties.h"
 
 /* Returns 0 or TG_INVALID. The message quotes no value that could be a secret. */
 int kafka_settings_check(const struct properties *source, struct tg_errmsg *msg);

@@ -9,7 +9,6 @@
 
 #include "common/base/json.h"
 #include "common/base/metrics.h"
-#include "common/base/thread_pool.h"
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
 #include "coordinator/api/api_forward.h"
@@ -20,39 +19,6 @@
 #include "coordinator/api/api_txn.h"
 #include "coordinator/console/console.h"
 #include "coordinator/snapshot/snapshot.h"
-
-enum { PARTICIPANT_DOWN_MS = 500 };
-
-static const struct thread_pool_options SQL_WORKERS = {
-    .threads_max = 4, .queue_max = 1024, .stack_bytes = 2 << 20};
-
-int api_open(struct leader_link *link, const struct api_options *options,
-             struct random_source *random, struct api **api)
-{
-    struct api *a = calloc(1, sizeof *a);
-
-    if (a == NULL || rpc_pool_init(&a->participants, link->loop, link->pool.secret, NULL) != 0 ||
-        thread_pool_open(&SQL_WORKERS, &a->sql_workers) != 0) {
-        free(a);
-        return TG_NOMEM;
-    }
-    a->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
-    a->link = link;
-    a->options = *options;
-    a->random = random;
-    backend_list_init(&a->backends, link);
-    *api = a;
-    return 0;
-}
-
-void api_close(struct api *api)
-{
-    if (api == NULL)
-        return;
-    rpc_pool_close(&api->participants);
-    thread_pool_close(api->sql_workers);
-    free(api);
-}
 
 /* ---- loads, transactions, reads ---- */
 
@@ -221,7 +187,7 @@ static void get_state(void *ctx, struct http_exchange *exchange, const struct ht
     (void)params;
     if (!api_request_check_params(request))
         return;
-    const struct consensus *consensus = request->api->link->dispatch->consensus;
+    const struct consensus *consensus = request->frontend->link->dispatch->consensus;
     buf_printf(&json, "{\"applied_index\":%" PRIu64 ",\"state_hash\":\"%016" PRIx64 "\"}",
                consensus->ops->applied_index(consensus), state_hash(consensus_state(consensus)));
     api_respond_json(request, &json);
@@ -230,7 +196,7 @@ static void get_state(void *ctx, struct http_exchange *exchange, const struct ht
 static void get_whoami(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct guard *guard = request->api->options.login.guard;
+    struct guard *guard = request->frontend->options.login.guard;
     struct buf json = BUF_INIT;
     struct json_writer out;
 
@@ -241,7 +207,7 @@ static void get_whoami(void *ctx, struct http_exchange *exchange, const struct h
     json_member_str(&out, "user", params->user);
     json_member_bool(&out, "admin",
                      guard_check(guard, params->user, PRIV_ADMIN, "", "", NULL) == 0);
-    json_member_uint(&out, "coordinator", request->api->link->dispatch->self);
+    json_member_uint(&out, "coordinator", request->frontend->link->dispatch->self);
     json_writer_object_end(&out);
     api_respond_json(request, &json);
 }
@@ -262,7 +228,7 @@ static void get_bootstrap(void *ctx, struct http_exchange *exchange,
     static const char data[] = "{\"replayedJournalId\":0,\"queryPort\":0,\"rpcPort\":0,"
                                "\"arrowFlightSqlPort\":0,\"version\":\"\"}";
     struct api_request *request = api_request_open(ctx, exchange);
-    const struct consensus *consensus = request->api->link->dispatch->consensus;
+    const struct consensus *consensus = request->frontend->link->dispatch->consensus;
 
     (void)params;
     if (consensus->ops->leader(consensus) == 0 ||
@@ -274,14 +240,14 @@ static void get_bootstrap(void *ctx, struct http_exchange *exchange,
 
 static void get_metrics(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
+    struct frontend *frontend = ctx;
     struct buf out = BUF_INIT;
 
     (void)params;
-    if (api->options.refresh_metrics != NULL)
-        api->options.refresh_metrics(api->options.refresh_data);
+    if (frontend->options.refresh_metrics != NULL)
+        frontend->options.refresh_metrics(frontend->options.refresh_data);
     metrics_print(&out);
-    job_daemon_print_metrics(api->link->dispatch->jobs, &out);
+    job_daemon_print_metrics(frontend->link->dispatch->jobs, &out);
     http_exchange_respond(exchange, 200, "text/plain;version=0.0.4;charset=utf-8", NULL, out.data,
                           out.len);
     buf_close(&out);
@@ -293,11 +259,11 @@ enum { DORIS = 1 << 30 };
 static bool admit(void *ctx, struct http_exchange *exchange, const struct http_route *route,
                   struct http_params *params)
 {
-    struct api *api = ctx;
+    struct frontend *frontend = ctx;
     const struct http_request *http = http_exchange_request(exchange);
     struct tg_errmsg msg;
-    int err =
-        http_login_check(&api->options.login, http, route->need & ~(uint32_t)DORIS, params, &msg);
+    int err = http_login_check(&frontend->options.login, http, route->need & ~(uint32_t)DORIS,
+                               params, &msg);
 
     if (err == 0)
         return true;
@@ -306,9 +272,9 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))
         http_login_refuse(exchange, err, msg.text);
     else if (route->handle == put_stream_load || route->handle == put_2pc)
-        api_respond_load_error(api_request_open(api, exchange), msg.text);
+        api_respond_load_error(api_request_open(frontend, exchange), msg.text);
     else
-        api_respond_error(api_request_open(api, exchange), 401, msg.text);
+        api_respond_error(api_request_open(frontend, exchange), 401, msg.text);
     return false;
 }
 
@@ -335,7 +301,7 @@ static const struct http_route routes[] = {
     {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
     {"POST", "/api/{db}/{table}/_load", post_load, HTTP_ANY_BODY, PRIV_LOAD},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY, PRIV_ADMIN},
-    {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY, PRIV_ALTER},
+    {"POST", "/api/{db}/{table}/_cluster", api_clustering, HTTP_NO_BODY, PRIV_ALTER},
     {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY, PRIV_ALTER},
     {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY, PRIV_ALTER},
     {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY, PRIV_LOAD | PRIV_ALTER},

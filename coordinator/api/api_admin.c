@@ -179,7 +179,7 @@ void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_
         return;
     memcpy(message.user, params->user, sizeof message.user);
     buf_append_str(&message.text, "SHOW FRONTENDS");
-    api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
+    api_request_call(request, MSG_QUERY, &message, request->frontend->options.call_timeout_ms,
                      on_frontends);
     msg_query_close(&message);
 }
@@ -220,8 +220,8 @@ void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http
     message.node = (node_id)http_query_parse_uint(&request->query, "participant id",
                                                   params->value[0], 1, UINT32_MAX);
     if (api_request_check_params(request))
-        api_request_call(request, MSG_NODE_ADMIN, &message, request->api->options.call_timeout_ms,
-                         on_node_admin);
+        api_request_call(request, MSG_NODE_ADMIN, &message,
+                         request->frontend->options.call_timeout_ms, on_node_admin);
 }
 
 /* Clients of the plain port cannot use the participants' TLS ports. They are sent back to the address
@@ -279,7 +279,7 @@ void api_backends(void *ctx, struct http_exchange *exchange, const struct http_p
     (void)params;
     request->alive_only = http_query_bool(&request->query, "is_alive", false);
     if (api_request_check_params(request))
-        api_request_call(request, MSG_BACKENDS, NULL, request->api->options.call_timeout_ms,
+        api_request_call(request, MSG_BACKENDS, NULL, request->frontend->options.call_timeout_ms,
                          on_backends);
 }
 
@@ -340,6 +340,6 @@ void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct ht
     if (api_request_check_params(request) &&
         api_request_copy_name(request, message.db, sizeof message.db, params->value[0]) &&
         api_request_copy_name(request, message.table, sizeof message.table, params->value[1]))
-        api_request_call(request, MSG_DECLARE_LOST, &message, request->api->options.call_timeout_ms,
-                         on_declare_lost);
+        api_request_call(request, MSG_DECLARE_LOST, &message,
+                         request->frontend->options.call_timeout_ms, on_declare_lost);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Routes that map to typed admin RPCs. Each is an http_route handler; ctx is the api. */
+/* Routes that map to typed admin RPCs. Each is an http_route handler; ctx is the frontend. */
 #ifndef TG_COORDINATOR_API_API_ADMIN_H
 #define TG_COORDINATOR_API_API_ADMIN_H
 

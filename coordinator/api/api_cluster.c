@@ -50,7 +50,7 @@ static void print_coordinator(const struct dispatch_peer *peer, const struct sta
 static void respond(struct gather *gather)
 {
     struct api_request *request = gather->request;
-    const struct dispatch *dispatch = request->api->link->dispatch;
+    const struct dispatch *dispatch = request->frontend->link->dispatch;
     struct buf json = BUF_INIT;
     struct json_writer out;
 
@@ -137,7 +137,7 @@ static void probe_peers(struct gather *gather, struct leader_link *link)
 
 void api_cluster(struct api_request *request)
 {
-    struct leader_link *link = request->api->link;
+    struct leader_link *link = request->frontend->link;
     struct msg_query message = {.kind = QUERY_CLUSTER};
     struct buf header = BUF_INIT;
     struct gather *gather;

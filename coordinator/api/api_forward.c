@@ -90,7 +90,7 @@ static bool is_dead(void *data, const char *server)
 {
     struct api_request *request = data;
 
-    return backend_list_is_dead(&request->api->backends, server);
+    return backend_list_is_dead(&request->frontend->backends, server);
 }
 
 static void relay(struct api_request *request, struct http_relay_options *options)
@@ -100,13 +100,13 @@ static void relay(struct api_request *request, struct http_relay_options *option
     options->is_dead = is_dead;
     options->closed = api_request_closed;
     options->data = request;
-    http_relay_start(request->api->link->loop, request->exchange, options);
+    http_relay_start(request->frontend->link->loop, request->exchange, options);
 }
 
 /* A participant counts as alive until its lease expires, so the next ones are fallbacks. */
 static void relay_to_any(struct api_request *request, const struct backend *first)
 {
-    const struct msg_backends_reply *all = &request->api->backends.backends;
+    const struct msg_backends_reply *all = &request->frontend->backends.backends;
     struct http_relay_options options = {0};
 
     for (size_t i = 0; i < all->count && options.server_count < HTTP_RELAY_SERVERS_MAX; i++) {
@@ -142,12 +142,12 @@ static void start(struct api_request *request)
     forward->wait.chosen = chosen;
     forward->request = request;
     api_request_ref(request);
-    backend_list_choose(&request->api->backends, &forward->wait);
+    backend_list_choose(&request->frontend->backends, &forward->wait);
 }
 
 void api_forward_load(struct api_request *request)
 {
-    const struct state *state = consensus_state(request->api->link->dispatch->consensus);
+    const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
     struct tg_errmsg msg;
 
     request->forward = FORWARD_LOAD;
@@ -161,7 +161,7 @@ void api_forward_load(struct api_request *request)
 void api_forward_stream_load(struct api_request *request)
 {
     request->forward = FORWARD_STREAM_LOAD;
-    if (request->api->options.strict_expect &&
+    if (request->frontend->options.strict_expect &&
         !http_exchange_request(request->exchange)->has_expect)
         api_respond_load_error(request, "There is no 100-continue header");
     else
@@ -177,7 +177,7 @@ void api_forward_error_log(void *ctx, struct http_exchange *exchange,
                            const struct http_params *params)
 {
     struct api_request *request = api_request_open(ctx, exchange);
-    const struct state *state = consensus_state(request->api->link->dispatch->consensus);
+    const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
     uint64_t node = http_query_parse_uint(&request->query, "id", params->value[0], 1, NODE_ID_MAX);
     const struct member *member = members_find(&state->members, (node_id)node);
     struct http_relay_options options = {.server_count = 1};

@@ -10,7 +10,7 @@
 #include "common/base/json.h"
 #include "common/proto/msg_load_history.h"
 #include "coordinator/api/api_request.h"
-#include "coordinator/api/survey.h"
+#include "coordinator/statement/fan_out.h"
 
 enum { ERRORS_LISTED_MAX = 1000 };
 
@@ -23,7 +23,7 @@ struct error_filter {
 };
 
 struct history_call {
-    struct survey survey; /* must be first */
+    struct fan_out fan_out; /* must be first */
     struct api_request *request;
     void (*print)(const struct history_call *call, struct json_writer *out);
 
@@ -43,17 +43,17 @@ static void respond(const struct history_call *call)
     call->print(call, &out);
     json_writer_key(&out, "missing_participants");
     json_writer_array(&out);
-    for (uint32_t i = 0; i < call->survey.call_count; i++)
-        if (!call->survey.calls[i].responded)
-            json_writer_uint(&out, call->survey.calls[i].node);
+    for (uint32_t i = 0; i < call->fan_out.call_count; i++)
+        if (!call->fan_out.calls[i].responded)
+            json_writer_uint(&out, call->fan_out.calls[i].node);
     json_writer_array_end(&out);
     json_writer_object_end(&out);
     api_respond_json(call->request, &json);
 }
 
-static void finish(struct survey *survey)
+static void finish(struct fan_out *fan_out)
 {
-    struct history_call *call = (struct history_call *)survey;
+    struct history_call *call = (struct history_call *)fan_out;
 
     if (call->request->exchange != NULL)
         respond(call);
@@ -68,16 +68,16 @@ static void start(const struct history_call *initial)
     struct history_call *call = tg_must_calloc(1, sizeof *call);
 
     *call = *initial;
-    call->survey.done = finish;
+    call->fan_out.done = finish;
     api_request_ref(call->request);
-    survey_start(&call->survey, call->request->api, slice_of(NULL, 0), 0);
+    fan_out_start(&call->fan_out, call->request->frontend, slice_of(NULL, 0), 0);
 }
 
 /* ---- _load_stats ---- */
 
-static int add_stats(struct survey *survey, node_id node, struct slice header)
+static int add_stats(struct fan_out *fan_out, node_id node, struct slice header)
 {
-    struct history_call *call = (struct history_call *)survey;
+    struct history_call *call = (struct history_call *)fan_out;
     struct msg_load_stats_reply reply;
     int err = msg_load_stats_reply_decode(header, &reply);
 
@@ -126,15 +126,16 @@ static void print_stats(const struct history_call *call, struct json_writer *out
 void api_load_stats(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct history_call call = {.survey = {.type = MSG_LOAD_STATS, .add = add_stats},
+    struct history_call call = {.fan_out = {.type = MSG_LOAD_STATS, .add = add_stats},
                                 .request = request,
                                 .print = print_stats};
 
     (void)params;
     if (!api_request_check_params(request))
         return;
-    call.first_interval = clock_wall_us(request->api->link->dispatch->clock) / LOAD_INTERVAL_US -
-                          (LOAD_INTERVALS - 1);
+    call.first_interval =
+        clock_wall_us(request->frontend->link->dispatch->clock) / LOAD_INTERVAL_US -
+        (LOAD_INTERVALS - 1);
     call.intervals = tg_must_calloc(LOAD_INTERVALS, sizeof *call.intervals);
     start(&call);
 }
@@ -154,9 +155,9 @@ static bool matches(const struct error_filter *filter, const struct load_error *
  * that takes a wider grant, as for a transaction. A load that never began has read no rows. */
 static int authorize(const struct api_request *request, const struct load_error *error)
 {
-    const struct state *state = consensus_state(request->api->link->dispatch->consensus);
+    const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
     const struct table *table = catalog_table_by_id(&state->catalog, error->loaded_table);
-    struct guard *guard = request->api->options.login.guard;
+    struct guard *guard = request->frontend->options.login.guard;
     const char *user = request->user.user;
     const struct txn *txn = txn_table_find(&state->txns, error->txn);
     /* The participant's clock is a substitute for the log's. */
@@ -183,9 +184,9 @@ static int newest_first(const void *a, const void *b)
     return (x < y) - (x > y);
 }
 
-static int add_errors(struct survey *survey, node_id node, struct slice header)
+static int add_errors(struct fan_out *fan_out, node_id node, struct slice header)
 {
-    struct history_call *call = (struct history_call *)survey;
+    struct history_call *call = (struct history_call *)fan_out;
     const size_t size = sizeof(struct load_error);
     struct buf *errors = &call->errors;
     struct msg_load_errors_reply reply;
@@ -237,7 +238,7 @@ static void print_errors(const struct history_call *call, struct json_writer *ou
 void api_load_errors(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct history_call call = {.survey = {.type = MSG_LOAD_ERRORS, .add = add_errors},
+    struct history_call call = {.fan_out = {.type = MSG_LOAD_ERRORS, .add = add_errors},
                                 .request = request,
                                 .print = print_errors};
     struct error_filter *filter = &call.filter;

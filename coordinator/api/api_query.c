@@ -9,9 +9,9 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
-#include "common/dml/result_encoder.h"
-#include "coordinator/api/sql_call.h"
-#include "coordinator/sql/variables.h"
+#include "common/select/result_encoder.h"
+#include "coordinator/parser/variables.h"
+#include "coordinator/statement/sql_call.h"
 
 /* Lives as long as the exchange. */
 struct http_statement {
@@ -126,7 +126,7 @@ static void end_result(struct http_statement *s, uint64_t time_ms)
 static void on_done(void *data, const struct sql_outcome *outcome)
 {
     struct http_statement *s = data;
-    const uint64_t time_ms = loop_now_ms(s->request->api->link->loop) - s->started_ms;
+    const uint64_t time_ms = loop_now_ms(s->request->frontend->link->loop) - s->started_ms;
 
     s->call = NULL;
     if (outcome->err != 0)
@@ -148,14 +148,14 @@ static void start(struct api_request *request, struct slice text)
     http_query_text(&request->query, "timezone", session.time_zone, sizeof session.time_zone);
     if (session.time_zone[0] == ' ')
         session.time_zone[0] = '+'; /* it was not escaped in the URL */
-    variables_set_cluster_zone(&session, sql_cluster_zone(request->api));
+    variables_set_cluster_zone(&session, sql_cluster_zone(request->frontend));
     if (api_request_check_params(request) &&
         api_request_copy_name(request, session.db, sizeof session.db, request->db)) {
         struct http_statement *s = tg_must_calloc(1, sizeof *s);
 
         s->request = request;
-        s->started_ms = loop_now_ms(request->api->link->loop);
-        s->call = sql_call_start(request->api, &session, text,
+        s->started_ms = loop_now_ms(request->frontend->link->loop);
+        s->call = sql_call_start(request->frontend, &session, text,
                                  &(struct sql_receiver){on_columns, on_rows, on_done, s});
         http_exchange_on_close(request->exchange, on_close, s);
     }
@@ -168,9 +168,9 @@ void api_query(struct api_request *request)
     struct tg_errmsg msg = {{0}};
 
     /* The client may have held the body back while its password was changed. */
-    int err =
-        http_login_check(&request->api->options.login, http_exchange_request(request->exchange),
-                         NEED_LOGIN, &(struct http_params){.pattern = ""}, &msg);
+    int err = http_login_check(&request->frontend->options.login,
+                               http_exchange_request(request->exchange), NEED_LOGIN,
+                               &(struct http_params){.pattern = ""}, &msg);
     if (err != 0) {
         http_login_refuse(request->exchange, err, msg.text);
         return;

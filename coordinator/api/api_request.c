@@ -33,12 +33,12 @@ void api_request_closed(void *data)
     api_request_unref(request);
 }
 
-struct api_request *api_request_open(struct api *api, struct http_exchange *exchange)
+struct api_request *api_request_open(struct frontend *frontend, struct http_exchange *exchange)
 {
     struct api_request *request = calloc(1, sizeof *request);
 
     TG_CHECK_MEMORY(request != NULL);
-    request->api = api;
+    request->frontend = frontend;
     request->query.text = "";
     request->exchange = exchange;
     request->refcount = 1; /* held by the exchange */
@@ -48,9 +48,9 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
     return request;
 }
 
-struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange)
+struct api_request *api_request_accept(struct frontend *frontend, struct http_exchange *exchange)
 {
-    struct api_request *request = api_request_open(api, exchange);
+    struct api_request *request = api_request_open(frontend, exchange);
 
     request->query.text = http_exchange_request(exchange)->query;
     return request;
@@ -76,7 +76,7 @@ void api_request_call(struct api_request *request, uint16_t type, const void *me
         record_encode(message_find(type)->request, message, &header);
     request->on_reply = on_reply;
     api_request_ref(request);
-    leader_client_call(request->api->link->client, type, &header, timeout_ms, timeout_ms,
+    leader_client_call(request->frontend->link->client, type, &header, timeout_ms, timeout_ms,
                        on_leader_reply, request);
 }
 
@@ -86,17 +86,6 @@ static void on_query_reply(struct api_request *request, const struct rpc_reply *
 
     if (api_decode_reply(request, response, msg_query_reply_record, &reply))
         api_respond_json(request, &reply.data);
-}
-
-/* Counts from a random start, which saves a system call per request. */
-void api_next_key(struct api *api, uint64_t *hi, uint64_t *lo)
-{
-    if (api->key_hi == 0) {
-        api->key_hi = random_u64(api->random) | 1;
-        api->key_lo = random_u64(api->random) >> 1;
-    }
-    *hi = api->key_hi;
-    *lo = ++api->key_lo;
 }
 
 bool api_request_check_params(struct api_request *request)
@@ -128,8 +117,8 @@ void api_request_query(struct api_request *request, enum query_kind kind, const 
         return;
     snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
     buf_append(&message.text, text.data, text.len);
-    api_next_key(request->api, &message.request_hi, &message.request_lo);
-    api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
+    frontend_next_key(request->frontend, &message.request_hi, &message.request_lo);
+    api_request_call(request, MSG_QUERY, &message, request->frontend->options.call_timeout_ms,
                      on_query_reply);
     msg_query_close(&message);
 }

@@ -4,25 +4,13 @@
 #ifndef TG_COORDINATOR_API_API_REQUEST_H
 #define TG_COORDINATOR_API_API_REQUEST_H
 
-#include "common/dml/context.h"
 #include "common/http/http_query.h"
 #include "common/http/http_router.h"
 #include "common/net/auth.h"
 #include "common/proto/msg_query.h"
 #include "common/proto/msg_txn.h"
+#include "common/select/context.h"
 #include "coordinator/api/api.h"
-#include "coordinator/api/backend_list.h"
-
-struct api {
-    struct leader_link *link;
-    struct api_options options;
-    struct random_source *random;
-    uint64_t key_hi, key_lo; /* the latest idempotency key */
-    struct backend_list backends;
-    /* For sql_call. */
-    struct rpc_pool participants;
-    struct thread_pool *sql_workers;
-};
 
 #define API_JSON "application/json;charset=utf-8"
 
@@ -30,7 +18,7 @@ struct api_request;
 typedef void api_reply_handler(struct api_request *request, const struct rpc_reply *response);
 
 struct api_request {
-    struct api *api;
+    struct frontend *frontend;
     struct http_exchange *exchange; /* NULL once it is closed */
     unsigned refcount;
     struct auth_basic user; /* not verified on a route with NEED_NOTHING */
@@ -46,7 +34,7 @@ struct api_request {
 };
 
 /* Creates the request; the exchange holds its first reference. */
-struct api_request *api_request_open(struct api *api, struct http_exchange *exchange);
+struct api_request *api_request_open(struct frontend *frontend, struct http_exchange *exchange);
 /* The exchange's on_close; data is the request. */
 void api_request_closed(void *data);
 void api_request_ref(struct api_request *request);
@@ -59,8 +47,6 @@ void api_request_call(struct api_request *request, uint16_t type, const void *me
 /* For an api_reply_handler: decodes the reply, or responds with the error and returns false. */
 bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
                       record_type *type, void *reply);
-/* Generates a unique, nonzero idempotency key. */
-void api_next_key(struct api *api, uint64_t *hi, uint64_t *lo);
 /* Checks the parameters, sends a MSG_QUERY and responds with its result. */
 void api_request_query(struct api_request *request, enum query_kind kind, const char *db,
                        const char *table, const char *label, struct slice text);
@@ -69,7 +55,7 @@ void api_request_read(struct api_request *request, size_t max,
                       void (*done)(struct api_request *request));
 
 /* Like api_request_open, for a route that reads its parameters from request->query. */
-struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange);
+struct api_request *api_request_accept(struct frontend *frontend, struct http_exchange *exchange);
 /* Call after reading request->query. On an invalid parameter, responds and returns false. */
 bool api_request_check_params(struct api_request *request);
 /* Copies a name from the URL. If it does not fit, responds and returns false. */

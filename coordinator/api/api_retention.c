@@ -24,8 +24,9 @@ static void send_query(struct api_request *request, struct msg_query *message, s
 {
     buf_append(&message->text, text.data, text.len);
     TG_CHECK_MEMORY(message->text.err == 0);
-    api_next_key(request->api, &message->request_hi, &message->request_lo);
-    api_request_call(request, MSG_QUERY, message, request->api->options.txn_timeout_ms, on_reply);
+    frontend_next_key(request->frontend, &message->request_hi, &message->request_lo);
+    api_request_call(request, MSG_QUERY, message, request->frontend->options.txn_timeout_ms,
+                     on_reply);
     msg_query_close(message);
 }
 
@@ -39,10 +40,10 @@ static void send_labels(struct api_request *request)
         send_query(request, &message, buf_slice(&request->body));
 }
 
-static void forward(struct api *api, struct http_exchange *exchange,
+static void forward(struct frontend *frontend, struct http_exchange *exchange,
                     const struct http_params *params, enum query_kind kind)
 {
-    struct api_request *request = api_request_open(api, exchange);
+    struct api_request *request = api_request_open(frontend, exchange);
     struct msg_query message = {.kind = kind};
 
     /* A load takes its condition in a header. */
@@ -85,9 +86,9 @@ void api_compact(void *ctx, struct http_exchange *exchange, const struct http_pa
     forward(ctx, exchange, params, QUERY_COMPACT);
 }
 
-void api_cluster_table(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+void api_clustering(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    forward(ctx, exchange, params, QUERY_CLUSTER_TABLE);
+    forward(ctx, exchange, params, QUERY_CLUSTERING);
 }
 
 void api_clean(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -7,7 +7,7 @@
 #include "common/http/http_router.h"
 
 void api_compact(void *ctx, struct http_exchange *exchange, const struct http_params *params);
-void api_cluster_table(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_clustering(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_clean(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_restore(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_savepoint(void *ctx, struct http_exchange *exchange, const struct http_params *params);

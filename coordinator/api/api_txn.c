@@ -37,7 +37,7 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
 void api_txn_2pc(struct api_request *request, const char *db)
 {
     const struct http_request *http = http_exchange_request(request->exchange);
-    const struct api_options *options = &request->api->options;
+    const struct frontend_options *options = &request->frontend->options;
     struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal;
     struct msg_txn_2pc *message = &request->two_phase;
@@ -47,7 +47,7 @@ void api_txn_2pc(struct api_request *request, const char *db)
         respond(request, 200, &refusal);
         return;
     }
-    api_next_key(request->api, &message->request_hi, &message->request_lo);
+    frontend_next_key(request->frontend, &message->request_hi, &message->request_lo);
     message->wait_visible_ms = options->commit_visible_wait_ms;
     api_request_call(request, MSG_TXN_2PC, message, options->txn_timeout_ms, on_reply);
 }

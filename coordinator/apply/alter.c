@@ -2,7 +2,7 @@
 /* Changing the columns and the name of a table. Replicas are not involved. */
 #include <inttypes.h>
 
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"

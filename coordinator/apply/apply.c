@@ -47,7 +47,7 @@ static int dispatch(struct state *state, const struct command *command, struct a
     switch (command->type) {
         COMMANDS(COMMAND_IGNORE, DISPATCH)
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 void state_apply(struct state *state, const struct command *command, struct apply_result *result)

@@ -13,9 +13,9 @@
 #include "common/access/user_change.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/catalog/schema_change.h"
+#include "common/catalog/txn.h"
 #include "common/codec/record.h"
-#include "common/model/schema_change.h"
-#include "common/model/txn.h"
 #include "common/proto/msg_member.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/state/catalog.h"
@@ -214,10 +214,10 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
 
 /* Raises the two clustering marks of a partition; see struct clustering. */
-#define COMMAND_CLUSTER_MARK_FIELDS(F) \
-    F(UINT(table_id), table)           \
-    F(UINT(partition_id), partition)   \
-    F(UINT(version_t), mark)           \
+#define COMMAND_CLUSTERING_MARK_FIELDS(F) \
+    F(UINT(table_id), table)              \
+    F(UINT(partition_id), partition)      \
+    F(UINT(version_t), mark)              \
     F(UINT(version_t), issued)
 
 /* ---- Transactions ---- */
@@ -453,8 +453,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
     BODY(job_request, COMMAND_JOB_REQUEST_FIELDS, )                                                \
         X(JOB_REQUEST, 87, job_request, apply_job_request, 1, STATEMENT(job_request))              \
-    BODY(cluster_mark, COMMAND_CLUSTER_MARK_FIELDS, )                                              \
-        X(CLUSTER_MARK, 125, cluster_mark, apply_cluster_mark, 1)                                  \
+    BODY(clustering_mark, COMMAND_CLUSTERING_MARK_FIELDS, )                                              \
+        X(CLUSTERING_MARK, 125, clustering_mark, apply_clustering_mark, 1)                                  \
     BODY(rebucket, COMMAND_REBUCKET_FIELDS, )                                                      \
         X(REBUCKET_STEP, 126, rebucket, apply_rebucket_step, 1)                                    \
     BODY(job, COMMAND_JOB_FIELDS, )                                                                \

@@ -235,7 +235,7 @@ int apply_create_table(struct state *state, const struct command_create_table *c
     return err;
 }
 
-/* The columns hold text of up to two bytes per byte; see common/format/archive_text.h. */
+/* The columns hold text of up to two bytes per byte; see participant/convert/archive_text.h. */
 static void init_archive_schema(struct schema *schema)
 {
     static const struct schema_column columns[] = {

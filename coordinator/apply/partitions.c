@@ -6,7 +6,7 @@
 #include <search.h>
 #include <stdio.h>
 
-#include "common/model/partition_key.h"
+#include "common/catalog/partition_key.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"

@@ -282,8 +282,8 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
 
 /* ---- Clustering ---- */
 
-int apply_cluster_mark(struct state *state, const struct command_cluster_mark *command,
-                       struct apply_result *result)
+int apply_clustering_mark(struct state *state, const struct command_clustering_mark *command,
+                          struct apply_result *result)
 {
     const struct table *table = find_table(state, command->table, result);
     if (table == NULL)

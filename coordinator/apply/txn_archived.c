@@ -81,7 +81,7 @@ static int dispatch(const struct state *state, const struct command *command, co
     case COMMAND_TXN_ABORT:
         return txn_precheck_abort(txn, &command->finish, result);
     default:
-        TG_UNREACHABLE();
+        TG_NOT_REACHED();
     }
 }
 

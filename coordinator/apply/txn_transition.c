@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/model/version_chain.h"
+#include "common/catalog/version_chain.h"
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/state/alloc.h"

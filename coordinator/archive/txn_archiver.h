@@ -6,7 +6,7 @@
 #define TG_COORDINATOR_ARCHIVE_TXN_ARCHIVER_H
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/archive_store.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/consensus/consensus.h"
 
 enum { TXN_ARCHIVER_BATCH_MAX = 4096, TXN_ARCHIVER_RETRY_MS = 500 };

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "coordinator/cluster/archive_store.h"
+#include "coordinator/archive/archive_store.h"
 
 enum { GROUP_ROW_BYTES = 8192 /* a row is ended once it exceeds this */ };
 

@@ -6,7 +6,7 @@
 #ifndef TG_COORDINATOR_ARCHIVE_TXN_SEARCH_H
 #define TG_COORDINATOR_ARCHIVE_TXN_SEARCH_H
 
-#include "coordinator/cluster/archive_store.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/state/state.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/model/ids.h"
 #include "common/proto/msg_read.h"
+#include "common/types/ids.h"
 #include "coordinator/apply/apply.h"
 #include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"

@@ -8,9 +8,9 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "common/model/ids.h"
 #include "common/net/stream.h"
 #include "common/rpc/rpc_hello.h"
+#include "common/types/ids.h"
 #include "coordinator/consensus/raft_marks.h"
 
 enum {

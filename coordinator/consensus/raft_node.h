@@ -9,8 +9,8 @@
 
 #include "common/base/clock.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
 #include "common/net/loop.h"
+#include "common/types/ids.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/consensus/proposer.h"
 

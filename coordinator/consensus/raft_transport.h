@@ -27,8 +27,8 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/model/ids.h"
 #include "common/net/loop.h"
+#include "common/types/ids.h"
 #include "coordinator/consensus/raft_marks.h"
 
 enum {

@@ -4,8 +4,8 @@
 #define TG_COORDINATOR_JOB_JOB_DAEMON_H
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/participants.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/participants.h"
 #include "coordinator/job/job_run.h"
 
 struct job_daemon;

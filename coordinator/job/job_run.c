@@ -400,7 +400,7 @@ static bool has_turn(const struct load_job *list, const struct load_job *job)
             continue;
         for (uint32_t i = 0; i < running; i++)
             held += strcmp(owners[i], next->owner) == 0;
-        const bool fits = fair_share_room(BROKER_LOADS_MAX, running, held) > 0;
+        const bool fits = fair_share_available(BROKER_LOADS_MAX, running, held) > 0;
         if (next == job)
             return fits;
         if (fits)

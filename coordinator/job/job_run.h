@@ -7,7 +7,7 @@
 #include "common/base/random.h"
 #include "common/proto/msg_task.h"
 #include "coordinator/apply/apply.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 
 enum { JOB_ATTEMPTS_MAX = 20, JOB_PROBE_SLOT = JOB_TASKS_MAX };
 

@@ -7,8 +7,8 @@
 #include "common/base/clock.h"
 #include "common/net/loop.h"
 #include "common/proto/msg_coordinator.h"
-#include "coordinator/cluster/peer_status.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/peer_status.h"
 
 enum { MEMBERS_PROBE_TIMEOUT_MS = 2000 /* for a candidate's status response */ };
 

@@ -5,7 +5,7 @@
 #define TG_COORDINATOR_MYSQL_MYSQL_PACKET_H
 
 #include "common/access/password.h"
-#include "common/model/types.h"
+#include "common/types/types.h"
 #include "coordinator/mysql/mysql_error.h"
 
 #define MYSQL_AUTH_PLUGIN "mysql_native_password"

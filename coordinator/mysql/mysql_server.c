@@ -12,7 +12,7 @@
 #include "common/base/metrics.h"
 #include "common/net/stream.h"
 #include "coordinator/mysql/mysql_session.h"
-#include "coordinator/sql/variables.h"
+#include "coordinator/parser/variables.h"
 
 enum {
     SWEEP_INTERVAL_MS = 500,
@@ -42,7 +42,7 @@ struct connection {
 struct mysql_server {
     uv_tcp_t listener;
     struct loop *loop;
-    struct api *api;
+    struct frontend *frontend;
     struct mysql_server_options options;
     struct inbound_port clients;
     struct loop_timer *sweep;
@@ -190,7 +190,7 @@ static void on_read(void *data, const uint8_t *bytes, size_t len)
     if (c->server->closing)
         return;
     if (total > INBOUND_SMALL_BYTES && total > in->capacity && c->session.phase != MYSQL_ENDED &&
-        !inbound_has_room(&c->client, total, false, &msg))
+        !inbound_may_buffer(&c->client, total, false, &msg))
         mysql_session_refuse(&c->session, msg.text);
     else
         buf_append(in, bytes, len);
@@ -226,10 +226,10 @@ static void on_columns(void *data, const struct sql_column *columns, uint32_t co
     mysql_session_columns(&c->session, columns, count);
 }
 
-static bool has_room(struct connection *c, size_t bytes, struct tg_errmsg *msg)
+static bool may_buffer(struct connection *c, size_t bytes, struct tg_errmsg *msg)
 {
     return c->session.out.bytes.len + bytes <= INBOUND_SMALL_BYTES ||
-           inbound_has_room(&c->client, bytes, c->has_rows, msg);
+           inbound_may_buffer(&c->client, bytes, c->has_rows, msg);
 }
 
 static void cancel(struct connection *c, int err, const char *message)
@@ -244,7 +244,7 @@ static bool on_rows(void *data, struct slice rows)
     struct connection *c = data;
     struct tg_errmsg msg;
 
-    if (has_room(c, rows.len, &msg)) {
+    if (may_buffer(c, rows.len, &msg)) {
         c->has_rows = true;
         mysql_session_rows(&c->session, rows);
     } else {
@@ -260,7 +260,7 @@ static void on_done(void *data, const struct sql_outcome *outcome)
     struct tg_errmsg msg;
     const struct sql_outcome refusal = {.err = TG_NOMEM, .message = msg.text};
     const bool fits =
-        outcome->json.len <= INBOUND_SMALL_BYTES || has_room(c, outcome->json.len, &msg);
+        outcome->json.len <= INBOUND_SMALL_BYTES || may_buffer(c, outcome->json.len, &msg);
 
     forget_call(c);
     mysql_session_done(&c->session, fits ? outcome : &refusal);
@@ -271,7 +271,7 @@ static const char *cluster_zone(void *data)
 {
     const struct connection *c = data;
 
-    return sql_cluster_zone(c->server->api);
+    return sql_cluster_zone(c->server->frontend);
 }
 
 static void start_statement(void *data, const struct sql_session *session, struct slice text)
@@ -284,7 +284,7 @@ static void start_statement(void *data, const struct sql_session *session, struc
     metric_gauge_add(c->server->running, 1);
     c->has_rows = false;
     c->active_ms = loop_now_ms(c->server->loop);
-    c->call = sql_call_start(c->server->api, session, text, &receiver);
+    c->call = sql_call_start(c->server->frontend, session, text, &receiver);
 }
 
 /* Leaves the connection's next command to on_written, so that KILLs cannot nest. */
@@ -410,7 +410,7 @@ static void on_listener_closed(uv_handle_t *handle)
     free_if_closed(server);
 }
 
-int mysql_server_open(struct loop *loop, struct api *api,
+int mysql_server_open(struct loop *loop, struct frontend *frontend,
                       const struct mysql_server_options *options, struct mysql_server **out,
                       struct tg_errmsg *msg)
 {
@@ -419,7 +419,7 @@ int mysql_server_open(struct loop *loop, struct api *api,
 
     TG_CHECK_MEMORY(server != NULL);
     server->loop = loop;
-    server->api = api;
+    server->frontend = frontend;
     server->options = *options;
     server->clients = (struct inbound_port){
         .loop = loop, .memory = options->memory, .connections_max = options->connections_max};

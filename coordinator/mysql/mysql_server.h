@@ -4,7 +4,7 @@
 #ifndef TG_COORDINATOR_MYSQL_MYSQL_SERVER_H
 #define TG_COORDINATOR_MYSQL_MYSQL_SERVER_H
 
-#include "coordinator/api/api.h"
+#include "coordinator/statement/frontend.h"
 
 struct mysql_server_options {
     const char *host;
@@ -18,8 +18,8 @@ struct mysql_server_options {
 
 struct mysql_server;
 
-/* The api and the strings in options must outlive the server. Returns 0, TG_INVALID or TG_IO. */
-int mysql_server_open(struct loop *loop, struct api *api,
+/* The frontend and the strings in options must outlive the server. Returns 0, TG_INVALID or TG_IO. */
+int mysql_server_open(struct loop *loop, struct frontend *frontend,
                       const struct mysql_server_options *options, struct mysql_server **server,
                       struct tg_errmsg *msg);
 /* Gives running statements grace_ms to finish, then frees the server and calls `closed`. */

@@ -9,7 +9,7 @@
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/json.h"
-#include "coordinator/sql/variables.h"
+#include "coordinator/parser/variables.h"
 
 enum { WARNINGS_MAX = 64 };
 

@@ -7,9 +7,9 @@
 #define TG_COORDINATOR_MYSQL_MYSQL_SESSION_H
 
 #include "common/login/guard.h"
-#include "coordinator/api/sql_call.h"
 #include "coordinator/mysql/mysql_packet.h"
-#include "coordinator/sql/session_statement.h"
+#include "coordinator/parser/session_statement.h"
+#include "coordinator/statement/sql_call.h"
 
 enum {
     MYSQL_LOGIN_BYTES_MAX = 16384,        /* of a packet before login */

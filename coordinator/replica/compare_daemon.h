@@ -9,8 +9,8 @@
 #define TG_COORDINATOR_REPLICA_COMPARE_DAEMON_H
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/participants.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/participants.h"
 
 enum {
     COMPARE_SCAN_MS = 60000, /* how often to look for due and disputed tablets, at least */

@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
 #include "coordinator/replica/move_plan.h"
 
 enum {

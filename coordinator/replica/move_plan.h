@@ -15,7 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 #include "coordinator/state/state.h"
 
 enum {

@@ -11,9 +11,9 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/health.h"
-#include "coordinator/cluster/participants.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
+#include "coordinator/health/participants.h"
 
 enum {
     REPAIR_PLAN_MS = 100,    /* planning interval */

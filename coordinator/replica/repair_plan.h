@@ -9,7 +9,7 @@
 
 #include "common/base/hash.h"
 #include "common/proto/msg_clone.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 #include "coordinator/state/state.h"
 
 enum {

@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/retention/clean_plan.h"
-#include "coordinator/retention/cluster_plan.h"
+#include "coordinator/retention/clustering_plan.h"
 #include "coordinator/retention/partition_plan.h"
 
 enum { ROUND_COMMANDS = 512 }; /* then the remaining tables wait for the next round */
@@ -148,7 +148,7 @@ void clean_daemon_run(struct clean_daemon *daemon)
         bool automatic = is_due && table->id >= daemon->resume_at;
 
         clean_plan(&view, table, automatic, propose, daemon);
-        cluster_plan(&view, table, automatic, propose, daemon);
+        clustering_plan(&view, table, automatic, propose, daemon);
         if (automatic)
             plan_partitions(daemon, &view, table);
     }

@@ -5,8 +5,8 @@
 #define TG_COORDINATOR_RETENTION_CLEAN_DAEMON_H
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
 
 struct clean_daemon;
 

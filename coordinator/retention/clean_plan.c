@@ -172,8 +172,8 @@ static void plan_job(const struct plan *plan, const struct table_job *job, bool 
     struct command command = {.type = job->started ? COMMAND_JOB_END : COMMAND_JOB_START,
                               .job = {.table = plan->table->id, .id = job->id}};
 
-    if (job->kind == JOB_REBUCKET || (job->kind == JOB_CLUSTER && !job->started))
-        return; /* see cluster_plan.h */
+    if (job->kind == JOB_REBUCKET || (job->kind == JOB_CLUSTERING && !job->started))
+        return; /* see clustering_plan.h */
     if (job->started) {
         const struct table_work *work =
             replica_reports_work(&plan->view->health->reports, plan->table->id);

@@ -5,7 +5,7 @@
 #define TG_COORDINATOR_RETENTION_CLEAN_PLAN_H
 
 #include "coordinator/apply/command.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 
 /* How long a requested clean waits for replicas to confirm or repair the versions it would expire. */
 enum { CLEAN_REPAIR_WAIT_MS = 5000 };

@@ -7,7 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/msg_admin.h"
-#include "coordinator/query/query.h"
+#include "coordinator/ops/query.h"
 #include "coordinator/replica/lost_plan.h"
 #include "coordinator/rpc/dispatch_request.h"
 #include "coordinator/state/alloc.h"

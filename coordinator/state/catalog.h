@@ -8,13 +8,13 @@
 
 #include "common/base/checksum.h"
 #include "common/base/hash.h"
-#include "common/model/auto_values.h"
-#include "common/model/dynamic_partition.h"
-#include "common/model/ids.h"
-#include "common/model/schema.h"
+#include "common/catalog/auto_values.h"
+#include "common/catalog/dynamic_partition.h"
+#include "common/catalog/schema.h"
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_read.h"
+#include "common/types/ids.h"
 #include "coordinator/state/table_retention.h"
 #include "coordinator/state/time_index.h"
 
@@ -78,7 +78,7 @@ struct tablet {
     version_t changes_lost;  /* the change feed cannot return this version or earlier ones */
     struct salvage *salvage; /* owned; NULL unless one is in progress */
     bool disputed;           /* its replicas have different rows, and no majority agrees */
-    /* Digest of all its versions and their rowsets (common/model/version_chain.h). Unknown from
+    /* Digest of all its versions and their rowsets (common/catalog/version_chain.h). Unknown from
      * DECLARE_LOST until a replica is verified. */
     bool chain_known;
     struct digest chain;

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 /* These values are stored in snapshots. */
 enum coordinator_status {

@@ -3,7 +3,7 @@
 #ifndef TG_COORDINATOR_STATE_LOAD_JOBS_H
 #define TG_COORDINATOR_STATE_LOAD_JOBS_H
 
-#include "common/model/load_job.h"
+#include "common/catalog/load_job.h"
 
 enum { LOAD_JOBS_MAX = 256, LOAD_JOBS_KEPT = 1000 };
 

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/model/ids.h"
 #include "common/proto/msg_member.h"
+#include "common/types/ids.h"
 
 enum { MEMBER_STARTS_KEPT = 8, MEMBERS_DROPPED_KEPT = 64 };
 

@@ -9,7 +9,7 @@
 
 #include "common/base/log.h"
 #include "common/base/time_text.h"
-#include "common/model/key_prefix.h"
+#include "common/catalog/key_prefix.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/table_schemas.h"
 

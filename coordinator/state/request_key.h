@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 #include "common/codec/record.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 /* A participant uses its id, its registration epoch and a request number. For a client, node is 0
  * and the other fields are 128 random bits. The all-zero key means "no key". */

@@ -2,8 +2,8 @@
 /* Initialization, timestamps and the transaction low-water mark. */
 #include "coordinator/state/state.h"
 
-#include "common/model/row_ttl.h"
-#include "common/model/time_zone.h"
+#include "common/catalog/row_ttl.h"
+#include "common/types/time_zone.h"
 
 #include <malloc.h>
 #include <string.h>

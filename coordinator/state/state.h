@@ -13,7 +13,7 @@
 #include "common/access/users.h"
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/table_zones.h"
+#include "common/catalog/table_zones.h"
 #include "coordinator/state/age_map.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"

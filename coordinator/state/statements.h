@@ -6,8 +6,8 @@
 
 #include <stdint.h>
 
-#include "common/model/ids.h"
-#include "common/model/txn.h"
+#include "common/catalog/txn.h"
+#include "common/types/ids.h"
 #include "coordinator/state/request_key.h"
 
 /* A retry arrives within the request's deadline, so it is only mistaken for a new statement if this

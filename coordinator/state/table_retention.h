@@ -8,7 +8,7 @@
 #ifndef TG_COORDINATOR_STATE_TABLE_RETENTION_H
 #define TG_COORDINATOR_STATE_TABLE_RETENTION_H
 
-#include "common/model/retention.h"
+#include "common/catalog/retention.h"
 
 enum {
     RETENTION_SECONDS_DEFAULT = 7 * 24 * 3600,
@@ -43,7 +43,7 @@ RECORD_DECLARE(hold, HOLD_FIELDS);
     F(UINT(version_t), parent)
 RECORD_DECLARE(restore, RESTORE_FIELDS);
 
-enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_CLUSTER, JOB_REBUCKET, JOB_INDEX, JOB_KINDS };
+enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_CLUSTERING, JOB_REBUCKET, JOB_INDEX, JOB_KINDS };
 
 /* Values of the property clustering_loads, besides a number of loads. */
 #define CLUSTERING_AUTO 0

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 #include "coordinator/state/alloc.h"
 
 enum { HISTORY_BYTES_MAX = 32 * 1024 * 1024, RECOVERY_SKIPPED_IDS = 256 };

@@ -159,7 +159,7 @@ void timeline_remove_pending(struct timeline *timeline, struct instant *instant)
             free(instant);
             return;
         }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 void timeline_evict(struct timeline *timeline, uint64_t pages)

@@ -4,8 +4,8 @@
 #define TG_COORDINATOR_STATE_TXN_H
 
 #include "common/base/checksum.h"
-#include "common/model/load_intent.h"
-#include "common/model/txn.h"
+#include "common/catalog/load_intent.h"
+#include "common/catalog/txn.h"
 #include "coordinator/state/request_key.h"
 #include "coordinator/state/txn_index.h"
 

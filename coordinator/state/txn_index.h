@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 struct txn;
 

@@ -8,7 +8,7 @@
 #define TG_COORDINATOR_TXN_BACKPRESSURE_H
 
 #include "coordinator/apply/command.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 
 enum {
     /* Delays start at BACKLOG_TAIL_MIN or BACKLOG_RUNS_MIN and reach TXN_BEGIN_DELAY_MS_MAX here. */

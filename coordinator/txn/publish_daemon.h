@@ -9,8 +9,8 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
-#include "coordinator/cluster/participants.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/participants.h"
 
 enum {
     PUBLISH_RETRY_MS_MIN = 50,

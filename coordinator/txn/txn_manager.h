@@ -8,9 +8,9 @@
 #include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/proto/msg_txn.h"
-#include "coordinator/cluster/archive_store.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
 
 enum {
     TXN_WAIT_VISIBLE_MS_MAX = 600000 /* longest wait for VISIBLE that a caller may ask for */

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "coordinator/apply/command.h"
-#include "coordinator/cluster/health.h"
+#include "coordinator/health/health.h"
 #include "coordinator/state/state.h"
 
 enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024 };

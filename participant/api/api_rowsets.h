@@ -5,7 +5,7 @@
 
 #include "common/http/http_server.h"
 #include "common/net/loop.h"
-#include "participant/maintain/scrubber.h"
+#include "participant/repair/scrubber.h"
 #include "participant/store/store.h"
 
 enum { API_ROWSETS_MAX = 10000 /* rowsets listed per response; the counts cover all */ };

@@ -21,7 +21,7 @@ static const char *status_text(enum load_status status)
     case LOAD_UNKNOWN:
         return "Unknown";
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 static int failure_status(const struct load_options *options, int err)
@@ -52,7 +52,7 @@ int load_response_status(const struct load_options *options, const struct load_r
     case LOAD_UNKNOWN:
         return tg_err_http_status(TG_UNKNOWN_OUTCOME);
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 /* Connectors read times as 32-bit numbers. */

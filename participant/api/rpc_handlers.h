@@ -7,16 +7,16 @@
 #include "common/base/clock.h"
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
-#include "participant/api/archive_calls.h"
-#include "participant/job/task_service.h"
 #include "participant/link/node_identity.h"
-#include "participant/maintain/clone_source.h"
-#include "participant/maintain/cloner.h"
-#include "participant/maintain/gc.h"
 #include "participant/read/tablet_reader.h"
+#include "participant/repair/clone_source.h"
+#include "participant/repair/cloner.h"
+#include "participant/repair/gc.h"
+#include "participant/sql/archive_calls.h"
 #include "participant/sql/sql_service.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
+#include "participant/task/task_service.h"
 
 struct rpc_handlers {
     struct loop *loop;

@@ -14,8 +14,8 @@
 enum {
     FLUSH_ROWSETS_MAX = 1024,
     /* One step of clustering. The job, and every scan meanwhile, holds a block of each segment. */
-    CLUSTER_ROWSETS_MAX = 256,
-    CLUSTER_BYTES_MAX = 64 * 1024 * 1024,
+    CLUSTERING_ROWSETS_MAX = 256,
+    CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
     DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
     DECODED_ROW_BYTES = 16 /* ...and this much per row */
 };
@@ -418,13 +418,13 @@ int compaction_adopt(struct compaction *job, const struct retention *offered, ve
 /* ---- clustering ---- */
 
 /* The last version of a step that starts above `after`; UINT64_MAX if it can take them all. */
-static version_t cluster_step_end(const struct tablet_state *state, version_t after)
+static version_t clustering_step_end(const struct tablet_state *state, version_t after)
 {
     struct version_view view = rowsets_between(state, after, UINT64_MAX);
-    uint32_t count = MIN(view.count, CLUSTER_ROWSETS_MAX);
+    uint32_t count = MIN(view.count, CLUSTERING_ROWSETS_MAX);
 
     while (count > 1 && version_map_bytes(&state->map, after, view.rowsets[count - 1].version) >
-                            CLUSTER_BYTES_MAX)
+                            CLUSTERING_BYTES_MAX)
         count = count * 3 / 4;
     return count < view.count ? view.rowsets[count - 1].version : UINT64_MAX;
 }
@@ -433,11 +433,12 @@ void compaction_report_clustering(const struct tablet_state *state, struct repli
 {
     const struct manifest *manifest = state->manifest;
     version_t done = manifest->span_count > 0 ? manifest->spans[0].after : manifest->flushed;
-    bool busy = merge_plan_cluster(manifest, &(struct merge_policy){0}).clusters ||
+    bool busy = merge_plan_clustering(manifest, &(struct merge_policy){0}).clusters ||
                 compaction_tail_has(state, manifest->clustered);
 
     report->clustered = manifest->clustered;
-    report->cluster_limit = busy ? 0 : cluster_step_end(state, MAX(done, manifest->clustered));
+    report->clustering_limit =
+        busy ? 0 : clustering_step_end(state, MAX(done, manifest->clustered));
     report->bulk_versions = 0;
     for (uint32_t i = 0; i < manifest->span_count; i++)
         report->bulk_versions += version_map_count(&state->map, manifest->spans[i].last) -
@@ -546,7 +547,7 @@ static int cluster(struct compaction *job)
     struct run_group group = runs > 0 ? manifest_group(manifest, runs - 1) : (struct run_group){0};
     version_t end =
         group.end < manifest->run_count ? manifest->runs[group.end].first - 1 : manifest->flushed;
-    version_t step_end = cluster_step_end(&job->state, manifest->spans[0].after);
+    version_t step_end = clustering_step_end(&job->state, manifest->spans[0].after);
     version_t until = MIN(MIN(end, step_end), manifest->clustered);
     struct manifest_edit edit = {0};
     struct inputs inputs = {.list = BUF_INIT};

@@ -7,7 +7,7 @@
 #ifndef TG_PARTICIPANT_COMPACT_HISTORY_HASH_H
 #define TG_PARTICIPANT_COMPACT_HISTORY_HASH_H
 
-#include "common/model/retention.h"
+#include "common/catalog/retention.h"
 
 struct image {
     version_t version;

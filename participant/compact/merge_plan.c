@@ -198,8 +198,8 @@ static struct merge_plan plan_nested_restore(const struct manifest *manifest,
     return (struct merge_plan){0};
 }
 
-struct merge_plan merge_plan_cluster(const struct manifest *manifest,
-                                     const struct merge_policy *policy)
+struct merge_plan merge_plan_clustering(const struct manifest *manifest,
+                                        const struct merge_policy *policy)
 {
     bool due = !manifest->keyed && manifest->span_count > 0 && manifest->run_count > 0 &&
                manifest->spans[0].after < manifest->clustered && policy->after == 0;
@@ -213,7 +213,7 @@ struct merge_plan merge_plan_next(const struct manifest *manifest,
     struct merge_plan plan = merge_plan_clean(manifest, policy);
 
     if (plan.count == 0)
-        plan = merge_plan_cluster(manifest, policy);
+        plan = merge_plan_clustering(manifest, policy);
     if (plan.count == 0)
         plan = merge_plan_requested(manifest, policy);
     if (plan.count == 0)

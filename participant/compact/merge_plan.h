@@ -42,8 +42,8 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
 struct merge_plan merge_plan_tiered(const struct manifest *manifest,
                                     const struct merge_policy *policy);
 /* Clustering up to the mark of the manifest. */
-struct merge_plan merge_plan_cluster(const struct manifest *manifest,
-                                     const struct merge_policy *policy);
+struct merge_plan merge_plan_clustering(const struct manifest *manifest,
+                                        const struct merge_policy *policy);
 /* The first of those that is due, or the copy of a deeply nested restore.
  * Carrying out plans eventually leaves none. */
 struct merge_plan merge_plan_next(const struct manifest *manifest,

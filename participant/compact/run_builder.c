@@ -6,7 +6,7 @@
 
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/compact/garbage.h"
 #include "participant/compact/history_hash.h"
 #include "participant/rowset/input_schema.h"

@@ -11,7 +11,7 @@
 #include "common/base/base64.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
-#include "common/model/retention.h"
+#include "common/catalog/retention.h"
 #include "common/proto/msg_admin.h"
 
 enum { PERIODS_PER_TTL = 4 };

@@ -192,7 +192,7 @@ static bool take_output(void *data, struct scan_output *output)
 /* ---- Requests ---- */
 
 /* Gives up an abandoned scanner if that is needed. */
-static bool make_room(struct thrift_server *server, uint64_t user)
+static bool acquire_scanner_slot(struct thrift_server *server, uint64_t user)
 {
     unsigned held = 0;
 
@@ -205,7 +205,7 @@ static bool make_room(struct thrift_server *server, uint64_t user)
         }
         held += s->user == user;
     }
-    return fair_share_room(server->options.connections_max, server->scanner_count, held) > 0;
+    return fair_share_available(server->options.connections_max, server->scanner_count, held) > 0;
 }
 
 /* Responds with an error and returns false if the port is full for this user. */
@@ -248,7 +248,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
     }
     if (!admit(c, fair_share_user(user)))
         return;
-    if (!make_room(server, c->client.user)) {
+    if (!acquire_scanner_slot(server, c->client.user)) {
         fail(c,
              "too many scanners are open; lower the parallelism or raise thrift_connections_max");
         return;
@@ -411,7 +411,7 @@ static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes)
     const size_t total = c->in.len + (size_t)len;
     if (total > THRIFT_REQUEST_BYTES_MAX ||
         (total > MAX(c->in.capacity, INBOUND_SMALL_BYTES) &&
-         !inbound_has_room(&c->client, total, false, NULL)) ||
+         !inbound_may_buffer(&c->client, total, false, NULL)) ||
         buf_reserve(&c->in, (size_t)len) != 0)
         refuse(c);
     else

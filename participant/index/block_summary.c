@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "common/base/endian.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/store/key_filter.h"
 
 enum {

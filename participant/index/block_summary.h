@@ -9,9 +9,9 @@
 #ifndef TG_PARTICIPANT_INDEX_BLOCK_SUMMARY_H
 #define TG_PARTICIPANT_INDEX_BLOCK_SUMMARY_H
 
+#include "common/catalog/index.h"
+#include "common/catalog/rowset.h"
 #include "common/expr/expr_ranges.h"
-#include "common/model/index.h"
-#include "common/model/rowset.h"
 #include "participant/store/summary_store.h"
 
 struct block_summary {

@@ -3,8 +3,8 @@
 #ifndef TG_PARTICIPANT_INDEX_SCAN_PLAN_H
 #define TG_PARTICIPANT_INDEX_SCAN_PLAN_H
 
+#include "common/catalog/rowset.h"
 #include "common/expr/schema_program.h"
-#include "common/model/rowset.h"
 #include "common/proto/msg_read.h"
 #include "participant/store/store.h"
 

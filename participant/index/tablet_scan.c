@@ -12,7 +12,7 @@
 #include <sys/param.h>
 
 #include "common/expr/sql_parse.h"
-#include "common/model/rowset_block.h"
+#include "participant/block/rowset_block.h"
 #include "participant/index/scan_plan.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/tablet/tablet_cursor.h"

@@ -7,8 +7,8 @@
 
 #include <stdatomic.h>
 
-#include "common/model/vector.h"
 #include "common/proto/msg_read.h"
+#include "common/types/vector.h"
 #include "participant/tablet/tablet_set.h"
 
 struct tablet_scan;

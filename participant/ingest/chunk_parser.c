@@ -9,9 +9,9 @@
 
 #include <utlist.h>
 
-#include "common/format/arrow_rows.h"
 #include "common/format/csv_splitter.h"
-#include "common/format/json_parser.h"
+#include "participant/convert/arrow_rows.h"
+#include "participant/convert/json_parser.h"
 #include "participant/ingest/load_task.h"
 
 enum {

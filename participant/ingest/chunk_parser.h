@@ -11,7 +11,7 @@
 
 #include "common/base/thread_pool.h"
 #include "common/format/load_source.h"
-#include "common/format/row_converter.h"
+#include "participant/convert/row_converter.h"
 
 /* The pointers are borrowed. */
 struct chunk_parser_options {

@@ -639,7 +639,7 @@ static bool has_slot(const struct load *load)
                                      : strcmp(other->request.user, load->request.user) == 0;
     }
     return load->request.system ? held < SYSTEM_LOADS_MAX || total < context->loads_max
-                                : fair_share_room(context->loads_max, total, held) > 0;
+                                : fair_share_available(context->loads_max, total, held) > 0;
 }
 
 static int admit(struct load *load)

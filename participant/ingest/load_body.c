@@ -9,7 +9,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/format/decompressor.h"
-#include "common/format/row_rules.h"
+#include "participant/convert/row_rules.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 

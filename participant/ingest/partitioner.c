@@ -7,9 +7,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/model/partition_key.h"
-#include "common/model/period.h"
-#include "common/model/row_key.h"
+#include "common/catalog/partition_key.h"
+#include "common/catalog/period.h"
+#include "common/catalog/row_key.h"
 
 #define NO_PARTITION UINT32_MAX
 

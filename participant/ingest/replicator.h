@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/load_calls.h"
 

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 
 enum {
     SEGMENT_BYTES_MIN = 2 * 1024 * 1024,

@@ -11,8 +11,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/format/row_converter.h"
 #include "common/proto/msg_txn.h"
+#include "participant/convert/row_converter.h"
 #include "participant/ingest/load_task.h"
 #include "participant/rowset/memtable.h"
 #include "participant/rowset/rowset_writer.h"

@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 struct node_identity {
     _Atomic node_id node; /* 0 before the first registration */

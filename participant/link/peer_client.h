@@ -9,9 +9,9 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
+#include "common/types/ids.h"
 
 struct peer_clients;
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "common/base/json.h"
-#include "common/model/partition_key.h"
-#include "common/model/rowset.h"
+#include "common/catalog/partition_key.h"
+#include "common/catalog/rowset.h"
 
 /* One row of the feed. The fields that do not apply are zero. */
 struct change {

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 
 struct read_filter {
     const struct schema *schema;

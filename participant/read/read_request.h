@@ -9,9 +9,9 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/expr/sql_parse.h"
-#include "common/model/ids.h"
-#include "common/model/time_zone.h"
 #include "common/proto/msg_read.h"
+#include "common/types/ids.h"
+#include "common/types/time_zone.h"
 #include "participant/read/feed_token.h"
 #include "participant/read/result_writer.h"
 

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "common/model/key_prefix.h"
-#include "common/model/row_key.h"
+#include "common/catalog/key_prefix.h"
+#include "common/catalog/row_key.h"
 #include "participant/read/read_request.h"
 #include "participant/read/where_prune.h"
 

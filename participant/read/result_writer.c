@@ -10,7 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
-#include "common/model/type_print.h"
+#include "common/types/type_print.h"
 
 enum {
     TILE_ROWS = 32,

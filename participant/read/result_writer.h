@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "common/model/result_column.h"
-#include "common/model/vector.h"
+#include "common/types/result_column.h"
+#include "common/types/vector.h"
 
 enum result_format {
     RESULT_JSON, /* one object per line */

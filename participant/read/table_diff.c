@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/model/rowset_block.h"
+#include "participant/block/rowset_block.h"
 #include "participant/read/row_tally.h"
 
 enum {

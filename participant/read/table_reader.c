@@ -8,8 +8,8 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
-#include "common/model/row_key.h"
-#include "common/model/rowset_block.h"
+#include "common/catalog/row_key.h"
+#include "participant/block/rowset_block.h"
 #include "participant/read/tablet_source.h"
 
 enum {

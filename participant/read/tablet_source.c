@@ -6,8 +6,8 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/model/rowset_block.h"
 #include "common/proto/message.h"
+#include "participant/block/rowset_block.h"
 #include "participant/index/tablet_scan.h"
 #include "participant/read/tablet_reader.h"
 

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/catalog/row_ttl.h"
 #include "common/expr/schema_program.h"
 #include "common/expr/sql_print.h"
-#include "common/model/row_ttl.h"
 
 static bool may_match(const struct partition *partition, const struct value_ranges *values)
 {

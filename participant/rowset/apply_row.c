@@ -4,7 +4,7 @@
 
 #include <math.h>
 
-#include "common/model/type_widen.h"
+#include "common/types/type_widen.h"
 
 static __int128 add_decimals(__int128 a, __int128 b, unsigned precision, bool subtract)
 {

@@ -5,8 +5,8 @@
 #ifndef TG_PARTICIPANT_ROWSET_APPLY_ROW_H
 #define TG_PARTICIPANT_ROWSET_APPLY_ROW_H
 
-#include "common/model/schema.h"
-#include "common/model/vector.h"
+#include "common/catalog/schema.h"
+#include "common/types/vector.h"
 
 /* The state of one key, in some of its columns. Those include the sequence column, if there is one. */
 struct row_image {

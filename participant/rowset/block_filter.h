@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_ROWSET_BLOCK_FILTER_H
 #define TG_PARTICIPANT_ROWSET_BLOCK_FILTER_H
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 
 struct block_filter {
     /* Optional. The cursor behaves as if an excluded block did not exist, so a merge may return an

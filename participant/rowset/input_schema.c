@@ -4,8 +4,8 @@
 
 #include <sys/param.h>
 
-#include "common/model/column_set.h"
-#include "common/model/rowset_block.h"
+#include "common/catalog/column_set.h"
+#include "participant/block/rowset_block.h"
 #include "participant/store/rowset_reader.h"
 
 struct collector {

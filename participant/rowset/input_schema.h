@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_ROWSET_INPUT_SCHEMA_H
 #define TG_PARTICIPANT_ROWSET_INPUT_SCHEMA_H
 
-#include "common/model/retention.h"
+#include "common/catalog/retention.h"
 #include "participant/rowset/merge_cursor.h"
 
 /* Adds the inputs' columns to a column set (column_set.h), which starts out zeroed, and sets its key

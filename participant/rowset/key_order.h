@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/model/vector.h"
+#include "common/types/vector.h"
 
 struct key_order {
     bool sorted;     /* ascending, equal keys allowed */

@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/memory_account.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/rowset/key_order.h"
 
 enum { DIGIT_BITS = 11, DIGIT_VALUES = 1 << DIGIT_BITS, DIGITS = 6 };

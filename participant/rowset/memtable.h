@@ -8,8 +8,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/model/schema.h"
-#include "common/model/vector.h"
+#include "common/catalog/schema.h"
+#include "common/types/vector.h"
 
 enum { MEMTABLE_ROWS_MAX = 64 * 1024 }; /* rows per segment */
 

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/rowset/merge_internal.h"
 
 /* ---- building a batch ---- */

@@ -14,8 +14,8 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/schema.h"
-#include "common/model/vector.h"
+#include "common/catalog/schema.h"
+#include "common/types/vector.h"
 #include "participant/rowset/block_filter.h"
 #include "participant/store/store.h"
 

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/catalog/row_key.h"
 #include "common/codec/msgpack.h"
-#include "common/model/row_key.h"
 #include "participant/rowset/merge_internal.h"
 
 enum { POSITION_FIELDS = 3 };

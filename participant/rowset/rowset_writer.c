@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/model/column_set.h"
-#include "common/model/row_key.h"
+#include "common/catalog/column_set.h"
+#include "common/catalog/row_key.h"
 
 static int list_rules(const struct schema *schema, struct buf *rules)
 {

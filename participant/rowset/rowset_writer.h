@@ -4,9 +4,9 @@
 #ifndef TG_PARTICIPANT_ROWSET_ROWSET_WRITER_H
 #define TG_PARTICIPANT_ROWSET_ROWSET_WRITER_H
 
-#include "common/model/rowset.h"
-#include "common/model/rowset_block.h"
-#include "common/model/schema.h"
+#include "common/catalog/rowset.h"
+#include "common/catalog/schema.h"
+#include "participant/block/rowset_block.h"
 
 enum {
     ROWSET_WRITER_BLOCK_BYTES = 8 * 1024 * 1024, /* approximate uncompressed limit per block */

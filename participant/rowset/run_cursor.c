@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/row_key.h"
-#include "common/model/type_widen.h"
+#include "common/catalog/row_key.h"
+#include "common/types/type_widen.h"
 #include "participant/store/key_filter.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,

@@ -9,9 +9,9 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
-#include "common/model/rowset_block.h"
-#include "common/model/vector.h"
+#include "common/types/ids.h"
+#include "common/types/vector.h"
+#include "participant/block/rowset_block.h"
 #include "participant/rowset/block_filter.h"
 #include "participant/store/rowset_reader.h"
 

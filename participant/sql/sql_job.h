@@ -5,8 +5,8 @@
 #define TG_PARTICIPANT_SQL_SQL_JOB_H
 
 #include "common/base/completion.h"
-#include "common/dml/select.h"
 #include "common/login/guard.h"
+#include "common/select/select.h"
 #include "participant/ingest/load.h"
 #include "participant/read/read_service.h"
 

@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/base/metrics.h"
-#include "common/dml/result_encoder.h"
+#include "common/select/result_encoder.h"
 #include "participant/sql/sql_cursor.h"
 #include "participant/sql/sql_write.h"
 

@@ -11,8 +11,8 @@
 #include <unistd.h>
 
 #include "common/base/ascii.h"
-#include "common/dml/row_buffer.h"
-#include "common/model/row_ttl.h"
+#include "common/catalog/row_ttl.h"
+#include "common/select/row_buffer.h"
 #include "participant/read/where_prune.h"
 
 enum { ATTEMPTS_MAX = 8, FIRST_BACKOFF_US = 10000 };

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 
 enum { KEY_FILTER_ROWS_MAX = 4096 /* bounds the work of the read that builds a filter */ };
 

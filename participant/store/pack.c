@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
-#include "common/model/version_chain.h"
+#include "common/catalog/version_chain.h"
 
 /* The gain is in what small rowsets have in common, which the fastest level finds. */
 enum { COMPRESSION_LEVEL = 1 };

@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_STORE_PACK_H
 #define TG_PARTICIPANT_STORE_PACK_H
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "common/proto/msg_publish.h"
 
 enum {

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 
 struct rowset_cache;
 

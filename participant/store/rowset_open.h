@@ -13,7 +13,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/checksum.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 struct store;
 struct open_table;

@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_STORE_ROWSET_PATCH_H
 #define TG_PARTICIPANT_STORE_ROWSET_PATCH_H
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "participant/store/store.h"
 
 /* Durably overwrites content at `offset` with what it should be. Missing extents are created.

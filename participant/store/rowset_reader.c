@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/model/rowset_block.h"
+#include "participant/block/rowset_block.h"
 #include "participant/store/pack_store.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/store_internal.h"

@@ -5,7 +5,7 @@
 #define TG_PARTICIPANT_STORE_ROWSET_READER_H
 
 #include "common/base/buf.h"
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "participant/store/store.h"
 
 struct rowset_cached;

@@ -6,7 +6,7 @@
 #ifndef TG_PARTICIPANT_STORE_RUN_STORE_H
 #define TG_PARTICIPANT_STORE_RUN_STORE_H
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "participant/store/store.h"
 
 enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait only briefly */ };

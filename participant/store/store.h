@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
-#include "common/model/ids.h"
+#include "common/types/ids.h"
 
 struct store;
 

@@ -30,8 +30,8 @@
 
 #include "common/base/buf.h"
 #include "common/base/checksum.h"
-#include "common/model/ids.h"
 #include "common/proto/msg_publish.h"
+#include "common/types/ids.h"
 #include "participant/store/store.h"
 
 enum {

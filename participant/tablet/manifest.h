@@ -6,7 +6,7 @@
 
 #include <stdatomic.h>
 
-#include "common/model/retention.h"
+#include "common/catalog/retention.h"
 #include "participant/store/run_store.h"
 
 /* Tracks the parts of one store. */

@@ -5,8 +5,8 @@
 #ifndef TG_PARTICIPANT_TABLET_TABLET_CURSOR_H
 #define TG_PARTICIPANT_TABLET_TABLET_CURSOR_H
 
-#include "common/model/vector.h"
 #include "common/proto/msg_read.h"
+#include "common/types/vector.h"
 #include "participant/rowset/block_filter.h"
 #include "participant/tablet/tablet_set.h"
 

@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
-#include "common/model/version_chain.h"
+#include "common/catalog/version_chain.h"
 
 enum {
     LOG_ITEMS_MIN = 4,

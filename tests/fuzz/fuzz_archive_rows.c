@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decodes arbitrary bytes as archive rows, as their text form, and as a timeline page. */
-#include "common/format/archive_text.h"
 #include "coordinator/state/timeline.h"
+#include "participant/convert/archive_text.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,7 +4,7 @@
 #include "common/arrow/arrow_reader.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/format/arrow_rows.h"
+#include "participant/convert/arrow_rows.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -8,9 +8,9 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
-#include "common/model/block_format.h"
-#include "common/model/rowset_block.h"
-#include "common/model/vector.h"
+#include "common/types/vector.h"
+#include "participant/block/block_format.h"
+#include "participant/block/rowset_block.h"
 
 /* A small valid block can decode to a huge column, so limit the output. */
 enum { DECODED_MAX = 1024 * 1024, FUZZ_COLUMNS_MAX = 64 };

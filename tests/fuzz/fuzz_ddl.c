@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/partition_key.h"
-#include "coordinator/sql/ddl.h"
-#include "coordinator/sql/job_settings.h"
+#include "common/catalog/partition_key.h"
+#include "coordinator/parser/ddl.h"
+#include "coordinator/parser/job_settings.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

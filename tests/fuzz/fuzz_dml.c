@@ -3,7 +3,7 @@
  * must have a message, and all memory must be returned. */
 #include "common/base/check.h"
 #include "common/base/json.h"
-#include "common/dml/result_encoder.h"
+#include "common/select/result_encoder.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

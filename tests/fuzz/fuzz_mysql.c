@@ -5,7 +5,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/mysql/mysql_session.h"
-#include "coordinator/query/query_command.h"
+#include "coordinator/ops/query_command.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -3,10 +3,10 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/format/path_row.h"
-#include "common/object/s3_xml.h"
+#include "common/s3/s3_xml.h"
 #include "common/source/glob.h"
 #include "common/source/object_url.h"
+#include "participant/convert/path_row.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

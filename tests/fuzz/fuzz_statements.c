@@ -11,7 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/query/query.h"
+#include "coordinator/ops/query.h"
 #include "coordinator/state/read_point.h"
 #include "coordinator/txn/txn_plan.h"
 #include "tests/lib/coordinator_scene.h"

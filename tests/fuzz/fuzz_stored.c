@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/model/column_set.h"
-#include "common/model/rowset.h"
-#include "common/model/schema.h"
+#include "common/catalog/column_set.h"
+#include "common/catalog/rowset.h"
+#include "common/catalog/schema.h"
 #include "participant/index/block_summary.h"
 #include "participant/store/store_keys.h"
 

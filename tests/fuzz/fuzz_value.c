@@ -6,10 +6,10 @@
 
 #include "common/base/check.h"
 #include "common/base/time_text.h"
-#include "common/model/row_key.h"
-#include "common/model/time_zone.h"
-#include "common/model/type_convert.h"
-#include "common/model/types.h"
+#include "common/catalog/row_key.h"
+#include "common/types/time_zone.h"
+#include "common/types/type_convert.h"
+#include "common/types/types.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

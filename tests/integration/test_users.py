@@ -124,7 +124,7 @@ STATEMENTS = {
     "QUERY_SAVEPOINT_CREATE": ("ALTER", "CREATE SAVEPOINT s ON t"),
     "QUERY_SAVEPOINT_DROP": ("ALTER", "DROP SAVEPOINT s ON t"),
     "QUERY_COMPACT": ("ALTER", "COMPACT TABLE t NOWAIT"),
-    "QUERY_CLUSTER_TABLE": ("ALTER", "CLUSTER TABLE t NOWAIT"),
+    "QUERY_CLUSTERING": ("ALTER", "CLUSTER TABLE t NOWAIT"),
     "QUERY_CLEAN": ("ALTER", "CLEAN TABLE t DRY_RUN"),
     "QUERY_RESTORE": ("LOAD ALTER", "RESTORE TABLE t TO VERSION 1"),
     "DDL_ALTER_TABLE": ("ALTER", "ALTER TABLE t SET ('retention_versions' = '5')"),
@@ -206,9 +206,9 @@ def test_every_route_and_statement(c):
                 response = user.request(method, path, node=node)
                 assert denied(response) != allowed, (node, method, path, response.text())
 
-    tables = routes.c_table("coordinator/query/query_statement.c", "handlers")
-    tables += routes.c_table("coordinator/query/query_command.c", "commands")
-    tables += re.search("DML_NONE(.*)", (routes.ROOT / "common/dml/statement.h").read_text())[1]
+    tables = routes.c_table("coordinator/ops/query_statement.c", "handlers")
+    tables += routes.c_table("coordinator/ops/query_command.c", "commands")
+    tables += re.search("DML_NONE(.*)", (routes.ROOT / "common/select/statement.h").read_text())[1]
     assert set(re.findall(r"\b(?:DDL|QUERY|DML)_\w+", tables)) == set(STATEMENTS)
     for need, statement in STATEMENTS.values():
         for user, allowed in walk.cases(need, re.search(r"\bt\b", statement)):

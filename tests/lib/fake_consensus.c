@@ -195,7 +195,7 @@ unsigned fake_consensus_run(struct fake_consensus *fake)
         if (now == 0 && fake->proposer.waiting.count == 0)
             return completed;
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 static void fake_done(struct consensus_request *request, int err, const struct apply_result *result)

@@ -8,8 +8,8 @@
 #include <strings.h>
 
 #include "common/base/check.h"
-#include "common/model/rowset_block.h"
 #include "common/proto/message.h"
+#include "participant/block/rowset_block.h"
 
 static void encode_state(const struct fake_load_world *w, struct buf *out)
 {

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/tablet/publish.h"
 #include "tests/lib/test_ports.h"
 

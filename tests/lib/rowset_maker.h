@@ -7,8 +7,8 @@
 #include <stdint.h>
 
 #include "common/base/checksum.h"
-#include "common/model/schema.h"
-#include "common/model/vector.h"
+#include "common/catalog/schema.h"
+#include "common/types/vector.h"
 #include "participant/store/store.h"
 
 struct made_row {

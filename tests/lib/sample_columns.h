@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "common/model/vector.h"
+#include "common/types/vector.h"
 
 enum sample_shape {
     SAMPLE_CONSTANT, /* one value */

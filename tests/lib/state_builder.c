@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/partition_key.h"
+#include "common/catalog/partition_key.h"
 #include "coordinator/apply/batch.h"
 #include "coordinator/state/replica.h"
 

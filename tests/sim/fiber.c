@@ -131,7 +131,7 @@ static void fiber_main(void)
     fiber->ended = true;
     fiber_wake_all(fiber);
     fiber_to_scheduler(fiber, true);
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 static void fiber_after_run(struct fiber *fiber)
@@ -338,7 +338,7 @@ _Noreturn void fiber_exit_process(int code)
     fibers.exit_code = code;
     fiber_reset_wakeup(fiber);
     fiber_to_scheduler(fiber, true);
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 void fiber_kill_all(void)

@@ -42,7 +42,7 @@ int pthread_join(pthread_t thread, void **result)
 int pthread_detach(pthread_t thread)
 {
     (void)thread;
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 /* ---- mutexes: the first word is the locked flag ---- */

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "coordinator/archive/timeline_scan.h"
 #include "coordinator/archive/txn_rows.h"
 #include "coordinator/archive/txn_search.h"
-#include "coordinator/timeline/timeline_scan.h"
 #include "tests/lib/memory_archive.h"
 
 enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };

@@ -4,7 +4,7 @@
 #ifndef TG_TESTS_SIM_SIM_ARCHIVE_H
 #define TG_TESTS_SIM_SIM_ARCHIVE_H
 
-#include "coordinator/cluster/archive_store.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/state/state.h"
 #include "tests/sim/sim_net.h"
 

@@ -570,7 +570,7 @@ static void on_retry(void *data)
     load_begin(load);
 }
 
-/* Follows the protocol of participant/api/rebucketer.c, but writes generated rows like any load. The
+/* Follows the protocol of participant/sql/rebucketer.c, but writes generated rows like any load. The
  * checker verifies that the rows it would have read are still current at the commit. */
 void sim_clients_copy(struct sim_clients *clients)
 {

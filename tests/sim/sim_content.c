@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/time_zone.h"
+#include "common/types/time_zone.h"
 #include "participant/rowset/rowset_writer.h"
 #include "tests/lib/sim_world.h"
 

@@ -7,9 +7,9 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
-#include "common/model/schema.h"
-#include "common/model/vector.h"
+#include "common/catalog/schema.h"
 #include "common/proto/msg_replicate.h"
+#include "common/types/vector.h"
 
 #define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING, seen DATETIME"
 #define SIM_AGGREGATES_SQL \

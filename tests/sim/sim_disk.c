@@ -280,7 +280,7 @@ void sim_disk_mapped(struct sim_file *file, void *address, size_t bytes)
             disk->maps[i].bytes = bytes;
             return;
         }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 void sim_disk_unmapped(void *address)

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/model/txn.h"
+#include "common/catalog/txn.h"
 #include "common/proto/msg_query.h"
 #include "tests/sim/sim_setup.h"
 

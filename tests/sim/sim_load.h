@@ -3,7 +3,7 @@
 #ifndef TG_TESTS_SIM_SIM_LOAD_H
 #define TG_TESTS_SIM_SIM_LOAD_H
 
-#include "common/model/rowset.h"
+#include "common/catalog/rowset.h"
 #include "common/proto/msg_txn.h"
 #include "tests/sim/sim_client.h"
 

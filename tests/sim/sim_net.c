@@ -106,7 +106,7 @@ unsigned sim_net_next_coordinator(const struct sim_net *net, unsigned i)
     for (unsigned k = 1; k <= SIM_COORDINATORS; k++)
         if (net->coordinator_present[(i + k) % SIM_COORDINATORS])
             return (i + k) % SIM_COORDINATORS;
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 unsigned sim_net_any_coordinator(struct sim_net *net)

@@ -9,7 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "common/model/row_ttl.h"
+#include "common/catalog/row_ttl.h"
 #include "common/proto/message.h"
 #include "coordinator/state/read_point.h"
 #include "coordinator/state/table_schemas.h"
@@ -400,7 +400,7 @@ static void check_point(struct read *read)
         sim_check_versions(readers->check, point);
         break;
     case READ_KINDS:
-        TG_UNREACHABLE();
+        TG_NOT_REACHED();
     }
 }
 

@@ -143,7 +143,7 @@ void sim_retention_rebucket(struct sim_retention *retention)
             buckets = table->partitions.list[i].bucket_count;
     buf_printf(&parameters, "wait_ms=0&buckets=%u%s", buckets % max + 1,
                partitioned ? "&partition=p0" : "");
-    sim_setup_table_query(net, retention->coordinators, QUERY_CLUSTER_TABLE, 0, &parameters,
+    sim_setup_table_query(net, retention->coordinators, QUERY_CLUSTERING, 0, &parameters,
                           ignore_response, NULL);
 }
 
@@ -171,7 +171,7 @@ static void on_timer(void *data)
     else if (choice < 5)
         start_keep(retention, number, choice == 0);
     else if (choice >= 10)
-        request_job(retention, number, QUERY_CLUSTER_TABLE);
+        request_job(retention, number, QUERY_CLUSTERING);
     else
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);
     if (sim_world_chance(world, 300))

@@ -241,7 +241,7 @@ static void serve(struct sim_participant *participant, void *data)
         serve_read(participant, request);
         break;
     default:
-        TG_UNREACHABLE();
+        TG_NOT_REACHED();
     }
 }
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "coordinator/apply/batch.h"
-#include "coordinator/sql/ddl.h"
+#include "coordinator/parser/ddl.h"
 #include "tests/lib/state_builder.h"
 #include "tests/sweep/memory_sweep.h"
 

@@ -13,7 +13,7 @@
 
 #include "common/base/json.h"
 #include "common/format/csv_splitter.h"
-#include "common/format/json_parser.h"
+#include "participant/convert/json_parser.h"
 #include "participant/ingest/chunk_parser.h"
 #include "participant/ingest/tablet_router.h"
 #include "participant/store/rowset_drop.h"

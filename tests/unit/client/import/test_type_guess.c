@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "common/base/random.h"
-#include "common/model/time_zone.h"
+#include "common/types/time_zone.h"
 
 enum { VALUES = 3, TEXT_BYTES = 160, ROUNDS = 30000 };
 

@@ -14,7 +14,7 @@ static uint64_t take_all(uint64_t limit, uint64_t total, uint64_t step)
 {
     uint64_t held = 0;
 
-    while (fair_share_room(limit, total + held, held) >= step)
+    while (fair_share_available(limit, total + held, held) >= step)
         held += step;
     return held;
 }
@@ -32,13 +32,13 @@ static void test_each_further_user_gets_half_of_the_free_reserve(void **state)
     uint64_t total = 1024;
 
     for (uint64_t expected = 64; expected > 0; expected /= 2) {
-        assert_int_equal(fair_share_room(1024, total, 0), expected);
+        assert_int_equal(fair_share_available(1024, total, 0), expected);
         assert_int_equal(take_all(1024, total, 1), expected);
         total += expected;
     }
     assert_int_equal(take_all(1024, total, 1), 0);
     assert_true(total <= 1024 + fair_share_reserve(1024));
-    assert_int_equal(fair_share_room(1, 1, 0), 2);
+    assert_int_equal(fair_share_available(1, 1, 0), 2);
 }
 
 int main(void)

@@ -94,9 +94,9 @@ static void test_one_user_cannot_hold_all_memory(void **state)
     inbound_authenticate(&w.clients[2], BOB);
     inbound_hold(&w.clients[0], 100 * MIB, false);
     for (int has_begun = 0; has_begun < 2; has_begun++) {
-        assert_false(inbound_has_room(&w.clients[1], MIB, has_begun, NULL));
-        assert_true(inbound_has_room(&w.clients[2], 6 * MIB, has_begun, NULL));
-        assert_false(inbound_has_room(&w.clients[2], 7 * MIB, has_begun, NULL));
+        assert_false(inbound_may_buffer(&w.clients[1], MIB, has_begun, NULL));
+        assert_true(inbound_may_buffer(&w.clients[2], 6 * MIB, has_begun, NULL));
+        assert_false(inbound_may_buffer(&w.clients[2], 7 * MIB, has_begun, NULL));
     }
 }
 
@@ -108,13 +108,13 @@ static void test_room_is_kept_for_responses_that_have_begun(void **state)
     (void)state;
     inbound_authenticate(client, ANN);
     inbound_hold(client, 70 * MIB, true);
-    assert_true(inbound_has_room(client, 5 * MIB, false, NULL));
-    assert_false(inbound_has_room(client, 6 * MIB, false, &msg));
+    assert_true(inbound_may_buffer(client, 5 * MIB, false, NULL));
+    assert_false(inbound_may_buffer(client, 6 * MIB, false, &msg));
     assert_non_null(strstr(msg.text, "connections on this node use 70 of 100 MiB"));
     memory_budget_force(&w.node, 130 * MIB);
-    assert_false(inbound_has_room(client, MIB, false, NULL));
-    assert_true(inbound_has_room(client, 30 * MIB, true, NULL));
-    assert_false(inbound_has_room(client, 31 * MIB, true, NULL));
+    assert_false(inbound_may_buffer(client, MIB, false, NULL));
+    assert_true(inbound_may_buffer(client, 30 * MIB, true, NULL));
+    assert_false(inbound_may_buffer(client, 31 * MIB, true, NULL));
     memory_budget_release(&w.node, 130 * MIB);
 }
 
@@ -125,12 +125,12 @@ static void test_only_stalled_peers_are_evicted_for_room(void **state)
         inbound_authenticate(&w.clients[i], ANN);
     for (size_t i = 0; i < 3; i++)
         inbound_hold(&w.clients[i], 25 * MIB, i > 0);
-    assert_false(inbound_has_room(&w.clients[3], MIB, false, NULL));
+    assert_false(inbound_may_buffer(&w.clients[3], MIB, false, NULL));
     for (size_t i = 0; i < 3; i++)
         w.clients[i].since_ms -= INBOUND_STALL_MS;
     inbound_progress(&w.clients[1]);
-    assert_true(inbound_has_room(&w.clients[3], MIB, false, NULL));
-    assert_false(inbound_has_room(&w.clients[3], 26 * MIB, false, NULL));
+    assert_true(inbound_may_buffer(&w.clients[3], MIB, false, NULL));
+    assert_false(inbound_may_buffer(&w.clients[3], 26 * MIB, false, NULL));
     assert_memory_equal(w.evicted, ((bool[]){false, false, true, false}), CLIENTS);
 }
 

@@ -31,8 +31,8 @@ struct fixture {
     struct query_waits waits;
     struct dispatch dispatch;
     struct leader_link link;
-    struct api_options options;
-    struct api *api;
+    struct frontend_options options;
+    struct frontend *frontend;
     struct http_server *http;
     struct client *client;
     char auth[256];
@@ -93,16 +93,16 @@ static int open_fixture(void **state, bool strict)
                                     .peer_count = 1};
     f->dispatch.peers[0].id = FAKE_CONSENSUS_ID;
     assert_int_equal(leader_link_open(&f->link, f->loop, &f->dispatch, "s", &msg), 0);
-    f->options = (struct api_options){.login.guard = guard_open(PASSWORD, clock_system()),
-                                      .strict_expect = strict,
-                                      .call_timeout_ms = 300,
-                                      .txn_timeout_ms = 300};
-    assert_int_equal(api_open(&f->link, &f->options, random_system(), &f->api), 0);
-    assert_int_equal(
-        http_server_open(f->loop, &options,
-                         &(struct http_server_handlers){.on_request = api_handle, .ctx = f->api},
-                         &f->http, &msg),
-        0);
+    f->options = (struct frontend_options){.login.guard = guard_open(PASSWORD, clock_system()),
+                                           .strict_expect = strict,
+                                           .call_timeout_ms = 300,
+                                           .txn_timeout_ms = 300};
+    assert_int_equal(frontend_open(&f->link, &f->options, random_system(), &f->frontend), 0);
+    assert_int_equal(http_server_open(f->loop, &options,
+                                      &(struct http_server_handlers){.on_request = api_handle,
+                                                                     .ctx = f->frontend},
+                                      &f->http, &msg),
+                     0);
     f->step = loop_timer_open(f->loop, step, f);
     loop_timer_start(f->step, 1, 1);
     snprintf(address, sizeof address, "127.0.0.1:%u", http_server_port(f->http));
@@ -134,7 +134,7 @@ static void http_closed(void *data)
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
     coordinator_scene_close(&f->scene);
     leader_link_close(&f->link);
-    api_close(f->api);
+    frontend_close(f->frontend);
     loop_stop(f->loop);
 }
 

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "common/model/column_set.h"
-#include "coordinator/sql/ddl.h"
+#include "common/catalog/column_set.h"
+#include "coordinator/parser/ddl.h"
 #include "coordinator/state/table_schemas.h"
 #include "tests/lib/state_builder.h"
 

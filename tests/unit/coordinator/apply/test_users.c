@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "common/proto/msg_archive.h"
-#include "coordinator/sql/ddl.h"
+#include "coordinator/parser/ddl.h"
 #include "tests/lib/state_builder.h"
 
 static int sql(struct state_builder *b, const char *text)

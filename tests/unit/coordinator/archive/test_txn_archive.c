@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "coordinator/archive/txn_archiver.h"
-#include "coordinator/query/query.h"
+#include "coordinator/ops/query.h"
 #include "coordinator/txn/txn_manager.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/memory_archive.h"

@@ -13,7 +13,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/archive/txn_rows.h"
-#include "coordinator/query/query.h"
+#include "coordinator/ops/query.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/memory_archive.h"
 
@@ -155,7 +155,7 @@ static struct call *take(enum task_action action)
             }
         fake_clock_advance_ms(&f.scene.clock, 2000);
     }
-    TG_UNREACHABLE();
+    TG_NOT_REACHED();
 }
 
 static void answer(struct call *call, struct msg_task_reply reply)

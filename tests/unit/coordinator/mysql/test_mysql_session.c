@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "coordinator/mysql/mysql_session.h"
-#include "coordinator/sql/variables.h"
+#include "coordinator/parser/variables.h"
 
 static void start(void *data, const struct sql_session *session, struct slice text)
 {

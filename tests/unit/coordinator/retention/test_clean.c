@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "coordinator/query/query.h"
+#include "coordinator/ops/query.h"
 #include "coordinator/retention/clean_daemon.h"
 #include "coordinator/retention/clean_plan.h"
-#include "coordinator/retention/cluster_plan.h"
+#include "coordinator/retention/clustering_plan.h"
 #include "coordinator/state/read_point.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -94,7 +94,7 @@ static void heartbeat(struct fixture *f, node_id id)
         message.reports[i].tablet = f->table->tablets[i]->id;
         message.reports[i].live_bytes = span.bytes + VERSION_BYTES;
         message.reports[i].span_count = 1;
-        message.reports[i].cluster_limit = node->reports[i].clustered + 4;
+        message.reports[i].clustering_limit = node->reports[i].clustered + 4;
         message.reports[i].spans = copy_of(&span, sizeof span);
     }
     assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
@@ -684,7 +684,7 @@ static void test_clustering_waits_for_older_reads(void **state)
     struct fixture *f = *state;
 
     pin(f, 2, 10, false);
-    OK(f, QUERY_CLUSTER_TABLE, "wait_ms=2000");
+    OK(f, QUERY_CLUSTERING, "wait_ms=2000");
     fail_over(f);
     run_for(f, 2000);
     assert_int_equal(f->table->partitions.list[0].clustering.mark, 4);
@@ -705,7 +705,7 @@ static void test_many_bulk_versions_are_clustered_by_default(void **state)
     struct fixture *f = *state;
     struct replica_report *report = &f->nodes[2].reports[1];
 
-    report->bulk_versions = CLUSTER_AUTO_BULK_VERSIONS - 1;
+    report->bulk_versions = CLUSTERING_AUTO_BULK_VERSIONS - 1;
     assert_int_equal(run_for(f, 5000), 0);
     report->bulk_versions++;
     run_for(f, 5000);

@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 #include "common/base/calendar.h"
+#include "coordinator/parser/ddl.h"
 #include "coordinator/retention/partition_plan.h"
-#include "coordinator/sql/ddl.h"
 #include "coordinator/txn/txn_plan.h"
 #include "tests/lib/state_builder.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compares two replicas, compacted differently, with a list of all rows ever loaded. */
 #include "participant/compact/history_hash.h"
-#include "participant/maintain/scrubber.h"
+#include "participant/repair/scrubber.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/compact/replica_world.h"

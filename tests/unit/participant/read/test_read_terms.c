@@ -9,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/catalog/period.h"
+#include "common/catalog/row_key.h"
 #include "common/expr/sql_parse.h"
-#include "common/model/period.h"
-#include "common/model/row_key.h"
 #include "participant/read/read_request.h"
 
 enum { BUCKETS = 16 };

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "common/base/random.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "tests/lib/read_node.h"
 
 enum { KEYS = 50, HISTORY = 14, TEXTS = HISTORY * KEYS };

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/model/row_key.h"
-#include "common/model/rowset_block.h"
+#include "common/catalog/row_key.h"
+#include "participant/block/rowset_block.h"
 #include "participant/read/tablet_reader.h"
 #include "tests/lib/read_node.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/rowset/key_order.h"
 #include "tests/lib/sample_columns.h"
 

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/random.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 
 struct row {
     int64_t a;

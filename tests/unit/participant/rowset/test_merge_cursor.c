@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/random.h"
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 #include "participant/rowset/merge_cursor.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "common/model/row_key.h"
+#include "common/catalog/row_key.h"
 
 struct fixture {
     struct schema schema;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Version map: visibility and bind checks. */
-#include "common/model/version_chain.h"
+#include "common/catalog/version_chain.h"
 #include "participant/tablet/version_map.h"
 
 #include <setjmp.h>

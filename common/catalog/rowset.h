@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A rowset holds the rows that one load wrote to one tablet. Its content is a sequence of blocks
+ * (rowset_block.h), identical on every replica; the digest is the XXH3-128 of that content. */
+#ifndef TG_COMMON_CATALOG_ROWSET_H
+#define TG_COMMON_CATALOG_ROWSET_H
+
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/checksum.h"
+#include "common/catalog/schema.h"
+#include "common/types/ids.h"
+
+enum {
+    ROWSET_BLOCKS_MAX = 1 << 20,
+    ROWSET_SEGMENTS_MAX = 1 << 16,
+    BLOCK_ROWS_MAX = 65536,
+    BLOCK_BYTES_MAX = 256 * 1024 * 1024
+};
+
+/* The location of a block. A segment is a run of consecutive blocks in key order. */
+struct rowset_block_ref {
+    uint64_t offset; /* in the rowset's content */
+    uint32_t len;
+    uint32_t rows;
+    uint32_t segment; /* segment number, from 0 */
+    /* Encoded keys of the first and last row, truncated to ROWSET_REF_KEY_MAX bytes. If the last
+     * key is truncated, any key with that prefix may be in the block. */
+    struct slice first_key;
+    struct slice last_key;
+};
+enum { ROWSET_REF_KEY_MAX = 64 };
+
+struct rowset_meta {
+    tablet_id tablet;
+    rowset_id rowset;
+    table_id table;
+    txn_id txn;
+    uint32_t schema_id;
+    uint8_t key_model; /* as in the schema, which compaction does not have */
+    uint32_t key_count;
+    bool merge_on_write, has_sequence;
+    /* One enum column_rule per column id, from 1. Empty if the rows are complete images, as in all
+     * runs; otherwise a segment may repeat a key. Owned. */
+    struct buf rules;
+    /* See column_set.h. May be empty for a table's first schema, which any block describes. Owned. */
+    struct buf columns;
+    uint32_t load_no; /* number of the load inside its transaction, from 1 */
+    uint64_t rows;
+    uint64_t delete_rows; /* rows with the delete sign set */
+    uint64_t bytes;       /* content size */
+    struct digest digest;
+    uint32_t block_count;
+    uint32_t block_capacity;         /* allocated entries of `blocks` */
+    struct rowset_block_ref *blocks; /* owned; keys point into key_bytes */
+    struct buf key_bytes;
+};
+
+static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
+{
+    if (rules.len > 0 && column_id >= rules.len && column_id < COLUMN_IDS_MAX &&
+        rules.data[rules.len - 1] == RULE_KEEP_ADDED)
+        return RULE_KEEP;
+    return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] : RULE_REPLACE;
+}
+
+void rowset_meta_init(struct rowset_meta *meta);
+void rowset_meta_close(struct rowset_meta *meta);
+/* Appends a block, copying and truncating its keys. Returns 0, TG_NOMEM, TG_LIMIT, or TG_INVALID if
+ * it does not start where the previous one ends, its segment number decreases, or its length or row
+ * count is out of range. A failure changes nothing. */
+int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t len, uint32_t rows,
+                          uint32_t segment, struct slice first_key, struct slice last_key);
+void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out); /* msgpack, versioned */
+/* Decodes into an initialized `meta`, checking that the blocks add up to `bytes` and `rows` and
+ * that segments and keys are ordered. Trailing input is left in the cursor. On TG_CORRUPT, TG_NOMEM
+ * or TG_UNSUPPORTED (unknown version) the cursor fails too and `meta` is empty. */
+int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta);
+
+const struct record_layout *rowset_meta_record(void); /* for RECORD(rowset_meta) in a field list */
+
+#endif

@@ -1,0 +1,162 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The columns and key of a table. */
+#ifndef TG_COMMON_CATALOG_SCHEMA_H
+#define TG_COMMON_CATALOG_SCHEMA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/err.h"
+#include "common/types/ids.h"
+#include "common/types/type_tree.h"
+
+enum {
+    SCHEMA_COMMENT_MAX = 4096, /* bytes of a column's comment */
+    SCHEMA_INITIAL_MAX = 512   /* bytes of its initial value, which each of its rowsets repeats */
+};
+
+enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
+
+/* What a loaded value does to the value that its key already has (docs/guide/key-models.md). Stored. */
+enum column_rule {
+    RULE_REPLACE = 0,
+    RULE_SUM,
+    RULE_MIN,
+    RULE_MAX,
+    RULE_REPLACE_IF_NOT_NULL,
+    RULE_SEQUENCE, /* the row is ignored if this value is lower */
+    /* Only in a load's copy of the schema, and in its rowsets. */
+    RULE_SUBTRACT,
+    RULE_KEEP,          /* omitted by a partial update; the value is the default for a new key */
+    RULE_KEEP_SEQUENCE, /* the same, but also kept across deletes */
+    RULE_KEEP_ADDED,    /* ends a rowset's rules: columns that were added later have RULE_KEEP */
+    RULE_BY_ROW,        /* each row has its own, in COLUMN_ID_RULES; since feature level 2 */
+    RULE_END
+};
+
+/* Column ids of hidden columns, in rowsets of UNIQUE and AGGREGATE tables. */
+#define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
+#define COLUMN_ID_RULES       0xFFFFFF02u /* STRING: rowset_meta.rules, unless the block has it */
+/* BIGINT columns of runs (docs/internals/storage.md). READ_TABLET_CHANGES also returns the first. */
+#define COLUMN_ID_VERSION       0xFFFFFF03u /* the version that wrote the row */
+#define COLUMN_ID_ORDINAL       0xFFFFFF04u /* DUPLICATE: orders the rows of one version */
+#define COLUMN_ID_SUPERSEDED    0xFFFFFF05u /* history: the version that wrote the next image */
+
+#define COLUMN_NAME_DELETE_SIGN "__DORIS_DELETE_SIGN__"
+#define COLUMN_NAME_SEQUENCE    "__DORIS_SEQUENCE_COL__"
+
+enum schema_default {
+    DEFAULT_NONE = 0,
+    DEFAULT_TEXT = 1,
+    DEFAULT_NULL = 2,
+    DEFAULT_NOW = 3,
+    DEFAULT_AUTO_INCREMENT = 4
+};
+
+struct schema_column {
+    uint32_t id; /* stable across schema changes */
+    char name[NAME_BYTES];
+    struct column_type type;
+    struct type_node *tree; /* of a nested type, otherwise NULL; owned */
+    uint32_t tree_size;
+    bool nullable;
+    bool is_key;
+    uint8_t rule;          /* enum column_rule */
+    uint8_t default_kind;  /* enum schema_default */
+    uint8_t default_scale; /* DEFAULT_NOW: fractional digits, at most type.scale */
+    uint64_t auto_start;   /* DEFAULT_AUTO_INCREMENT: the first value, at most INT64_MAX */
+    char *default_text;    /* for DEFAULT_TEXT, owned */
+    char *comment;         /* owned, NULL if none */
+    uint32_t typed_by;     /* the id of the schema that set `type`; 0 for CREATE TABLE */
+    /* The value in rows that were written without the column: its default when it was added. */
+    bool has_initial;   /* otherwise NULL */
+    struct buf initial; /* as in a vector of `type`; owned */
+};
+
+/* See row_ttl.h. `seconds` is 0 if rows do not expire. */
+struct row_ttl {
+    uint32_t column; /* id */
+    uint32_t seconds;
+    int32_t offset;        /* of the column's values, in seconds east of UTC, if `zone` is "" */
+    char zone[NAME_BYTES]; /* of those values; it stays when the TTL is removed */
+};
+
+struct schema {
+    uint32_t id;           /* 1 for a new table; increases with each change */
+    uint8_t key_model;     /* enum key_model */
+    uint32_t column_count; /* key columns first */
+    uint32_t key_count;
+    struct schema_column *columns; /* owned */
+    uint32_t next_column_id;
+    struct row_ttl ttl;
+    bool merge_on_write;
+    bool has_sequence;  /* so tombstones never expire */
+    bool keeps_added;   /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */
+    bool has_row_rules; /* likewise: its rowsets have COLUMN_ID_RULES */
+};
+
+void schema_init(struct schema *schema);
+void schema_close(struct schema *schema);
+int schema_copy(const struct schema *from, struct schema *to); /* 0 or TG_NOMEM */
+/* Appends a deep copy of a column and assigns its id. Returns 0, TG_EXISTS, TG_LIMIT, TG_INVALID or
+ * TG_NOMEM. */
+int schema_add_column(struct schema *schema, const struct schema_column *column,
+                      struct tg_errmsg *msg);
+/* Appends a deep copy with the same id, and checks nothing. Returns 0 or TG_NOMEM. */
+int schema_append_column(struct schema *schema, const struct schema_column *column);
+/* Neither changes key_count. `to` is the index afterwards. */
+void schema_move_column(struct schema *schema, uint32_t from, uint32_t to);
+void schema_remove_column(struct schema *schema, uint32_t index);
+/* Returns 0 or TG_INVALID. */
+int schema_check_name(const char *name, struct tg_errmsg *msg);
+/* Checks a complete schema: key columns exist, come first and pass type_can_be_key, and all
+ * defaults parse. */
+int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
+/* The same, for a schema that is validated after each of many changes. Skips the default of a column
+ * with parsed[id], and sets that. Clear it after changing the column. */
+int schema_revalidate(const struct schema *schema, bool parsed[COLUMN_IDS_MAX],
+                      struct tg_errmsg *msg);
+/* Checks a column's type, including its tree. Returns 0 or TG_INVALID. */
+int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg);
+/* Checks that the column's type can have DEFAULT_NOW. Returns 0 or TG_INVALID. */
+int schema_check_default_now(const struct schema_column *column, struct tg_errmsg *msg);
+/* Whether the initial value has the size of the column's type. */
+bool schema_initial_fits(const struct schema_column *column);
+/* Appends a column's complete type as SQL. */
+void schema_print_type(const struct schema_column *column, struct buf *out);
+/* Index by name, ASCII case-insensitive; -1 if none. */
+int schema_find(const struct schema *schema, const char *name, size_t len);
+int schema_find_id(const struct schema *schema, uint32_t column_id);
+/* For looking up many ids of a table's columns: sets places[id] to the index, or -1. */
+void schema_locate_ids(const struct schema *schema, int16_t places[COLUMN_IDS_MAX]);
+/* Estimated memory. Commands use it, so it must not change. */
+uint64_t schema_bytes(const struct schema *schema);
+/* The AUTO_INCREMENT column, or NULL. */
+const struct schema_column *schema_auto_column(const struct schema *schema);
+
+/* column_count, less a trailing COLUMN_NAME_SEQUENCE, which is loaded and read only by name. */
+uint32_t schema_visible_count(const struct schema *schema);
+/* The index of the column with RULE_SEQUENCE; -1 if none. */
+int schema_find_sequence(const struct schema *schema);
+/* Whether any column has a rule other than RULE_REPLACE. */
+bool schema_has_rules(const struct schema *schema);
+/* SQL keywords. Rules that are not aggregations are shown as "REPLACE". */
+const char *key_model_name(enum key_model model);
+const char *column_rule_name(enum column_rule rule);
+
+/* The columns of a rowset: the schema's in order, then the delete sign, except in DUPLICATE tables,
+ * then COLUMN_ID_RULES if has_row_rules. */
+uint32_t schema_stored_count(const struct schema *schema);
+uint32_t schema_stored_id(const struct schema *schema, uint32_t index);
+struct column_type schema_stored_type(const struct schema *schema, uint32_t index);
+/* Widens a column and its initial value. Returns 0 or TG_NOMEM. */
+int schema_widen_column(struct schema_column *column, struct column_type type);
+
+const struct record_layout *schema_record(void); /* for RECORD(schema) in a field list */
+const struct record_layout *schema_column_record(void);
+void schema_encode(const struct schema *schema, struct buf *out); /* msgpack, versioned */
+/* Decodes into an initialized schema. On TG_CORRUPT or TG_NOMEM the cursor fails too. */
+int schema_decode(struct cursor *cursor, struct schema *schema);
+
+#endif

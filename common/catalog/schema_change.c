@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Adds, drops, renames and modifies columns. */
+#include "common/catalog/schema_change.h"
+
+#include <stdlib.h>
+
+#include "common/types/time_zone.h"
+#include "common/types/type_widen.h"
+
+RECORD_DEFINE(column_change, COLUMN_CHANGE_FIELDS, );
+RECORD_DEFINE(schema_change, SCHEMA_CHANGE_FIELDS, );
+
+static int find_visible(const struct schema *schema, const char *name)
+{
+    int at = schema_find(schema, name, strlen(name));
+
+    return at < (int)schema_visible_count(schema) ? at : -1;
+}
+
+/* Doris's message, including its grammar. */
+static int fail_unknown(const char *name, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_NOT_FOUND, "Column does not exists: %s", name);
+}
+
+static int set_text(char **text, const char *value)
+{
+    free(*text);
+    *text = value != NULL ? strdup(value) : NULL;
+    return value != NULL && *text == NULL ? TG_NOMEM : 0;
+}
+
+static int place(struct schema *schema, uint32_t at, const struct column_change *change,
+                 struct tg_errmsg *msg)
+{
+    uint32_t to = change->first ? 0 : at;
+
+    if (change->after[0] != '\0') {
+        int after = find_visible(schema, change->after);
+
+        if (after < 0)
+            return fail_unknown(change->after, msg);
+        to = (uint32_t)after + ((uint32_t)after < at);
+    }
+    if (to != at && (to < schema->key_count || at < schema->key_count))
+        return tg_fail(
+            msg, TG_INVALID,
+            "Invalid column order: '%s' cannot go there, because the key columns stay first "
+            "and in order; other columns go after '%s'",
+            change->column.name, schema->columns[schema->key_count - 1].name);
+    schema_move_column(schema, at, to);
+    return 0;
+}
+
+/* ---- ADD ---- */
+
+static union type_value default_now(const struct schema_column *column, int64_t local_us)
+{
+    struct column_type type = {.kind = column->type.kind, .scale = column->default_scale};
+    union type_value value = {.i128 = 0};
+
+    type_from_instant(type, local_us, NULL, &value);
+    return value;
+}
+
+/* The default has been validated. */
+static int freeze_default(struct schema_column *column, int64_t local_us, struct tg_errmsg *msg)
+{
+    const struct type_rules rules = {.tree = column->tree};
+    const char *text = column->default_text;
+    union type_value value = {.i128 = 0};
+
+    buf_clear(&column->initial);
+    column->has_initial = text != NULL || column->default_kind == DEFAULT_NOW;
+    if (!column->has_initial)
+        return column->nullable ? 0
+                                : tg_fail(msg, TG_INVALID,
+                                          "Field '%s' doesn't have a default value; existing rows "
+                                          "need one, or allow NULL",
+                                          column->name);
+    if (text == NULL)
+        value = default_now(column, local_us);
+    else if (type_is_nested(column->type))
+        type_parse_nested(slice_str(text), &rules, &column->initial);
+    else if (type_is_bytes(column->type))
+        buf_append_str(&column->initial, text);
+    else
+        type_parse(column->type, text, strlen(text), &rules, &value);
+    buf_append(&column->initial, &value, type_width(column->type));
+    if (column->initial.len > SCHEMA_INITIAL_MAX)
+        return tg_fail(msg, TG_INVALID,
+                       "column '%s': the default of an added column is limited to %d bytes",
+                       column->name, SCHEMA_INITIAL_MAX);
+    return column->initial.err;
+}
+
+static int add(struct schema *schema, const struct column_change *change, int64_t local_us,
+               bool *parsed, struct tg_errmsg *msg)
+{
+    const struct schema_column *given = &change->column;
+    uint32_t at = schema_visible_count(schema);
+
+    if (given->is_key || given->default_kind == DEFAULT_AUTO_INCREMENT)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "could not add column '%s': adding a key or AUTO_INCREMENT column is not "
+                       "supported; copy the rows to a new table",
+                       given->name);
+    if (change->has_rule != (schema->key_model == KEY_AGGREGATE))
+        return tg_fail(msg, TG_INVALID, "column '%s' %s", given->name,
+                       change->has_rule
+                           ? "has an aggregation type, which requires an AGGREGATE table"
+                           : "needs SUM, MIN, MAX, REPLACE or REPLACE_IF_NOT_NULL");
+    if (schema->next_column_id >= COLUMN_IDS_MAX)
+        return tg_fail(msg, TG_REFUSED,
+                       "the table has used all %d column ids; copy the rows to a new table",
+                       COLUMN_IDS_MAX);
+    int err = schema_add_column(schema, given, msg);
+    if (err != 0 || (err = schema_revalidate(schema, parsed, msg)) != 0)
+        return err;
+    schema_move_column(schema, schema->column_count - 1, at);
+    schema->columns[at].typed_by = schema->id;
+    err = freeze_default(&schema->columns[at], local_us, msg);
+    return err != 0 ? err : place(schema, at, change, msg);
+}
+
+/* ---- MODIFY and RENAME ---- */
+
+static int check_type(const struct schema_column *column, const struct schema_column *given,
+                      struct tg_errmsg *msg)
+{
+    struct buf from = BUF_INIT, to = BUF_INIT;
+    int err = 0;
+
+    schema_print_type(column, &from);
+    schema_print_type(given, &to);
+    if (buf_cstr(&from) == NULL || buf_cstr(&to) == NULL)
+        err = TG_NOMEM;
+    else if (!type_widens(column->type, given->type) ||
+             (column->tree != NULL && !slice_equal(buf_slice(&from), buf_slice(&to))))
+        err =
+            tg_fail(msg, TG_UNSUPPORTED,
+                    "Can not change %.100s to %.100s: column '%s' can only get a wider type of the "
+                    "same kind; add a new column instead",
+                    (const char *)from.data, (const char *)to.data, column->name);
+    buf_close(&from);
+    buf_close(&to);
+    return err;
+}
+
+static const char *fixed_attribute(const struct schema_column *column,
+                                   const struct column_change *change)
+{
+    const struct schema_column *given = &change->column;
+
+    if (given->is_key && !column->is_key)
+        return "the key";
+    if (change->has_rule && given->rule != column->rule)
+        return "aggregation type";
+    if (column->nullable && !given->nullable)
+        return "from nullable to non-nullable";
+    if (given->default_kind != DEFAULT_NONE && (given->default_kind == DEFAULT_AUTO_INCREMENT) !=
+                                                   (column->default_kind == DEFAULT_AUTO_INCREMENT))
+        return "AUTO_INCREMENT";
+    return NULL;
+}
+
+/* Connectors send only the type, so an omitted default or comment stays. */
+static int modify(struct schema *schema, uint32_t at, const struct column_change *change,
+                  struct tg_errmsg *msg)
+{
+    struct schema_column *column = &schema->columns[at];
+    const struct schema_column *given = &change->column;
+    const char *attribute = fixed_attribute(column, change);
+
+    if (attribute != NULL)
+        return tg_fail(msg, TG_UNSUPPORTED, "Can not change %s, in column '%s'", attribute,
+                       column->name);
+    int err = check_type(column, given, msg);
+    if (err == 0)
+        err = schema_widen_column(column, given->type);
+    column->typed_by = schema->id;
+    if (!column->is_key && column->default_kind != DEFAULT_AUTO_INCREMENT)
+        column->nullable = given->nullable;
+    if (err == 0 && given->default_kind != DEFAULT_NONE) {
+        column->default_kind = given->default_kind;
+        column->default_scale = given->default_scale;
+        err = set_text(&column->default_text, given->default_text);
+    }
+    if (err == 0 && given->comment != NULL)
+        err = set_text(&column->comment, given->comment);
+    return err != 0 ? err : place(schema, at, change, msg);
+}
+
+static int rename_column(struct schema *schema, int at, const char name[NAME_BYTES],
+                         struct tg_errmsg *msg)
+{
+    int other = schema_find(schema, name, strlen(name));
+
+    if (other >= 0 && other != at)
+        return tg_fail(msg, TG_EXISTS, "Column name[%s] is already used", name);
+    memcpy(schema->columns[at].name, name, NAME_BYTES);
+    return schema_check_name(name, msg);
+}
+
+static int apply_clause(struct schema *schema, int at, const struct column_change *change,
+                        int64_t local_us, bool *parsed, struct tg_errmsg *msg)
+{
+    const char *name = change->column.name;
+
+    if (change->action == COLUMN_ADD)
+        return at < 0 ? add(schema, change, local_us, parsed, msg)
+                      : tg_fail(msg, TG_EXISTS,
+                                "Can not add column which already exists in base table: %s", name);
+    if (at < 0)
+        return fail_unknown(name, msg);
+    parsed[schema->columns[at].id] &= change->action != COLUMN_MODIFY;
+    if (change->action == COLUMN_RENAME)
+        return rename_column(schema, at, change->new_name, msg);
+    if (change->action == COLUMN_MODIFY)
+        return modify(schema, (uint32_t)at, change, msg);
+    if (change->action == COLUMN_COMMENT)
+        return set_text(&schema->columns[at].comment, change->column.comment);
+    if (schema->columns[at].is_key || schema->columns[at].rule == RULE_SEQUENCE)
+        return tg_fail(msg, TG_INVALID, "Can not drop %s column '%s'; copy the rows to a new table",
+                       schema->columns[at].is_key ? "key" : "sequence", name);
+    schema_remove_column(schema, (uint32_t)at);
+    return 0;
+}
+
+int schema_change_apply(const struct schema_change *change, uint64_t now_us, struct schema *schema,
+                        struct tg_errmsg *msg)
+{
+    const int64_t offset = change->has_utc_offset ? change->utc_offset : TIME_ZONE_LEGACY_OFFSET;
+    const int64_t local_us = (int64_t)now_us + offset * 1000000;
+    bool parsed[COLUMN_IDS_MAX] = {0}; /* see schema_revalidate */
+    int applied = 0, err = 0;
+
+    for (uint32_t i = 0; i < change->count && err == 0; i++) {
+        const struct column_change *clause = &change->list[i];
+        int at = find_visible(schema, clause->column.name);
+
+        if (clause->if_exists && (at >= 0) == (clause->action == COLUMN_ADD))
+            continue;
+        err = apply_clause(schema, at, clause, local_us, parsed, msg);
+        applied++;
+    }
+    applied += row_ttl_is_given(&change->ttl);
+    if (err == 0)
+        err = row_ttl_apply(&change->ttl, schema, msg);
+    return err != 0 || (err = schema_validate(schema, msg)) != 0 ? err : applied;
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The encoding of a schema in commands, snapshots and RPCs. */
+#include <string.h>
+
+#include "common/catalog/schema.h"
+#include "common/codec/record.h"
+
+static bool validate_column(void *record)
+{
+    const struct schema_column *column = record;
+    return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
+           schema_initial_fits(column) &&
+           (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
+}
+
+#define TYPE_NODE_FIELDS(F)          \
+    F(UINT(uint8_t), type.kind)      \
+    F(UINT(uint8_t), type.precision) \
+    F(UINT(uint8_t), type.scale)     \
+    F(UINT(uint32_t), type.length)   \
+    F(UINT(uint32_t), size)          \
+    F(CHARS(NAME_BYTES), name)
+static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
+
+#define COLUMN_FIELDS(F)                                                  \
+    F(RANGE(uint32_t, 1, UINT32_MAX), id)                                 \
+    F(CHARS(NAME_BYTES), name)                                            \
+    F(UINT(uint8_t), type.kind)                                           \
+    F(UINT(uint8_t), type.precision)                                      \
+    F(UINT(uint8_t), type.scale)                                          \
+    F(UINT(uint32_t), type.length)                                        \
+    F(BOOL, nullable)                                                     \
+    F(BOOL, is_key)                                                       \
+    F(RANGE(uint8_t, DEFAULT_NONE, DEFAULT_AUTO_INCREMENT), default_kind) \
+    F(TEXT(STRING_BYTES_MAX), default_text)                               \
+    F(TEXT(STRING_BYTES_MAX), comment)                                    \
+    F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)        \
+    F(ADDED(LIST(RECORD(type_node), tree_size, TYPE_NODES_MAX)), tree)    \
+    F(ADDED(RANGE(uint64_t, 0, INT64_MAX)), auto_start)                   \
+    F(ADDED(RANGE(uint8_t, RULE_REPLACE, RULE_SEQUENCE)), rule)           \
+    F(ADDED(UINT(uint32_t)), typed_by)                                    \
+    F(ADDED(BOOL), has_initial)                                           \
+    F(ADDED(BUF(SCHEMA_INITIAL_MAX)), initial)
+RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
+
+/* Derives key_count and has_sequence. Key columns must come first, and ids and names must be unique. */
+static bool validate_schema(void *record)
+{
+    struct schema *schema = record;
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+        if (column->is_key && schema->key_count++ != i)
+            return false;
+        if (column->id >= schema->next_column_id || schema_find_id(schema, column->id) != (int)i ||
+            schema_find(schema, column->name, strlen(column->name)) != (int)i)
+            return false;
+    }
+    schema->has_sequence = schema_find_sequence(schema) >= 0;
+    return true;
+}
+
+#define SCHEMA_FIELDS(F)                                               \
+    F(UINT(uint32_t), id)                                              \
+    F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model)         \
+    F(RANGE(uint32_t, 0, COLUMN_IDS_MAX), next_column_id)              \
+    F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns) \
+    F(ADDED(BOOL), merge_on_write)                                     \
+    F(ADDED(UINT(uint32_t)), ttl.column)                               \
+    F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
+    F(ADDED(INT(int32_t)), ttl.offset)                                 \
+    F(SINCE(2, CHARS(NAME_BYTES)), ttl.zone)
+RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
+
+void schema_encode(const struct schema *schema, struct buf *out)
+{
+    record_encode(schema_record, schema, out);
+}
+
+int schema_decode(struct cursor *cursor, struct schema *schema)
+{
+    record_close(schema_record, schema);
+    record_read(schema_record, cursor, schema);
+    if (cursor->err != 0)
+        schema_close(schema);
+    return cursor->err;
+}

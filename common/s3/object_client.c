@@ -1,0 +1,318 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Ranges and preconditions follow RFC 9110 sections 13 and 14; the rest, the Amazon S3 API reference. */
+#include "common/s3/object_client.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/base/percent.h"
+#include "common/s3/transfer.h"
+
+struct object_client {
+    struct transfer transfer;
+    /* The current download. */
+    const char *url;
+    struct object_info info;
+    uint64_t offset;      /* of the next byte for the caller */
+    uint64_t body_offset; /* of transfer.body; at most `offset` */
+};
+
+static int no_memory(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_NOMEM, "out of memory");
+}
+
+int object_client_open(const struct object_options *options, struct object_client **client,
+                       struct tg_errmsg *msg)
+{
+    int err = object_settings_check(&options->settings, msg);
+
+    if (err != 0)
+        return err;
+    if ((*client = calloc(1, sizeof **client)) == NULL)
+        return no_memory(msg);
+    (*client)->transfer.options = *options;
+    return 0;
+}
+
+void object_client_close(struct object_client *client)
+{
+    if (client != NULL)
+        transfer_close(&client->transfer);
+    free(client);
+}
+
+/* ---- Downloads ---- */
+
+static int changed(struct tg_errmsg *msg)
+{
+    return tg_fail(
+        msg, TG_CONFLICT,
+        "the object changed while it was being read; try again when nothing writes to it");
+}
+
+/* Only a strong validator proves that two responses have the same bytes. */
+static void adopt_version(struct object_client *c)
+{
+    const char *version = transfer_header(&c->transfer, "ETag");
+
+    if (version[0] != '"')
+        version = transfer_header(&c->transfer, "Last-Modified");
+    if (strlen(version) < sizeof c->info.version &&
+        strcmp(version, transfer_header(&c->transfer, "Date")) != 0)
+        memcpy(c->info.version, version, strlen(version) + 1);
+}
+
+static struct slice unquoted(const char *text)
+{
+    text += text[0] == '"';
+    return slice_of(text, strcspn(text, "\""));
+}
+
+/* Servers may ignore both the range and the precondition, so the response itself is checked. */
+static int check_response(struct object_client *c, struct tg_errmsg *msg)
+{
+    const struct transfer *t = &c->transfer;
+    const bool chunked = strcasecmp(transfer_header(t, "Transfer-Encoding"), "chunked") == 0;
+    const char *size = chunked ? "" : transfer_header(t, "Content-Length");
+
+    c->body_offset = 0;
+    if (t->status != 200) {
+        const char *range = transfer_header(t, "Content-Range"), *slash = strchr(range, '/');
+        char start[32];
+
+        snprintf(start, sizeof start, "bytes %" PRIu64 "-", c->offset);
+        if (t->status != 206 || strncmp(range, start, strlen(start)) != 0 || slash == NULL)
+            return tg_fail(msg, TG_CORRUPT,
+                           "the response (HTTP %ld) does not have the requested bytes", t->status);
+        c->body_offset = c->offset;
+        size = slash + 1;
+    }
+    if (c->info.version[0] == '\0')
+        adopt_version(c);
+    else if (!slice_equal(unquoted(c->info.version),
+                          unquoted(transfer_header(
+                              t, c->info.version[0] == '"' ? "ETag" : "Last-Modified"))))
+        return changed(msg);
+    if (size[0] >= '0' && size[0] <= '9') {
+        const uint64_t bytes = strtoull(size, NULL, 10);
+
+        if (c->info.bytes != OBJECT_SIZE_UNKNOWN && c->info.bytes != bytes)
+            return changed(msg);
+        c->info.bytes = bytes;
+    }
+    if (c->info.bytes == OBJECT_SIZE_UNKNOWN && !(chunked && t->status == 200))
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "the server sends neither Content-Length nor chunks, so a truncated "
+                       "download would go unnoticed");
+    return 0;
+}
+
+static int request_rest(struct object_client *c, struct tg_errmsg *msg)
+{
+    char range[64] = "", condition[OBJECT_VERSION_BYTES + 32] = "";
+    const struct transfer_request request = {
+        .method = "GET", .url = c->url, .headers = {range, condition}};
+    int err;
+
+    if (c->offset > 0)
+        snprintf(range, sizeof range, "Range: bytes=%" PRIu64 "-", c->offset);
+    if (c->info.version[0] != '\0')
+        snprintf(condition, sizeof condition, "%s: %s",
+                 c->info.version[0] == '"' ? "If-Match" : "If-Unmodified-Since", c->info.version);
+    do
+        err = transfer_start(&c->transfer, &request, msg);
+    while (transfer_retry(&c->transfer, err));
+    /* A chunked response can break after its last byte. */
+    if (c->transfer.status == 416 && c->info.bytes == OBJECT_SIZE_UNKNOWN)
+        return tg_wrap(msg, TG_UNREACHABLE, "could not resume the download");
+    if (c->transfer.status == 412 || c->transfer.status == 416)
+        return changed(msg);
+    return err != 0 ? err : check_response(c, msg);
+}
+
+int object_get(struct object_client *client, const char *url, struct object_info *info,
+               struct tg_errmsg *msg)
+{
+    client->url = url;
+    client->info = *info;
+    client->offset = 0;
+    client->transfer.failing_since_ms = 0;
+    int err = request_rest(client, msg);
+    *info = client->info;
+    return err;
+}
+
+int object_read(struct object_client *client, uint8_t *out, size_t cap, size_t *n,
+                struct tg_errmsg *msg)
+{
+    struct object_client *c = client;
+    struct transfer *t = &c->transfer;
+
+    *n = 0;
+    while (c->body_offset + t->body.len <= c->offset) {
+        c->body_offset += t->body.len;
+        buf_clear(&t->body);
+        int err = transfer_wait(t, 1, msg);
+        if (err == 0 && t->body.len > 0)
+            continue;
+        if (c->offset == c->info.bytes ||
+            (err == 0 && c->info.bytes == OBJECT_SIZE_UNKNOWN && c->body_offset == c->offset))
+            return 0;
+        if (err == 0)
+            err = tg_fail(msg, TG_UNREACHABLE, "the response ended after %" PRIu64 " bytes",
+                          c->body_offset);
+        if (err == TG_UNREACHABLE && c->info.version[0] == '\0')
+            return tg_wrap(msg, err, "a download without ETag or Last-Modified cannot resume");
+        if (!transfer_retry(t, err) || (err = request_rest(c, msg)) != 0)
+            return err;
+    }
+    if (c->body_offset + t->body.len > c->info.bytes)
+        return changed(msg);
+    const size_t at = (size_t)(c->offset - c->body_offset);
+    *n = t->body.len - at < cap ? t->body.len - at : cap;
+    memcpy(out, t->body.data + at, *n);
+    c->offset += *n;
+    t->failing_since_ms = 0;
+    return 0;
+}
+
+/* ---- Listing ---- */
+
+static int call(struct transfer *t, struct transfer_request request, struct buf *query,
+                struct tg_errmsg *msg)
+{
+    request.query = buf_cstr(query);
+    return request.query != NULL ? transfer_call(t, &request, msg) : no_memory(msg);
+}
+
+int object_list(struct object_client *client, const char *url, bool recursive, object_visit *visit,
+                void *ctx, struct tg_errmsg *msg)
+{
+    struct buf query = BUF_INIT, token = BUF_INIT;
+    struct object_url prefix;
+    int err = object_url_parse(url, &prefix, msg);
+
+    for (bool more = true; err == 0 && more; more = token.len > 0) {
+        struct buf next = BUF_INIT;
+
+        buf_clear(&query);
+        if (token.len > 0) {
+            buf_append_str(&query, "continuation-token=");
+            percent_encode(buf_slice(&token), "", &query);
+            buf_append_u8(&query, '&');
+        }
+        buf_printf(&query,
+                   "%sencoding-type=url&list-type=2&prefix=", recursive ? "" : "delimiter=%2F&");
+        percent_encode(prefix.path, "", &query);
+        err = call(&client->transfer,
+                   (struct transfer_request){.method = "GET", .url = url, .on_bucket = true},
+                   &query, msg);
+        if (err == 0)
+            err = s3_xml_listing(buf_slice(&client->transfer.body), visit, ctx, &next, msg);
+        if (err == 0 && next.len > 0 && slice_equal(buf_slice(&next), buf_slice(&token)))
+            err = tg_fail(msg, TG_CORRUPT, "the server repeats a page of the listing");
+        buf_close(&token);
+        token = next;
+    }
+    buf_close(&query);
+    buf_close(&token);
+    return err;
+}
+
+/* ---- Uploads ---- */
+
+static int expect_element(const struct transfer *t, const char *path, struct buf *text,
+                          struct tg_errmsg *msg)
+{
+    return s3_xml_text(buf_slice(&t->body), path, text) != NULL
+               ? 0
+               : tg_fail(msg, TG_CORRUPT, "the response lacks %s", path);
+}
+
+/* `upload` is the query that names the upload. */
+static int send_parts(struct transfer *t, const char *url, struct slice bytes, struct buf *upload,
+                      struct tg_errmsg *msg)
+{
+    struct buf query = BUF_INIT, xml = BUF_INIT;
+    int err = upload->err != 0 ? no_memory(msg) : 0;
+
+    buf_append_str(&xml, "<CompleteMultipartUpload>");
+    for (size_t at = 0, part = 1; err == 0 && at < bytes.len; at += OBJECT_PART_BYTES, part++) {
+        const size_t len = bytes.len - at < OBJECT_PART_BYTES ? bytes.len - at : OBJECT_PART_BYTES;
+
+        buf_clear(&query);
+        buf_printf(&query, "partNumber=%zu&", part);
+        buf_append(&query, upload->data, upload->len);
+        err = call(t,
+                   (struct transfer_request){
+                       .method = "PUT", .url = url, .body = slice_of(bytes.data + at, len)},
+                   &query, msg);
+        if (err == 0)
+            buf_printf(&xml, "<Part><PartNumber>%zu</PartNumber><ETag>%s</ETag></Part>", part,
+                       transfer_header(t, "ETag"));
+    }
+    buf_append_str(&xml, "</CompleteMultipartUpload>");
+    if (err == 0)
+        err = xml.err != 0 ? no_memory(msg)
+                           : call(t,
+                                  (struct transfer_request){
+                                      .method = "POST", .url = url, .body = buf_slice(&xml)},
+                                  upload, msg);
+    if (err == 0)
+        err = expect_element(t, "/CompleteMultipartUploadResult/ETag", &xml, msg);
+    buf_close(&query);
+    buf_close(&xml);
+    return err;
+}
+
+static int put_in_parts(struct transfer *t, const char *url, struct slice bytes,
+                        struct tg_errmsg *msg)
+{
+    struct buf id = BUF_INIT, upload = BUF_INIT;
+    int err = transfer_call(
+        t, &(struct transfer_request){.method = "POST", .url = url, .query = "uploads="}, msg);
+
+    if (err == 0)
+        err = expect_element(t, "/InitiateMultipartUploadResult/UploadId", &id, msg);
+    if (err == 0) {
+        buf_append_str(&upload, "uploadId=");
+        percent_encode(buf_slice(&id), "", &upload);
+        err = send_parts(t, url, bytes, &upload, msg);
+        /* Parts take up storage until the upload is aborted. */
+        if (err != 0 && buf_cstr(&upload) != NULL)
+            (void)transfer_start(t,
+                                 &(struct transfer_request){
+                                     .method = "DELETE", .url = url, .query = buf_cstr(&upload)},
+                                 NULL);
+    }
+    buf_close(&id);
+    buf_close(&upload);
+    return err;
+}
+
+int object_put(struct object_client *client, const char *url, struct slice bytes,
+               struct tg_errmsg *msg)
+{
+    struct transfer *t = &client->transfer;
+
+    if (bytes.len <= OBJECT_PART_BYTES)
+        return transfer_call(
+            t, &(struct transfer_request){.method = "PUT", .url = url, .body = bytes}, msg);
+    int err = put_in_parts(t, url, bytes, msg);
+    /* If the response to the completion was lost, its retry finds no upload. */
+    return err == TG_NOT_FOUND ? put_in_parts(t, url, bytes, msg) : err;
+}
+
+int object_create(struct object_client *client, const char *url, struct slice bytes,
+                  struct tg_errmsg *msg)
+{
+    const struct transfer_request request = {
+        .method = "PUT", .url = url, .headers = {"If-None-Match: *"}, .body = bytes};
+    int err = transfer_call(&client->transfer, &request, msg);
+
+    return client->transfer.status == 501 ? object_put(client, url, bytes, msg) : err;
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One HTTP request at a time, whose response the caller pulls. Private to this module; errors are those
+ * of object_client.h. */
+#ifndef TG_COMMON_S3_TRANSFER_H
+#define TG_COMMON_S3_TRANSFER_H
+
+#include <curl/curl.h>
+
+#include "common/s3/object_options.h"
+
+struct transfer_request {
+    const char *method;
+    const char *url;
+    bool on_bucket;    /* ignore the key of `url` */
+    const char *query; /* for S3; escaped and sorted, since libcurl 7 signs it as written */
+    const char *headers[2];
+    struct slice body; /* must outlive the request */
+};
+
+/* Starts zeroed but for the options. */
+struct transfer {
+    struct object_options options;
+    long status;
+    struct buf body;           /* received so far; the caller may clear it */
+    uint64_t failing_since_ms; /* the caller zeroes it after progress */
+
+    CURLM *multi;
+    CURL *easy;
+    struct curl_slist *headers;
+    bool is_s3, in_header, ended, any_allowed;
+    CURLcode result;
+    char error[CURL_ERROR_SIZE];
+    struct tg_errmsg refusal;
+};
+
+void transfer_close(struct transfer *t);
+/* Abandons the previous request, and waits for the start of the body. Fails unless the status is 2xx. */
+int transfer_start(struct transfer *t, const struct transfer_request *request,
+                   struct tg_errmsg *msg);
+/* Waits until t->body has `want` bytes, or the response is complete. */
+int transfer_wait(struct transfer *t, size_t want, struct tg_errmsg *msg);
+/* A header of the response, or "". Valid until the next request. */
+const char *transfer_header(const struct transfer *t, const char *name);
+/* Whether to try again after this result. If so, waits first. */
+bool transfer_retry(struct transfer *t, int err);
+/* Runs an S3 request with retries, and leaves the whole response in t->body. */
+int transfer_call(struct transfer *t, const struct transfer_request *request,
+                  struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* COUNT, SUM, AVG, MIN and MAX over numbered groups. Sums of integers and decimals are exact, and
+ * only the total can overflow, so the order of the rows does not matter. */
+#ifndef TG_COMMON_SELECT_AGGREGATE_H
+#define TG_COMMON_SELECT_AGGREGATE_H
+
+#include "common/select/row_set.h"
+
+enum aggregate_kind {
+    AGGREGATE_NONE,
+    AGGREGATE_COUNT,
+    AGGREGATE_SUM,
+    AGGREGATE_AVG,
+    AGGREGATE_MIN,
+    AGGREGATE_MAX
+};
+
+struct aggregate {
+    const struct sql_node *call;
+    enum aggregate_kind kind;
+    struct column_type input, result;
+    struct row_set seen; /* DISTINCT: the group and the arguments */
+    struct buf states;   /* one per group */
+    size_t text_bytes;
+    struct memory_charge charged;
+};
+
+enum aggregate_kind aggregate_kind_of(const struct sql_node *node);
+/* `args` has the types of the call's arguments. Close `a` even on failure. */
+bool aggregate_open(struct dml_context *ctx, struct aggregate *a, const struct sql_node *call,
+                    const struct vector *args);
+void aggregate_close(struct dml_context *ctx, struct aggregate *a);
+/* Creates empty groups until there are `count`. */
+bool aggregate_reserve(struct dml_context *ctx, struct aggregate *a, uint32_t count);
+/* Adds each of at most DML_BATCH_ROWS rows to its group. */
+bool aggregate_add(struct dml_context *ctx, struct aggregate *a, const struct vector *args,
+                   uint32_t *groups, uint32_t rows);
+/* Appends a group's result. */
+bool aggregate_result(struct dml_context *ctx, const struct aggregate *a, uint32_t group,
+                      struct vector *out);
+
+#endif

@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Errors, memory accounting and constants. */
+#include "common/select/context.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/fair_share.h"
+
+static void close_zone(struct dml_context *ctx)
+{
+    if (ctx->env.zone != NULL)
+        time_zone_close(&ctx->zone);
+    ctx->env.zone = NULL;
+}
+
+bool dml_context_default_zone(struct dml_context *ctx, const char *name)
+{
+    if (ctx->err == 0 && ctx->session->time_zone[0] == 0 &&
+        (ctx->env.zone == NULL || strcmp(name, ctx->zone.name) != 0)) {
+        close_zone(ctx);
+        ctx->err = time_zone_open_recorded(name, &ctx->zone, &ctx->msg);
+        ctx->env.zone = &ctx->zone;
+    }
+    return ctx->err == 0;
+}
+
+bool dml_context_open(struct dml_context *ctx)
+{
+    const char *name = ctx->session->time_zone;
+
+    if (name[0] == 0)
+        return dml_context_default_zone(ctx, ctx->session->cluster_zone);
+    if (time_zone_open(name, &ctx->zone) != 0)
+        return dml_fail(ctx, TG_INVALID,
+                        "could not open time zone '%s'; use an offset such as +08:00 or a tz name",
+                        name);
+    ctx->env.zone = &ctx->zone;
+    return true;
+}
+
+void dml_context_close(struct dml_context *ctx)
+{
+    close_zone(ctx);
+    memory_account_close(ctx->account);
+    ctx->account = NULL;
+}
+
+struct memory_account *dml_enter(struct dml_context *ctx)
+{
+    if (ctx->account == NULL)
+        ctx->account = memory_account_open(
+            &(struct memory_account_options){.budget = ctx->memory,
+                                             .user = fair_share_user(ctx->session->user),
+                                             .small_bytes = 1024 * 1024,
+                                             .wait_ms = ctx->memory_wait_ms,
+                                             .stop = {ctx->stop}});
+    return memory_account_enter(ctx->account);
+}
+
+bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+{
+    va_list args;
+
+    if (ctx->err != 0)
+        return false;
+    ctx->err = err;
+    va_start(args, format);
+    vsnprintf(ctx->msg.text, sizeof ctx->msg.text, format, args);
+    va_end(args);
+    if (memory_account_explain(ctx->account, err, &ctx->msg))
+        ctx->err = TG_TOO_LARGE;
+    return false;
+}
+
+bool dml_check(struct dml_context *ctx, int err)
+{
+    if (err == TG_LIMIT)
+        dml_fail(ctx, TG_TOO_LARGE,
+                 "the statement sorts or groups more than %d rows, or 1 GiB of one column; select "
+                 "fewer rows",
+                 VECTOR_ROWS_MAX);
+    else if (err != 0)
+        dml_fail(ctx, err, "%s", tg_strerror(err));
+    else if (ctx->stop != NULL && atomic_load(ctx->stop))
+        dml_fail(ctx, TG_CANCELED, "the statement was canceled");
+    return ctx->err == 0;
+}
+
+struct expr_program *dml_program_open(struct dml_context *ctx)
+{
+    struct expr_program *program = expr_program_open(&ctx->env);
+
+    expr_program_watch(program, ctx->stop);
+    expr_program_share_pattern_cost(program, &ctx->pattern_cost);
+    return program;
+}
+
+bool dml_check_program(struct dml_context *ctx, const struct expr_program *program)
+{
+    struct tg_errmsg msg;
+    const int err = program != NULL ? expr_program_error(program, &msg) : 0;
+
+    if (err != 0)
+        dml_fail(ctx, err, "%s", msg.text);
+    return dml_check(ctx, program == NULL ? TG_NOMEM : 0);
+}
+
+void *dml_calloc(struct dml_context *ctx, size_t count, size_t size)
+{
+    void *memory = ctx->err == 0 ? calloc(count > 0 ? count : 1, size) : NULL;
+
+    if (memory == NULL)
+        dml_check(ctx, TG_NOMEM);
+    return memory;
+}
+
+bool dml_charge(struct dml_context *ctx, struct memory_charge *charged, size_t bytes)
+{
+    return memory_charge_set(charged, bytes) ? ctx->err == 0 : dml_check(ctx, TG_NOMEM);
+}
+
+static struct expr *no_column(void *data, const char *name)
+{
+    (void)data;
+    (void)name;
+    return NULL;
+}
+
+bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text)
+{
+    const size_t len = node->len;
+
+    /* Fast path for the values of a long INSERT. */
+    if (node->kind == SQL_NODE_STRING ||
+        (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
+         strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
+        return dml_check(ctx, vector_append_bytes(text, node->text, len));
+    struct expr_program *p = dml_program_open(ctx);
+    const struct vector *value = NULL;
+    struct expr *e = NULL;
+
+    if (p != NULL) {
+        expr_program_track_losses(p, false);
+        expr_begin(p, 1);
+        e = expr_assign(p, expr_bind_stamp(p, node, no_column, NULL, ctx->stamp_zone), text->type,
+                        false);
+        value = expr_eval(p, e);
+    }
+    if (dml_check_program(ctx, p) && value != NULL) {
+        const struct expr_loss loss = expr_find_loss(e, 0);
+        struct buf reason = BUF_INIT;
+
+        if (expr_state_at(value, 0) & EXPR_FAULTS)
+            buf_append_str(&reason, expr_fault_text(expr_state_at(value, 0)));
+        else if (loss.kind == EXPR_LOSS_VALUE)
+            expr_loss_print(loss, &reason);
+        if (dml_check(ctx, reason.err) && reason.len > 0)
+            dml_fail(ctx, TG_INVALID, "%.*s", (int)reason.len, (const char *)reason.data);
+        buf_close(&reason);
+        ctx->rounded_constants += loss.kind == EXPR_LOSS_DIGITS;
+        dml_check(ctx, vector_append_row(text, value, 0));
+    }
+    expr_program_close(p);
+    return ctx->err == 0;
+}

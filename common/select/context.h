@@ -1,0 +1,57 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that all steps of one SELECT, INSERT or DELETE share. One thread uses it at a time.
+ *
+ * Errors are sticky: the first is kept in the context, and functions of this module that return bool
+ * return whether there is none. */
+#ifndef TG_COMMON_SELECT_CONTEXT_H
+#define TG_COMMON_SELECT_CONTEXT_H
+
+#include <stdatomic.h>
+
+#include "common/base/memory_account.h"
+#include "common/expr/expr.h"
+#include "common/proto/msg_sql.h"
+
+enum { DML_BATCH_ROWS = 8192 /* as in a block, so that reads are not split */ };
+
+/* The caller sets the members before `account` and zeroes the rest. The pointers are borrowed. */
+struct dml_context {
+    const struct sql_session *session;
+    struct expr_env env;
+    struct memory_budget *memory;
+    const atomic_bool *stop; /* optional; cancels the statement */
+    uint64_t memory_wait_ms; /* optional; how long to wait for memory */
+    struct memory_account *account;
+    struct time_zone zone;
+    uint64_t pattern_cost; /* of all its programs */
+    int err;
+    struct tg_errmsg msg;
+    const struct time_zone *stamp_zone; /* for dml_constant; see expr_bind_stamp */
+    uint64_t rounded_constants; /* results of dml_constant that lost digits in a conversion */
+};
+
+/* Sets env.zone from the session, which may read a file. Close the context even on failure. */
+bool dml_context_open(struct dml_context *ctx);
+/* Changes env.zone to a recorded one, unless the session has chosen its own. No program may be open. */
+bool dml_context_default_zone(struct dml_context *ctx, const char *name);
+void dml_context_close(struct dml_context *ctx);
+/* Enters the statement's memory account, which lasts until the context is closed. Returns the previous
+ * one, for memory_account_enter(). A statement that exceeds its budget fails with TG_TOO_LARGE. */
+struct memory_account *dml_enter(struct dml_context *ctx);
+
+bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Takes the result of a vector or buffer operation, and notices cancellation. */
+bool dml_check(struct dml_context *ctx, int err);
+/* Opens a program that stops with the statement. NULL if out of memory. */
+struct expr_program *dml_program_open(struct dml_context *ctx);
+/* Takes the error of a program, which is NULL if it could not be opened. */
+bool dml_check_program(struct dml_context *ctx, const struct expr_program *program);
+/* calloc that accepts a count of 0. NULL if there is an error. */
+void *dml_calloc(struct dml_context *ctx, size_t count, size_t size);
+/* Charges memory other than that of vectors and bufs. The owner must finally charge 0. */
+bool dml_charge(struct dml_context *ctx, struct memory_charge *charged, size_t bytes);
+/* Appends the value of an expression without columns to a STRING vector. */
+bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text);
+
+#endif

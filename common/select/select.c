@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Pushes batches through the operators of a plan. Each step returns whether it wants more rows. */
+#include "common/select/select.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/select/select_plan.h"
+
+struct run {
+    struct dml_context *ctx;
+    const struct dml_select *select;
+    const struct dml_output *output;
+    struct select_plan plan;
+    uint64_t to_skip, to_output;
+    struct row_buffer batch;        /* from DISTINCT or the sorter */
+    struct row_buffer after_offset; /* the rest of the batch in which OFFSET ends */
+    uint32_t groups[DML_BATCH_ROWS];
+};
+
+static bool output_rows(struct run *r, const struct row_buffer *rows)
+{
+    const uint32_t skipped = (uint32_t)MIN(r->to_skip, rows->rows);
+    const uint32_t count = (uint32_t)MIN(r->to_output, rows->rows - skipped);
+
+    r->to_skip -= skipped;
+    r->to_output -= count;
+    if (count == 0)
+        return true;
+    if (skipped > 0) {
+        row_buffer_add_columns(r->ctx, &r->after_offset, rows->columns, r->plan.column_count);
+        if (!row_buffer_set(r->ctx, &r->after_offset, rows->columns, skipped, count))
+            return false;
+        rows = &r->after_offset;
+    }
+    return r->output->rows(r->output->data, rows->columns, count) && r->ctx->err == 0 &&
+           r->to_output > 0;
+}
+
+static bool add_results(struct run *r, const struct vector *columns, uint32_t begin, uint32_t count)
+{
+    struct select_plan *plan = &r->plan;
+    const struct row_buffer *rows = &plan->result.out;
+
+    if (!projection_run(r->ctx, &plan->result, columns, begin, count))
+        return false;
+    if (r->select->distinct && rows->rows > 0) {
+        const struct row_buffer *seen = &plan->distinct.keys;
+        const uint32_t before = seen->rows;
+
+        if (!row_set_add(r->ctx, &plan->distinct, rows->columns, rows->rows, NULL) ||
+            !row_buffer_set(r->ctx, &r->batch, seen->columns, before, seen->rows - before))
+            return false;
+        rows = &r->batch;
+    }
+    return plan->sorter.key_count > 0 ? sorter_add(r->ctx, &plan->sorter, rows->columns, rows->rows)
+                                      : output_rows(r, rows);
+}
+
+/* Without GROUP BY there is one group, even if there are no rows. */
+static uint32_t group_count(const struct run *r)
+{
+    return r->select->group_by.count > 0 ? r->plan.groups.keys.rows : 1;
+}
+
+static bool add_to_groups(struct run *r, const struct vector *columns, uint32_t begin,
+                          uint32_t count)
+{
+    struct select_plan *plan = &r->plan;
+    const struct row_buffer *rows = &plan->arguments.out;
+    uint32_t column = r->select->group_by.count;
+
+    if (!projection_run(r->ctx, &plan->arguments, columns, begin, count) || rows->rows == 0)
+        return r->ctx->err == 0;
+    if (column > 0)
+        row_set_add(r->ctx, &plan->groups, rows->columns, rows->rows, r->groups);
+    for (uint32_t i = 0; i < plan->aggregate_count && r->ctx->err == 0; i++) {
+        struct aggregate *a = &plan->aggregates[i];
+
+        if (aggregate_reserve(r->ctx, a, group_count(r)))
+            aggregate_add(r->ctx, a, a->call->count > 0 ? &rows->columns[column] : NULL, r->groups,
+                          rows->rows);
+        column += a->call->count;
+    }
+    return r->ctx->err == 0;
+}
+
+static bool add_rows(void *data, const struct vector *columns, uint32_t count)
+{
+    struct run *r = data;
+    bool more = true;
+
+    for (uint32_t begin = 0, n; more && begin < count; begin += n) {
+        n = expr_batch_rows((r->plan.is_grouped ? &r->plan.arguments : &r->plan.result)->program,
+                            MIN(count - begin, DML_BATCH_ROWS));
+        more = (r->plan.is_grouped ? add_to_groups : add_results)(r, columns, begin, n);
+    }
+    return more;
+}
+
+/* Order shows in the order of groups, and in the rounding of floating-point sums. */
+static bool ignores_order(const struct run *r)
+{
+    for (uint32_t i = 0; i < r->plan.aggregate_count; i++) {
+        const uint8_t kind = r->plan.aggregates[i].input.kind;
+
+        if (kind == TYPE_FLOAT || kind == TYPE_DOUBLE)
+            return false;
+    }
+    return r->plan.is_grouped && r->select->group_by.count == 0;
+}
+
+static void read_table(struct run *r, const struct dml_table *table)
+{
+    const struct select_plan *plan = &r->plan;
+    const struct projection *first = plan->is_grouped ? &plan->arguments : &plan->result;
+    const bool needs_all = plan->is_grouped || plan->sorter.key_count > 0 || r->select->distinct ||
+                           r->select->having != NULL;
+    const struct dml_scan scan = {.select = r->select,
+                                  .column_count = first->in.column_count,
+                                  .columns = (const void *)first->sources.data,
+                                  .limit = needs_all ? DML_NO_LIMIT : plan->sorter.limit,
+                                  .combines_rows = needs_all,
+                                  .any_order = ignores_order(r),
+                                  .rows = add_rows,
+                                  .data = r};
+
+    if (table->scan != NULL)
+        table->scan(table->data, &scan);
+    else
+        add_rows(r, table->vectors, table->rows);
+}
+
+static void finish_groups(struct run *r)
+{
+    struct dml_context *ctx = r->ctx;
+    const struct select_plan *plan = &r->plan;
+    const struct row_buffer *keys = &plan->groups.keys;
+    struct row_buffer rows = {0};
+    bool more = row_buffer_add_columns(ctx, &rows, keys->columns, keys->column_count);
+
+    for (uint32_t i = 0; more && i < plan->aggregate_count; i++)
+        more = aggregate_reserve(ctx, &plan->aggregates[i], group_count(r)) &&
+               row_buffer_add_column(ctx, &rows, plan->aggregates[i].result);
+    for (uint32_t begin = 0; more && begin < group_count(r); begin += DML_BATCH_ROWS) {
+        const uint32_t count = MIN(group_count(r) - begin, DML_BATCH_ROWS);
+
+        row_buffer_clear(&rows);
+        for (uint32_t i = 0; i < keys->column_count; i++)
+            dml_check(ctx, vector_append_range(&rows.columns[i], &keys->columns[i], begin, count));
+        for (uint32_t i = 0; i < plan->aggregate_count; i++)
+            for (uint32_t group = begin; group < begin + count && ctx->err == 0; group++)
+                aggregate_result(ctx, &plan->aggregates[i], group,
+                                 &rows.columns[keys->column_count + i]);
+        more = ctx->err == 0 && add_results(r, rows.columns, 0, count);
+    }
+    row_buffer_close(&rows);
+}
+
+static void finish_sort(struct run *r)
+{
+    struct sorter *sorter = &r->plan.sorter;
+    bool more = sorter_sort(r->ctx, sorter);
+
+    for (uint32_t begin = 0; more && begin < sorter->rows.rows; begin += DML_BATCH_ROWS) {
+        row_buffer_clear(&r->batch);
+        more = row_buffer_gather(r->ctx, &r->batch, sorter->rows.columns, sorter->order + begin,
+                                 MIN(sorter->rows.rows - begin, DML_BATCH_ROWS)) &&
+               output_rows(r, &r->batch);
+    }
+}
+
+bool dml_run_select(struct dml_context *ctx, const struct dml_select *select,
+                    const struct dml_table *table, const struct dml_output *output)
+{
+    struct run r = {.ctx = ctx,
+                    .select = select,
+                    .output = output,
+                    .to_skip = select->order.offset,
+                    .to_output = select->order.limit};
+    const struct row_buffer *results = &r.plan.result.out;
+
+    if (select_plan_open(ctx, &r.plan, select, table) && output->columns != NULL)
+        output->columns(output->data, r.plan.columns, r.plan.column_count);
+    if (row_buffer_add_columns(ctx, &r.batch, results->columns, results->column_count) &&
+        r.to_output > 0) {
+        read_table(&r, table);
+        if (ctx->err == 0 && r.plan.is_grouped)
+            finish_groups(&r);
+        if (ctx->err == 0 && r.plan.sorter.key_count > 0)
+            finish_sort(&r);
+    }
+    row_buffer_close(&r.batch);
+    row_buffer_close(&r.after_offset);
+    select_plan_close(ctx, &r.plan);
+    return ctx->err == 0;
+}
+
+/* ---- UNION: a table whose scan runs the branches, one at a time ---- */
+
+struct branches {
+    struct dml_context *ctx;
+    const struct dml_statement *statement;
+    const struct dml_table *tables;
+    uint32_t column_count;
+    struct dml_column *columns;
+    const struct dml_scan *scan;
+    struct projection casts; /* of the current branch, to the common types */
+    bool more;
+};
+
+static const struct dml_table *table_of(const struct dml_select *select,
+                                        const struct dml_table *tables)
+{
+    static const struct dml_table ONE_EMPTY_ROW = {.rows = 1};
+
+    return select->table == DML_NO_TABLE ? &ONE_EMPTY_ROW : &tables[select->table];
+}
+
+/* A type's kind stays 0 while all branches have the literal NULL. */
+static void unify_columns(struct branches *u, const struct select_plan *plan)
+{
+    if (u->columns == NULL) {
+        u->column_count = plan->column_count;
+        u->columns = dml_calloc(u->ctx, u->column_count, sizeof *u->columns);
+    }
+    if (plan->column_count != u->column_count)
+        dml_fail(u->ctx, TG_INVALID,
+                 "the parts of a UNION have %u and %u columns; they need the same number",
+                 u->column_count, plan->column_count);
+    for (uint32_t i = 0; i < u->column_count && u->ctx->err == 0; i++) {
+        const struct sql_node *node = plan->items[i].node;
+        const struct dml_column *from = &plan->columns[i];
+        struct dml_column *to = &u->columns[i];
+
+        if (to->name == NULL)
+            to->name = from->name;
+        if (node == NULL || node->kind != SQL_NODE_NULL)
+            to->type = to->type.kind == 0 ? from->type : expr_common_type(to->type, from->type);
+    }
+}
+
+static bool describe_branches(struct branches *u)
+{
+    for (uint32_t i = 0; i < u->statement->select_count && u->ctx->err == 0; i++) {
+        const struct dml_select *select = &u->statement->selects[i];
+        struct select_plan plan = {0};
+
+        if (select_plan_open(u->ctx, &plan, select, table_of(select, u->tables)))
+            unify_columns(u, &plan);
+        select_plan_close(u->ctx, &plan);
+    }
+    for (uint32_t i = 0; i < u->column_count && u->ctx->err == 0; i++)
+        if (u->columns[i].type.kind == 0)
+            u->columns[i].type.kind = TYPE_TINYINT;
+    return u->ctx->err == 0;
+}
+
+static void on_branch_columns(void *data, const struct dml_column *columns, uint32_t count)
+{
+    struct branches *u = data;
+
+    projection_open(u->ctx, &u->casts);
+    for (uint32_t i = 0; i < count && u->ctx->err == 0; i++) {
+        struct expr *input = projection_input(u->ctx, &u->casts, i, columns[i].type);
+
+        projection_add_output(u->ctx, &u->casts,
+                              expr_cast(u->casts.program, input, u->columns[i].type));
+    }
+}
+
+static bool on_branch_rows(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct branches *u = data;
+
+    u->more = projection_run(u->ctx, &u->casts, columns, 0, rows) &&
+              u->scan->rows(u->scan->data, u->casts.out.columns, rows);
+    return u->more;
+}
+
+static void scan_branches(void *data, const struct dml_scan *scan)
+{
+    struct branches *u = data;
+    const struct dml_output output = {on_branch_columns, on_branch_rows, u};
+
+    u->scan = scan;
+    for (uint32_t i = 0; i < u->statement->select_count && u->more && u->ctx->err == 0; i++) {
+        const struct dml_select *select = &u->statement->selects[i];
+
+        dml_run_select(u->ctx, select, table_of(select, u->tables), &output);
+        projection_close(&u->casts);
+    }
+}
+
+bool dml_run_query(struct dml_context *ctx, const struct dml_statement *statement,
+                   const struct dml_table *tables, const struct dml_output *output)
+{
+    struct branches u = {.ctx = ctx, .statement = statement, .tables = tables, .more = true};
+
+    if (statement->outer.items.count == 0)
+        return dml_run_select(ctx, statement->selects, table_of(statement->selects, tables),
+                              output);
+    if (describe_branches(&u)) {
+        const struct dml_table table = {.column_count = u.column_count,
+                                        .columns = u.columns,
+                                        .scan = scan_branches,
+                                        .data = &u};
+
+        dml_run_select(ctx, &statement->outer, &table, output);
+    }
+    free(u.columns);
+    return ctx->err == 0;
+}

@@ -1,0 +1,38 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The operators of one SELECT, with all names resolved. Private to this module.
+ *
+ *   table -> [arguments -> groups, aggregates] -> result -> [distinct] -> [sorter] -> LIMIT */
+#ifndef TG_COMMON_SELECT_SELECT_PLAN_H
+#define TG_COMMON_SELECT_SELECT_PLAN_H
+
+#include "common/select/aggregate.h"
+#include "common/select/projection.h"
+#include "common/select/select.h"
+#include "common/select/sorter.h"
+
+struct select_plan {
+    uint32_t column_count;
+    struct dml_column *columns;
+    struct select_item {
+        const struct sql_node *node; /* NULL if it comes from * */
+        int column;                  /* of the table, or -1 for any other expression */
+    } * items;
+
+    bool is_grouped;
+    struct projection arguments; /* the group keys, then the arguments of each aggregate */
+    struct row_set groups;
+    uint32_t aggregate_count;
+    struct aggregate *aggregates;
+    /* Reads the table, or else the group keys followed by the aggregates. Computes the columns, then
+     * any other sort keys. */
+    struct projection result;
+    struct row_set distinct;
+    struct sorter sorter;
+};
+
+/* Borrows from the select and the table. Close the plan even on failure. */
+bool select_plan_open(struct dml_context *ctx, struct select_plan *plan,
+                      const struct dml_select *select, const struct dml_table *table);
+void select_plan_close(struct dml_context *ctx, struct select_plan *plan);
+
+#endif

@@ -1,0 +1,396 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts the text of an ARRAY, MAP or STRUCT to JSON. Each level splits its text at the commas
+ * outside quotes and brackets, so the type, not the input, bounds the recursion. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/ascii.h"
+#include "common/base/json.h"
+#include "common/base/utf8.h"
+#include "common/types/type_internal.h"
+#include "common/types/type_tree.h"
+
+struct parser {
+    const struct type_rules *rules;
+    struct buf *out;
+    bool lossy;    /* an element became null or was truncated */
+    bool rounded;  /* an element was, or was left out; see type_rules.notes_rounding */
+    bool too_long; /* the output has exceeded STRING_BYTES_MAX */
+};
+
+/* ---- Splitting ---- */
+
+static struct slice trim(const uint8_t *data, size_t len)
+{
+    const char *text = (const char *)data;
+
+    type_trim(&text, &len);
+    return slice_of(text, len);
+}
+
+static bool is_quote(uint8_t c)
+{
+    return c == '"' || c == '\'';
+}
+
+static bool is_null(struct slice text)
+{
+    return ascii_equal_nocase(text, "null") || slice_equal_str(text, "\\N");
+}
+
+/* The offset of the quote that closes the one at `open`; at least text.len if there is none. */
+static size_t closing_quote(struct slice text, size_t open)
+{
+    size_t at = open + 1;
+
+    while (at < text.len && text.data[at] != text.data[open])
+        at += text.data[at] == '\\' ? 2 : 1;
+    return at;
+}
+
+enum split { SPLIT_MORE, SPLIT_LAST, SPLIT_UNBALANCED };
+
+/* Moves the text before the next separator from *rest to *item, and trims both. */
+static enum split split(struct slice *rest, char separator, struct slice *item)
+{
+    size_t depth = 0;
+    bool at_start = true; /* of an element; a quote elsewhere is data, as in O'Brien */
+
+    *item = *rest;
+    for (size_t at = 0; at < rest->len; at++) {
+        char c = (char)rest->data[at];
+
+        if (c == separator && depth == 0) {
+            *item = trim(rest->data, at);
+            *rest = trim(rest->data + at + 1, rest->len - at - 1);
+            return SPLIT_MORE;
+        }
+        if (at_start && is_quote(rest->data[at]))
+            at = closing_quote(*rest, at);
+        if (at >= rest->len || ((c == ']' || c == '}') && depth-- == 0))
+            return SPLIT_UNBALANCED;
+        depth += c == '[' || c == '{';
+        if (!type_is_blank(c))
+            at_start = c == '[' || c == '{' || c == ',' || c == ':';
+    }
+    return depth == 0 ? SPLIT_LAST : SPLIT_UNBALANCED;
+}
+
+/* Iterates over a comma-separated list. It was well formed if the state ends as SPLIT_LAST. */
+struct items {
+    struct slice rest;
+    enum split state;
+};
+
+static struct items items_within(struct slice text, uint8_t open, uint8_t close)
+{
+    text = trim(text.data, text.len);
+    if (text.len < 2 || text.data[0] != open || text.data[text.len - 1] != close)
+        return (struct items){.state = SPLIT_UNBALANCED};
+    text = trim(text.data + 1, text.len - 2);
+    return (struct items){text, text.len > 0 ? SPLIT_MORE : SPLIT_LAST};
+}
+
+static bool next_item(struct parser *p, struct items *items, struct slice *item)
+{
+    p->too_long |= p->out->len > STRING_BYTES_MAX;
+    if (items->state != SPLIT_MORE || p->too_long)
+        return false;
+    items->state = split(&items->rest, ',', item);
+    return items->state != SPLIT_UNBALANCED;
+}
+
+/* Decodes a JSON string. In other quoted text, a backslash escapes only quotes and itself. */
+static void unescape(struct slice quoted, struct buf *out)
+{
+    struct json_doc *doc;
+    int err = json_doc_parse(quoted.data, quoted.len, NULL, &doc, NULL);
+
+    if (err == 0) {
+        struct slice text = json_value_text(json_doc_root(doc));
+        buf_append(out, text.data, text.len);
+        json_doc_close(doc);
+        return;
+    }
+    if (err == TG_NOMEM)
+        out->err = err;
+    for (size_t at = 1; at + 1 < quoted.len; at++) {
+        uint8_t next = quoted.data[at + 1];
+        at += quoted.data[at] == '\\' && (next == '\\' || is_quote(next));
+        buf_append_u8(out, quoted.data[at]);
+    }
+}
+
+/* Removes the quotes, if any. *text may then point into `scratch`, which must be empty. */
+static bool unquote(struct parser *p, struct slice *text, struct buf *scratch)
+{
+    if (text->len == 0 || !is_quote(text->data[0]))
+        return true;
+    if (closing_quote(*text, 0) != text->len - 1)
+        return false;
+    if (memchr(text->data, '\\', text->len) == NULL) {
+        *text = slice_of(text->data + 1, text->len - 2);
+        return true;
+    }
+    unescape(*text, scratch);
+    *text = slice_of(scratch->data, scratch->len);
+    if (scratch->err != 0)
+        p->out->err = scratch->err;
+    return scratch->err == 0;
+}
+
+/* ---- Elements. The put_* functions that return false may leave partial output. ---- */
+
+/* The key of a MAP is always quoted. It is never rounded or truncated, which could merge entries. */
+static bool put_scalar(struct parser *p, struct column_type type, struct slice text, bool is_key)
+{
+    if (type_is_bytes(type)) {
+        size_t len = type_truncated_len(type, (const char *)text.data, text.len);
+        p->lossy |= len < text.len;
+        json_append_string(p->out, slice_of(text.data, len));
+        return !is_key || len == text.len;
+    }
+    struct type_rules rules = *p->rules;
+    union type_value value;
+    char printed[TYPE_TEXT_MAX];
+
+    rules.exact = is_key;
+    if (ascii_equal_nocase(text, "true") || ascii_equal_nocase(text, "false"))
+        text = slice_str(ascii_equal_nocase(text, "true") ? "1" : "0");
+    enum type_parse_result result =
+        type_parse(type, (const char *)text.data, text.len, &rules, &value);
+    if (result != TYPE_PARSED && result != TYPE_ROUNDED)
+        return false;
+    p->rounded |= result == TYPE_ROUNDED;
+    size_t len = type_print(type, &value, printed);
+    if (!is_key && type_json_is_bare(type) && type_is_digit(printed[len - 1])) /* not inf or nan */
+        buf_append(p->out, printed, len);
+    else
+        json_append_string(p->out, slice_of(printed, len));
+    return true;
+}
+
+static bool put_nested(struct parser *p, const struct type_node *node, struct slice text);
+
+static bool put_value(struct parser *p, const struct type_node *node, struct slice text,
+                      bool is_key)
+{
+    struct buf scratch = BUF_INIT;
+    bool ok = unquote(p, &text, &scratch) &&
+              (type_is_nested(node->type) ? put_nested(p, node, text)
+                                          : put_scalar(p, node->type, text, is_key));
+
+    buf_close(&scratch);
+    return ok;
+}
+
+static void put_element(struct parser *p, const struct type_node *node, struct slice text)
+{
+    size_t start = p->out->len;
+
+    if (!is_null(text)) {
+        if (put_value(p, node, text, false))
+            return;
+        p->lossy = true;
+        p->out->len = start;
+    }
+    buf_append_str(p->out, "null");
+}
+
+/* Ends a list in which a comma follows every item. */
+static void close_list(struct buf *out, uint8_t bracket)
+{
+    if (out->err == 0 && out->data[out->len - 1] == ',')
+        out->len--;
+    buf_append_u8(out, bracket);
+}
+
+static bool put_array(struct parser *p, const struct type_node *node, struct items items)
+{
+    struct slice item;
+
+    buf_append_u8(p->out, '[');
+    while (next_item(p, &items, &item)) {
+        put_element(p, node + 1, item);
+        buf_append_u8(p->out, ',');
+    }
+    close_list(p->out, ']');
+    return items.state == SPLIT_LAST;
+}
+
+/* ---- MAP ---- */
+
+/* The output "key":value, with its comma. */
+struct entry {
+    size_t begin;
+    size_t len;
+    struct slice key; /* data is set once the output has stopped moving */
+};
+
+static int by_position(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    return (x->begin > y->begin) - (x->begin < y->begin);
+}
+
+static int by_key(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    int order = slice_compare(x->key, y->key);
+    return order != 0 ? order : by_position(a, b);
+}
+
+/* Keeps the last entry of each key. The entries are at the end of `out`. Returns whether any were
+ * removed. */
+static bool remove_duplicates(struct buf *out, struct entry *entries, size_t count)
+{
+    size_t start = entries[0].begin;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < count; i++)
+        entries[i].key.data = out->data + entries[i].begin;
+    qsort(entries, count, sizeof *entries, by_key);
+    for (size_t i = 0; i < count; i++)
+        if (i + 1 == count || !slice_equal(entries[i].key, entries[i + 1].key))
+            entries[kept++] = entries[i];
+    if (kept == count)
+        return false;
+    qsort(entries, kept, sizeof *entries, by_position);
+    out->len = start;
+    for (size_t i = 0; i < kept; i++) {
+        memmove(out->data + out->len, out->data + entries[i].begin, entries[i].len);
+        out->len += entries[i].len;
+    }
+    return true;
+}
+
+static bool put_map(struct parser *p, const struct type_node *node, struct items items)
+{
+    struct buf *out = p->out;
+    struct buf entries = BUF_INIT;
+    struct slice item, key;
+    bool ok = true;
+
+    buf_append_u8(out, '{');
+    while (ok && next_item(p, &items, &item)) {
+        struct entry entry = {.begin = out->len};
+
+        ok = split(&item, ':', &key) == SPLIT_MORE && !is_null(key) &&
+             put_value(p, node + 1, key, true);
+        entry.key.len = out->len - entry.begin;
+        buf_append_u8(out, ':');
+        put_element(p, node + 2, item);
+        buf_append_u8(out, ',');
+        entry.len = out->len - entry.begin;
+        buf_append(&entries, &entry, sizeof entry);
+    }
+    if (entries.err != 0)
+        out->err = entries.err;
+    if (out->err == 0 && entries.len > 0)
+        p->rounded |=
+            remove_duplicates(out, (void *)entries.data, entries.len / sizeof(struct entry));
+    buf_close(&entries);
+    close_list(out, '}');
+    return ok && items.state == SPLIT_LAST;
+}
+
+/* ---- STRUCT. Arrays of values are indexed by a field's offset from the STRUCT's node. ---- */
+
+/* Returns 0 for an unknown name. Fields usually come in order, so the search starts after `last`. */
+static uint32_t find_field(struct parser *p, const struct type_node *node, struct slice name,
+                           uint32_t last)
+{
+    struct buf scratch = BUF_INIT;
+    uint32_t found = 0;
+    uint32_t at = last;
+    bool ok = unquote(p, &name, &scratch);
+
+    for (uint32_t seen = 1; ok && found == 0 && seen < node->size; seen += node[at].size) {
+        at = at + node[at].size < node->size ? at + node[at].size : 1;
+        if (ascii_equal_nocase(name, node[at].name))
+            found = at;
+    }
+    buf_close(&scratch);
+    return found;
+}
+
+static bool match_by_position(struct parser *p, const struct type_node *node, struct items items,
+                              struct slice *values)
+{
+    for (uint32_t at = 1; at < node->size; at += node[at].size)
+        if (!next_item(p, &items, &values[at]))
+            return false;
+    return items.state == SPLIT_LAST;
+}
+
+/* A colon alone does not make an item a name and a value: times and addresses contain colons. */
+static bool match_fields(struct parser *p, const struct type_node *node, struct items items,
+                         struct slice *values)
+{
+    const struct items all = items;
+    bool any_known = false, any_quoted = false, all_named = true, drops = false;
+    struct slice item, name;
+    uint32_t at = 0;
+
+    if (items.state == SPLIT_LAST)
+        return true;
+    while (next_item(p, &items, &item)) {
+        if (split(&item, ':', &name) != SPLIT_MORE || name.len == 0) {
+            all_named = false;
+            continue;
+        }
+        at = find_field(p, node, name, at);
+        any_known |= at != 0;
+        any_quoted |= is_quote(name.data[0]);
+        drops |= (at == 0 || values[at].data != NULL) && !is_null(item);
+        if (values[at].data == NULL) /* the first wins, as in a JSON row */
+            values[at] = item;
+    }
+    if (!any_known)
+        return !any_quoted && match_by_position(p, node, all, values);
+    p->rounded |= drops;
+    return all_named && items.state == SPLIT_LAST;
+}
+
+static bool put_struct(struct parser *p, const struct type_node *node, struct items items)
+{
+    struct slice *values = calloc(node->size, sizeof *values);
+
+    if (values == NULL) {
+        p->out->err = TG_NOMEM;
+        return false;
+    }
+    bool ok = match_fields(p, node, items, values);
+    buf_append_u8(p->out, '{');
+    for (uint32_t at = 1; ok && at < node->size; at += node[at].size) {
+        json_append_cstr(p->out, node[at].name);
+        buf_append_u8(p->out, ':');
+        put_element(p, &node[at], values[at].data != NULL ? values[at] : slice_str("null"));
+        buf_append_u8(p->out, ',');
+    }
+    close_list(p->out, '}');
+    free(values);
+    return ok;
+}
+
+static bool put_nested(struct parser *p, const struct type_node *node, struct slice text)
+{
+    if (node->type.kind == TYPE_ARRAY)
+        return put_array(p, node, items_within(text, '[', ']'));
+    struct items items = items_within(text, '{', '}');
+    return node->type.kind == TYPE_MAP ? put_map(p, node, items) : put_struct(p, node, items);
+}
+
+enum type_parse_result type_parse_nested(struct slice text, const struct type_rules *rules,
+                                         struct buf *out)
+{
+    struct parser p = {.rules = rules, .out = out};
+
+    buf_clear(out);
+    bool ok = utf8_valid(text.data, text.len) && put_nested(&p, rules->tree, text);
+    if (p.too_long || out->len > STRING_BYTES_MAX)
+        return TYPE_TOO_LONG;
+    if (!ok)
+        return TYPE_BAD;
+    return p.lossy ? TYPE_INEXACT : p.rounded && rules->notes_rounding ? TYPE_ROUNDED : TYPE_PARSED;
+}

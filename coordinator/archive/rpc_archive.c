@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses a participant for each archive operation, and fails over to others. */
+#include "coordinator/archive/rpc_archive.h"
+
+#include <stdlib.h>
+
+#include "common/base/clock.h"
+#include "common/rpc/rpc_pool.h"
+#include "coordinator/state/archive_table.h"
+
+enum { ATTEMPTS_MAX = 3, RANGE_TIMEOUT_MS = 3000, FAIL_FAST_MS = 100 };
+
+struct rpc_archive {
+    struct archive_store base; /* must be first */
+    struct loop *loop;
+    struct consensus *consensus;
+    const struct health *health;
+    struct rpc_pool pool; /* its own, so that a large put delays no publish */
+    node_id last_failed;
+    bool shut_down;
+};
+
+struct operation {
+    struct rpc_archive *archive;
+    uint16_t type;
+    struct msg_archive_range range;
+    struct buf rows; /* of a put */
+    archive_done *done;
+    void *data;
+    table_id table; /* of the last attempt */
+    uint32_t attempts;
+    node_id tried[ATTEMPTS_MAX];
+    int err;
+    struct tg_errmsg msg; /* why the last attempt failed */
+    struct consensus_request create;
+    struct loop_call later;
+};
+
+static void finish(struct operation *op, int err, struct slice rows)
+{
+    op->done(op->data, err, err != 0 ? op->msg.text : "", rows);
+    msg_archive_range_close(&op->range);
+    buf_close(&op->rows);
+    free(op);
+}
+
+static void on_later(struct loop_call *later)
+{
+    struct operation *op = later->data;
+
+    finish(op, op->err, slice_of(NULL, 0));
+}
+
+static void finish_later(struct operation *op)
+{
+    op->later = (struct loop_call){.run = on_later, .data = op};
+    loop_post(op->archive->loop, &op->later);
+}
+
+/* Any participant can serve an operation; one with a healthy replica saves a hop. 0: unusable. */
+static int preference(const struct operation *op, const struct tablet *tablet, node_id node)
+{
+    const struct rpc_archive *archive = op->archive;
+    uint64_t now_ms = clock_monotonic_ms(clock_system());
+    int slot = tablet_slot(tablet, node);
+
+    for (uint32_t i = 0; i < op->attempts; i++)
+        if (op->tried[i] == node)
+            return 0;
+    if (!health_is_alive(archive->health, node, now_ms))
+        return 0;
+    if (!health_is_reachable(archive->health, node, now_ms))
+        return 1;
+    if (node == archive->last_failed)
+        return 2;
+    return slot >= 0 && !tablet->replicas[slot].lagging ? 4 : 3;
+}
+
+static const struct member *choose_member(const struct operation *op)
+{
+    const struct state *state = consensus_state(op->archive->consensus);
+    const struct tablet *tablet = archive_table(state)->tablets[0];
+    const struct member *chosen = NULL;
+    int best = 0;
+
+    for (uint32_t i = 0; i < state->members.count; i++) {
+        int rank = preference(op, tablet, state->members.list[i].node);
+
+        if (rank > best) {
+            best = rank;
+            chosen = &state->members.list[i];
+        }
+    }
+    return chosen;
+}
+
+/* 0 if the archive has been dropped. */
+static table_id current_table(const struct operation *op)
+{
+    const struct table *table = archive_table(consensus_state(op->archive->consensus));
+
+    return table != NULL ? table->id : 0;
+}
+
+static rpc_done on_reply;
+
+/* Returns false if no further attempt is possible. */
+static bool attempt(struct operation *op)
+{
+    if (op->archive->shut_down || op->attempts == ATTEMPTS_MAX || current_table(op) == 0)
+        return false;
+    op->table = current_table(op);
+    const struct member *member = choose_member(op);
+    struct rpc_client *client =
+        member != NULL ? rpc_pool_client(&op->archive->pool, member->node, member->rpc, &op->msg)
+                       : NULL;
+    bool is_put = op->type == MSG_ARCHIVE_PUT;
+    struct buf header = BUF_INIT;
+
+    if (client == NULL)
+        return false;
+    op->tried[op->attempts++] = member->node;
+    op->range.node = member->node;
+    op->range.epoch = member->epoch;
+    if (is_put)
+        msg_archive_put_encode(
+            &(struct msg_archive_put){.node = member->node, .epoch = member->epoch}, &header);
+    else
+        msg_archive_range_encode(&op->range, &header);
+    TG_CHECK_MEMORY(header.err == 0);
+    rpc_client_call(client, op->type, slice_of(header.data, header.len),
+                    slice_of(op->rows.data, op->rows.len),
+                    is_put ? ARCHIVE_PUT_TIMEOUT_MS : RANGE_TIMEOUT_MS, on_reply, op);
+    buf_close(&header);
+    return true;
+}
+
+static void on_reply(void *data, const struct rpc_reply *reply)
+{
+    struct operation *op = data;
+
+    /* A load into a dropped table can still succeed, and a read may have seen its successor. */
+    if (!op->archive->shut_down && op->table != current_table(op)) {
+        finish(op, tg_fail(&op->msg, op->err, "the archive was dropped"), slice_of(NULL, 0));
+        return;
+    }
+    if (reply->err == 0) {
+        finish(op, 0, reply->payload);
+        return;
+    }
+    if (reply->err == TG_TOO_LARGE) {
+        finish(op, tg_fail(&op->msg, TG_TOO_LARGE, "the rows do not fit in one response"),
+               slice_of(NULL, 0));
+        return;
+    }
+    op->archive->last_failed = op->tried[op->attempts - 1];
+    tg_fail(&op->msg, op->err, "participant %u: %s", op->archive->last_failed,
+            reply->message[0] != '\0' ? reply->message : tg_strerror(reply->err));
+    if (!attempt(op))
+        finish(op, op->err, slice_of(NULL, 0));
+}
+
+static void on_created(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct operation *op = request->data;
+
+    if (err != 0 || result->err != 0)
+        tg_fail(&op->msg, op->err, "could not create the archive table: %s",
+                err != 0 ? tg_strerror(err) : result->msg.text);
+    else if (attempt(op))
+        return;
+    finish(op, op->err, slice_of(NULL, 0));
+}
+
+/* Participants that are down or full get a replica if there are no others, rather than the archive
+ * starting with fewer copies than the cluster can hold. */
+static void create_table(struct operation *op)
+{
+    const struct health *health = op->archive->health;
+    const struct state *state = consensus_state(op->archive->consensus);
+    struct command command = {.type = COMMAND_ARCHIVE_CREATE};
+    struct command_archive_create *create = &command.archive_create;
+    uint64_t now_ms = clock_monotonic_ms(clock_system());
+
+    for (int pass = 0; pass < 2; pass++)
+        for (uint32_t i = 0; i < state->members.count && create->count < REPLICATION_MAX; i++) {
+            node_id node = state->members.list[i].node;
+            bool good = health_is_online(health, node, now_ms) &&
+                        health_target_error(health, node, now_ms) == NULL;
+
+            if (!state->members.list[i].draining && good == (pass == 0))
+                create->nodes[create->count++] = node;
+        }
+    op->create = (struct consensus_request){.done = on_created, .data = op};
+    consensus_propose(op->archive->consensus, &command, &op->create);
+}
+
+static void start(struct archive_store *store, struct operation *op, archive_done *done, void *data)
+{
+    struct rpc_archive *archive = (struct rpc_archive *)store;
+
+    TG_CHECK_MEMORY(op->rows.err == 0 && op->range.from.err == 0 && op->range.to.err == 0);
+    op->archive = archive;
+    op->done = done;
+    op->data = data;
+    op->err = tg_fail(&op->msg, TG_UNREACHABLE, "no participant is available");
+    if (archive->shut_down || archive_table(consensus_state(archive->consensus)) != NULL) {
+        if (!attempt(op))
+            finish_later(op);
+    } else if (op->type == MSG_ARCHIVE_PUT) {
+        create_table(op);
+    } else {
+        op->err = 0; /* nothing is archived */
+        finish_later(op);
+    }
+}
+
+static void put(struct archive_store *store, struct slice rows, archive_done *done, void *data)
+{
+    struct operation *op = tg_must_calloc(1, sizeof *op);
+
+    TG_CHECK(rows.len <= ARCHIVE_PUT_BYTES_MAX);
+    op->type = MSG_ARCHIVE_PUT;
+    buf_append(&op->rows, rows.data, rows.len);
+    start(store, op, done, data);
+}
+
+static void range(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
+                  archive_done *done, void *data)
+{
+    struct operation *op = tg_must_calloc(1, sizeof *op);
+
+    TG_CHECK(limit > 0 && limit <= ARCHIVE_RANGE_ROWS_MAX);
+    op->type = MSG_ARCHIVE_RANGE;
+    op->range.limit = limit;
+    buf_append(&op->range.from, from.data, from.len);
+    buf_append(&op->range.to, to.data, to.len);
+    start(store, op, done, data);
+}
+
+int rpc_archive_open(struct loop *loop, const char *secret, struct consensus *consensus,
+                     const struct health *health, struct archive_store **store,
+                     struct tg_errmsg *msg)
+{
+    static const struct archive_store_ops ops = {.put = put, .range = range};
+    struct rpc_archive *archive = tg_must_calloc(1, sizeof *archive);
+    int err = rpc_pool_init(&archive->pool, loop, secret, msg);
+
+    if (err != 0) {
+        free(archive);
+        return err;
+    }
+    archive->base.ops = &ops;
+    archive->pool.fail_fast_ms = FAIL_FAST_MS;
+    archive->loop = loop;
+    archive->consensus = consensus;
+    archive->health = health;
+    *store = &archive->base;
+    return 0;
+}
+
+void rpc_archive_shutdown(struct archive_store *store)
+{
+    struct rpc_archive *archive = (struct rpc_archive *)store;
+
+    if (archive == NULL)
+        return;
+    archive->shut_down = true;
+    rpc_pool_close(&archive->pool);
+}
+
+void rpc_archive_close(struct archive_store *store)
+{
+    free(store);
+}

@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Implements struct archive_store with RPCs to participants, which load and read the archive table.
+ * The first put creates the table. Loop only. */
+#ifndef TG_COORDINATOR_ARCHIVE_RPC_ARCHIVE_H
+#define TG_COORDINATOR_ARCHIVE_RPC_ARCHIVE_H
+
+#include "common/net/loop.h"
+#include "coordinator/archive/archive_store.h"
+#include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
+
+/* Borrows loop, consensus and health. */
+int rpc_archive_open(struct loop *loop, const char *secret, struct consensus *consensus,
+                     const struct health *health, struct archive_store **store,
+                     struct tg_errmsg *msg);
+/* Fails the RPCs in flight, before it returns, and all later operations. Accepts NULL. */
+void rpc_archive_shutdown(struct archive_store *store);
+/* Call after shutdown, once consensus makes no more callbacks. Accepts NULL. */
+void rpc_archive_close(struct archive_store *store);
+
+#endif

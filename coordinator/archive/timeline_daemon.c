@@ -1,0 +1,225 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* One step is in flight at a time: a put followed by TIMELINE_EVICT, or a TIMELINE_SUMMARIZE. */
+#include "coordinator/archive/timeline_daemon.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "coordinator/archive/timeline_key.h"
+
+enum {
+    COLLECT_MS = 1000,
+    PUT_BYTES = ARCHIVE_PUT_BYTES_MAX / 2,
+    /* While this much awaits the archive, summaries cover longer periods instead of adding to it. */
+    SEALED_BYTES_MAX = 32 * 1024 * 1024
+};
+
+struct work {
+    uint64_t key; /* table and action */
+    uint64_t due_ms;
+    struct work_summary summary;
+    UT_hash_handle hh;
+};
+
+struct timeline_daemon {
+    struct consensus *consensus;
+    struct archive_store *archive;
+    struct replica_reports *reports;
+    struct clock *clock;
+    struct timeline_daemon_options options;
+    struct work *work; /* iterates in the order of due_ms */
+    struct consensus_request request;
+    uint64_t put_pages; /* what archived_pages becomes once the put in flight has succeeded */
+    uint64_t retry_ms, collect_ms; /* when they are next due */
+    bool failing;                  /* the last put failed */
+    bool in_flight;
+    bool closed; /* the step in flight frees the daemon */
+};
+
+static void end_step(struct timeline_daemon *d, int err)
+{
+    d->in_flight = false;
+    if (d->closed)
+        free(d);
+    else if (err != 0)
+        d->retry_ms = clock_monotonic_ms(d->clock) + TIMELINE_RETRY_MS;
+}
+
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    (void)result;
+    end_step(request->data, err);
+}
+
+/* ---- Summaries ---- */
+
+static void add_work(struct timeline_daemon *d, table_id table, enum instant_action action,
+                     const struct instant_stats *stats)
+{
+    const struct table *found = catalog_table_by_id(&consensus_state(d->consensus)->catalog, table);
+    uint64_t key = table * INSTANT_ACTION_END + action;
+    struct work *work;
+
+    if (found == NULL || found->db == SYSTEM_DB_ID)
+        return;
+    HASH_FIND(hh, d->work, &key, sizeof key, work);
+    if (work == NULL) {
+        work = tg_must_calloc(1, sizeof *work);
+        work->key = key;
+        work->due_ms = clock_monotonic_ms(d->clock) + d->options.summary_ms;
+        work->summary = (struct work_summary){
+            .table = table, .action = action, .since_us = d->consensus->ops->now_us(d->consensus)};
+        HASH_ADD(hh, d->work, key, sizeof key, work);
+    }
+#define ADD_STAT(type, name) work->summary.stats.name += stats->name;
+    INSTANT_STATS_FIELDS(ADD_STAT)
+}
+
+static void take_work(struct timeline_daemon *d, table_id table, enum instant_action action,
+                      struct instant_stats *stats)
+{
+    static const struct instant_stats none;
+
+    if (memcmp(stats, &none, sizeof none) != 0)
+        add_work(d, table, action, stats);
+    *stats = none;
+}
+
+static void collect_work(struct timeline_daemon *d)
+{
+    for (struct table_work *work = d->reports->work; work != NULL; work = work->hh.next) {
+        take_work(d, work->table, INSTANT_COMPACTION, &work->compaction);
+        take_work(d, work->table, INSTANT_LOGCOMPACTION, &work->logcompaction);
+        take_work(d, work->table, INSTANT_CLEAN, &work->clean);
+    }
+}
+
+static void remove_first_work(struct timeline_daemon *d)
+{
+    struct work *work = d->work;
+
+    HASH_DELETE(hh, d->work, work);
+    free(work);
+}
+
+static void summarize(struct timeline_daemon *d, uint64_t now_ms)
+{
+    struct work_summary summaries[COMMAND_SUMMARIES_MAX];
+    struct command command = {.type = COMMAND_TIMELINE_SUMMARIZE, .summarize.summaries = summaries};
+
+    while (d->work != NULL && d->work->due_ms <= now_ms &&
+           command.summarize.count < COMMAND_SUMMARIES_MAX) {
+        summaries[command.summarize.count++] = d->work->summary;
+        remove_first_work(d);
+    }
+    d->in_flight = true;
+    consensus_propose(d->consensus, &command, &d->request);
+}
+
+/* ---- Archiving ---- */
+
+static void add_archive_work(struct timeline_daemon *d)
+{
+    const struct timeline *timeline = &consensus_state(d->consensus)->timeline;
+    const struct timeline_page *page = timeline->sealed;
+
+    for (uint64_t n = timeline->archived_pages; n < d->put_pages; n++, page = page->next)
+        add_work(
+            d, timeline_table(page->timeline), INSTANT_ARCHIVE,
+            &(struct instant_stats){.instants = page->count, .bytes_written = page->instants.len});
+}
+
+static void on_put(void *data, int err, const char *error, struct slice rows)
+{
+    struct timeline_daemon *d = data;
+    struct command command = {.type = COMMAND_TIMELINE_EVICT, .timeline_evict.pages = d->put_pages};
+
+    (void)rows;
+    if (err != 0 && !d->failing)
+        log_warn("timeline", "archive_failed reason=%s", log_quote(error));
+    d->failing = err != 0;
+    if (err != 0 || d->closed) {
+        end_step(d, err);
+        return;
+    }
+    add_archive_work(d);
+    consensus_propose(d->consensus, &command, &d->request);
+}
+
+static void put_pages(struct timeline_daemon *d, const struct timeline *timeline)
+{
+    struct buf rows = BUF_INIT, key = BUF_INIT, value = BUF_INIT;
+
+    d->put_pages = timeline->archived_pages;
+    for (const struct timeline_page *page = timeline->sealed; page != NULL && rows.len < PUT_BYTES;
+         page = page->next) {
+        buf_clear(&value);
+        record_encode(timeline_page_record, page, &value);
+        archive_row_append(&rows, timeline_key(page->timeline, page->after_us, &key),
+                           slice_of(value.data, value.len));
+        TG_CHECK_MEMORY(value.err == 0 && rows.err == 0);
+        d->put_pages++;
+    }
+    d->in_flight = true;
+    d->archive->ops->put(d->archive, slice_of(rows.data, rows.len), on_put, d);
+    buf_close(&rows);
+    buf_close(&key);
+    buf_close(&value);
+}
+
+/* ---- The daemon ---- */
+
+void timeline_daemon_run(struct timeline_daemon *d)
+{
+    const struct timeline *timeline = &consensus_state(d->consensus)->timeline;
+    uint64_t now_ms = clock_monotonic_ms(d->clock);
+
+    if (!consensus_is_leader(d->consensus)) {
+        while (d->work != NULL)
+            remove_first_work(d);
+        return;
+    }
+    if (now_ms >= d->collect_ms) {
+        collect_work(d);
+        d->collect_ms = now_ms + COLLECT_MS;
+    }
+    if (d->in_flight)
+        return;
+    if (d->work != NULL && d->work->due_ms <= now_ms && timeline->sealed_bytes < SEALED_BYTES_MAX)
+        summarize(d, now_ms);
+    else if (timeline->sealed_bytes >= d->options.sealed_bytes && now_ms >= d->retry_ms)
+        put_pages(d, timeline);
+}
+
+int timeline_daemon_open(struct consensus *consensus, struct archive_store *archive,
+                         struct replica_reports *reports, struct clock *clock,
+                         const struct timeline_daemon_options *options,
+                         struct timeline_daemon **daemon)
+{
+    struct timeline_daemon *d = malloc(sizeof *d);
+
+    TG_CHECK(options->sealed_bytes > 0 && options->sealed_bytes <= SEALED_BYTES_MAX);
+    if (d == NULL)
+        return TG_NOMEM;
+    *d = (struct timeline_daemon){.consensus = consensus,
+                                  .archive = archive,
+                                  .reports = reports,
+                                  .clock = clock,
+                                  .options = *options,
+                                  .request = {.done = on_applied, .data = d}};
+    *daemon = d;
+    return 0;
+}
+
+void timeline_daemon_close(struct timeline_daemon *d)
+{
+    if (d == NULL)
+        return;
+    while (d->work != NULL)
+        remove_first_work(d);
+    d->closed = true;
+    if (!d->in_flight)
+        free(d);
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A page leaves memory only after it is visible in the archive, and never changes there. So a scan
+ * that reads memory first misses nothing, whatever is archived in the meantime. */
+#include "coordinator/archive/timeline_scan.h"
+
+#include <inttypes.h>
+
+#include "common/base/err.h"
+#include "coordinator/archive/timeline_key.h"
+
+enum { FETCH_PAGES_MIN = 4, FETCH_PAGES_MAX = 128 };
+
+static bool visit_in_range(void *data, const struct instant *instant)
+{
+    struct timeline_scan *scan = data;
+
+    if (instant->completed_us > scan->to_us || instant->completed_us < scan->from_us)
+        return true;
+    scan->to_us = instant->completed_us;
+    return scan->visit(scan->data, instant);
+}
+
+/* Returns true if the scan continues with an older page. */
+static bool read_page(struct timeline_scan *scan, const struct timeline_page *page)
+{
+    if (page->after_us < scan->to_us) {
+        if (!timeline_page_visit(page, visit_in_range, scan))
+            return false;
+        scan->to_us = page->after_us;
+    }
+    if (scan->to_us < scan->from_us)
+        scan->to_us = 0;
+    return scan->to_us != 0;
+}
+
+/* There must be at least one row, and each must be the page that covers to_us. */
+static int read_rows(struct timeline_scan *scan, struct slice rows, bool *more,
+                     struct tg_errmsg *msg)
+{
+    struct cursor cursor;
+    struct slice key, value;
+    uint64_t older_us = 0;
+    int err = rows.len > 0 ? 0 : TG_CORRUPT;
+
+    cursor_init(&cursor, rows.data, rows.len);
+    while (err == 0 && *more && archive_row_read(&cursor, &key, &value)) {
+        struct timeline_page page;
+
+        err = record_decode(timeline_page_record, value, &page);
+        if (err == 0 && (page.timeline != scan->timeline || page.after_us >= scan->to_us))
+            err = TG_CORRUPT;
+        if (err == 0 && page.last_us < scan->to_us) {
+            older_us = page.last_us;
+            err = TG_CORRUPT;
+        }
+        if (err == 0)
+            *more = read_page(scan, &page);
+        record_close(timeline_page_record, &page);
+    }
+    if (err == 0 && cursor.err == 0)
+        return 0;
+    return tg_fail(
+        msg, err != 0 ? err : cursor.err,
+        "could not read the timeline: the archive has no valid page for the times from %" PRIu64
+        " to %" PRIu64 "; exclude them with from= or to=",
+        older_us + 1, scan->to_us);
+}
+
+static archive_done on_fetched;
+
+static void fetch(struct timeline_scan *scan)
+{
+    struct buf from = BUF_INIT, to = BUF_INIT;
+
+    scan->archive->ops->range(scan->archive, timeline_key(scan->timeline, scan->to_us - 1, &from),
+                              timeline_key(scan->timeline + 1, UINT64_MAX, &to), scan->fetch_pages,
+                              on_fetched, scan);
+    buf_close(&from);
+    buf_close(&to);
+    if (scan->fetch_pages < FETCH_PAGES_MAX)
+        scan->fetch_pages *= 2;
+}
+
+static void on_fetched(void *data, int err, const char *error, struct slice rows)
+{
+    struct timeline_scan *scan = data;
+    struct tg_errmsg msg = {{0}};
+    bool more = true;
+
+    if (err != 0)
+        err = tg_fail(&msg, TG_QUORUM,
+                      "could not read older instants from the archive: %s; retry later", error);
+    else
+        err = read_rows(scan, rows, &more, &msg);
+    if (err == 0 && more && clock_monotonic_ms(scan->clock) < scan->deadline_ms)
+        fetch(scan);
+    else
+        scan->done(scan->data, err, msg.text);
+}
+
+void timeline_scan_start(struct timeline_scan *scan, const struct timeline *timeline)
+{
+    static const struct timeline_page empty;
+    const struct timeline_log *log = timeline_log(timeline, scan->timeline);
+
+    for (const struct timeline_page *page = log != NULL ? &log->open : &empty; page != NULL;
+         page = timeline_older_page(timeline, page))
+        if (!read_page(scan, page)) {
+            scan->done(scan->data, 0, "");
+            return;
+        }
+    scan->fetch_pages = FETCH_PAGES_MIN;
+    fetch(scan);
+}

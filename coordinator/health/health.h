@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The leader's view of participants: leases and running loads. This state is not replicated and is
+ * reset on every leadership change. Times are monotonic and passed in by the caller. */
+#ifndef TG_COORDINATOR_HEALTH_HEALTH_H
+#define TG_COORDINATOR_HEALTH_HEALTH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/proto/msg_member.h"
+#include "coordinator/health/replica_reports.h"
+#include "coordinator/state/state.h"
+
+enum {
+    HEALTH_PROBE_MS = 1000,      /* interval at which the leader probes each participant */
+    HEALTH_UNREACHABLE_MS = 3000 /* how long heartbeats may arrive without a successful probe */
+};
+
+enum {
+    HEALTH_EXCLUDE_MS_MIN = 10000, /* see health_exclude_target */
+    HEALTH_EXCLUDE_MS_MAX = 600000,
+    HEALTH_REASON_BYTES = 256
+};
+
+struct health_node {
+    node_id node;
+    uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
+    uint64_t heartbeat_ms; /* time of the last heartbeat */
+    uint64_t request_high; /* from that heartbeat */
+    uint64_t *live;        /* ascending; owned */
+    uint32_t live_count;
+    bool suspect;        /* an RPC failed since the last heartbeat */
+    bool unreachable;    /* it sends heartbeats, but probes fail */
+    uint64_t reached_ms; /* last successful probe, or when the node came up */
+    table_id offered;    /* the last table that it was asked to rebucket */
+    uint64_t disk_free_bytes;
+    uint64_t disk_total_bytes;
+    uint64_t excluded_until_ms; /* receives no new replicas until then */
+    uint64_t exclusion_ms;      /* length of the last exclusion; 0 after a successful repair */
+    char exclusion_reason[HEALTH_REASON_BYTES];
+    struct corrupt_version *corrupt; /* reported corruption, until it is taken; owned */
+    uint32_t corrupt_count;
+    struct tablet_backlog *backlog; /* from the last heartbeat, ascending by tablet; owned */
+    uint32_t backlog_count;
+    /* When the last heartbeat but one arrived. The last one describes a later moment. */
+    uint64_t previous_heartbeat_ms;
+    uint64_t read_epoch;   /* from the last heartbeat, like the pins */
+    struct read_pin *pins; /* owned */
+    uint32_t pin_count;
+};
+
+struct health {
+    uint64_t since_ms; /* when this leadership began */
+    uint64_t lease_ms;
+    uint32_t count;
+    struct health_node nodes[NODES_MAX];
+    struct replica_reports reports;
+};
+
+void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);
+void health_close(struct health *health);
+/* Call on becoming leader. Every participant starts with a full lease. */
+void health_reset(struct health *health, uint64_t now_ms);
+/* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
+ * TG_LIMIT if the table is full. */
+int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
+/* Evicts nodes that are no longer members. */
+void health_evict_non_members(struct health *health, const struct members *members);
+/* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
+struct corrupt_version *health_take_corrupt(struct health *health, node_id node, uint32_t *count);
+const struct health_node *health_find(const struct health *health, node_id node);
+/* True while the lease is valid. Before the first heartbeat it runs from the start of
+ * leadership. */
+bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
+/* True if any live node reports a compaction backlog. */
+bool health_has_backlog(const struct health *health, uint64_t now_ms);
+/* The backlog that a node reports for a tablet, or NULL. Reports expire with the node's lease. */
+const struct tablet_backlog *health_backlog(const struct health *health, node_id node,
+                                            tablet_id tablet, uint64_t now_ms);
+/* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
+void health_mark_suspect(struct health *health, node_id node);
+/* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
+bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
+/* Alive and not unreachable. This is the status shown to operators. */
+bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
+/* True if clients may be redirected to the node. */
+bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
+/* Time since the last heartbeat, or since the start of leadership if there was none. */
+uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
+/* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
+ * heartbeat sent after the load began does not list it (rule 7 in docs/internals/transactions.md). */
+bool health_load_is_lost(const struct health *health, const struct members *members,
+                         const struct request_key *key, uint64_t now_ms);
+/* True if the heartbeat lists tablets that no longer have a replica on the node. */
+bool health_has_retired(const struct state *state, const struct msg_heartbeat *message);
+/* Builds the response to a heartbeat; the caller closes it. Tablets that moved away are reported as
+ * dropped only if after_barrier, meaning that state reflects a Raft barrier passed after the
+ * heartbeat arrived: a tablet can move back, so stale state is not safe for this. Returns 0 or
+ * TG_NOMEM. */
+int health_build_response(const struct state *state, const struct msg_heartbeat *message,
+                          bool after_barrier, struct msg_heartbeat_reply *reply);
+/* Fills in the next copy for a node to begin, if any. Its heartbeat must have been recorded. */
+void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
+                              struct rebucket_order *order);
+
+/* ---- targets for new replicas ---- */
+
+/* Returns why the node should receive no new replicas (it is excluded, or has less than 10% of its
+ * disk free), or NULL. The string is valid until `health` changes. */
+const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
+/* Lists the online participants that are not draining, those with a target error last. */
+uint32_t health_candidates(const struct health *health, const struct members *members,
+                           uint64_t now_ms, node_id out[NODES_MAX]);
+/* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
+ * already excluded. A restart of the node lifts the exclusion. */
+void health_exclude_target(struct health *health, node_id node, const char *reason,
+                           uint64_t now_ms);
+bool health_is_excluded(const struct health *health, node_id node, uint64_t now_ms);
+/* Resets the backoff after a replica on the node became healthy. */
+void health_target_succeeded(struct health *health, node_id node);
+
+#endif

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Replica reports and orders. */
+#include "coordinator/health/replica_reports.h"
+
+#include "coordinator/state/alloc.h"
+
+enum {
+    PRUNE_MS = 60000,
+    ORDERED_PLAN_BYTES = 1024 * 1024, /* of index plans in one response; the rest follows later */
+    ORDERED_VERSIONS_MAX = 256 * 1024 /* kept versions in one response; the rest follows later */
+};
+
+struct report_key {
+    uint64_t tablet, node; /* without padding */
+};
+
+struct report_entry {
+    struct report_key key;
+    uint64_t epoch; /* of the participant; its totals start again with each */
+    struct replica_report report;
+    UT_hash_handle hh;
+};
+
+/* The tablet, if the node has a replica of it and its table exists. */
+static const struct tablet *find_placed(const struct state *state, tablet_id id, node_id node)
+{
+    const struct tablet *tablet = catalog_tablet(&state->catalog, id);
+
+    return tablet != NULL && !tablet->table->dropped && tablet_slot(tablet, node) >= 0 ? tablet
+                                                                                       : NULL;
+}
+
+static struct report_entry *find_entry(const struct replica_reports *reports, tablet_id tablet,
+                                       node_id node)
+{
+    struct report_key key = {tablet, node};
+    struct report_entry *entry;
+
+    HASH_FIND(hh, reports->entries, &key, sizeof key, entry);
+    return entry;
+}
+
+const struct replica_report *replica_reports_find(const struct replica_reports *reports,
+                                                  tablet_id tablet, node_id node)
+{
+    const struct report_entry *entry = find_entry(reports, tablet, node);
+
+    return entry != NULL ? &entry->report : NULL;
+}
+
+struct table_work *replica_reports_work(const struct replica_reports *reports, table_id table)
+{
+    struct table_work *work;
+
+    HASH_FIND(hh, reports->work, &table, sizeof table, work);
+    return work;
+}
+
+/* Removes what the state no longer has, or everything if it is NULL. */
+static void prune(struct replica_reports *reports, const struct state *state)
+{
+    for (struct report_entry *entry = reports->entries, *next; entry != NULL; entry = next) {
+        next = entry->hh.next;
+        if (state != NULL &&
+            find_placed(state, entry->key.tablet, (node_id)entry->key.node) != NULL)
+            continue;
+        HASH_DEL(reports->entries, entry);
+        free(entry->report.spans);
+        free(entry);
+    }
+    for (struct table_work *work = reports->work, *next; work != NULL; work = next) {
+        next = work->hh.next;
+        if (state != NULL && catalog_table_by_id(&state->catalog, work->table) != NULL)
+            continue;
+        HASH_DEL(reports->work, work);
+        free(work);
+    }
+}
+
+void replica_reports_close(struct replica_reports *reports)
+{
+    prune(reports, NULL);
+    *reports = (struct replica_reports){0};
+}
+
+static void add_difference(struct instant_stats *stats, struct work_totals before,
+                           struct work_totals now)
+{
+    if (now.jobs < before.jobs || now.bytes_in < before.bytes_in ||
+        now.bytes_out < before.bytes_out)
+        before = (struct work_totals){0}; /* the replica was replaced */
+    uint64_t in = now.bytes_in - before.bytes_in;
+    uint64_t out = now.bytes_out - before.bytes_out;
+
+    stats->jobs += now.jobs - before.jobs;
+    stats->bytes_written += out;
+    stats->bytes_freed += in > out ? in - out : 0;
+}
+
+static void add_work(struct replica_reports *reports, const struct table *table,
+                     const struct replica_report *before, const struct replica_report *now)
+{
+    struct table_work *work = replica_reports_work(reports, table->id);
+    enum job_kind merges =
+        table_job_count(&table->retention, JOB_CLUSTERING) > 0 ? JOB_CLUSTERING : JOB_COMPACT;
+    bool compacts = table_job_count(&table->retention, merges) > 0;
+    bool cleans = table_job_count(&table->retention, JOB_CLEAN) > 0;
+
+    if (work == NULL) {
+        work = state_alloc(1, sizeof *work);
+        work->table = table->id;
+        HASH_ADD(hh, reports->work, table, sizeof work->table, work);
+    }
+    add_difference(compacts ? &work->requested[merges] : &work->compaction, before->compaction,
+                   now->compaction);
+    add_difference(cleans ? &work->requested[JOB_CLEAN] : &work->clean, before->clean, now->clean);
+    add_difference(&work->logcompaction, before->logcompaction, now->logcompaction);
+    if (table_job_count(&table->retention, JOB_INDEX) > 0)
+        add_difference(&work->requested[JOB_INDEX], before->indexing, now->indexing);
+}
+
+static void record(struct replica_reports *reports, const struct member *member,
+                   const struct table *table, struct replica_report *report)
+{
+    struct report_entry *entry = find_entry(reports, report->tablet, member->node);
+
+    /* Totals that began under an earlier leader, which counted them, are only a baseline. */
+    if (entry != NULL && entry->epoch == member->epoch)
+        add_work(reports, table, &entry->report, report);
+    else if (member->registered_us > reports->since_us || table->created_us > reports->since_us)
+        add_work(reports, table, &(struct replica_report){0}, report);
+    if (entry == NULL) {
+        entry = state_alloc(1, sizeof *entry);
+        entry->key = (struct report_key){report->tablet, member->node};
+        HASH_ADD(hh, reports->entries, key, sizeof entry->key, entry);
+    }
+    free(entry->report.spans);
+    entry->epoch = member->epoch;
+    entry->report = *report;
+    report->spans = NULL;
+    report->span_count = 0;
+}
+
+void replica_reports_record(struct replica_reports *reports, const struct state *state,
+                            struct msg_heartbeat *message, uint64_t now_ms)
+{
+    const struct member *member = members_find(&state->members, message->node);
+
+    TG_CHECK(member != NULL);
+    if (reports->since_us == 0)
+        reports->since_us = state->timestamp_us;
+    for (uint32_t i = 0; i < message->report_count; i++) {
+        const struct tablet *tablet = find_placed(state, message->reports[i].tablet, message->node);
+
+        if (tablet != NULL)
+            record(reports, member, tablet->table, &message->reports[i]);
+    }
+    if (now_ms - reports->pruned_ms >= PRUNE_MS) {
+        prune(reports, state);
+        reports->pruned_ms = now_ms;
+    }
+}
+
+/* ---- Orders ---- */
+
+bool replica_report_has_done(const struct replica_report *report, const struct table_job *job)
+{
+    if (job->kind == JOB_INDEX)
+        return report->index_job >= job->id;
+    return (job->kind == JOB_CLEAN ? report->clean_job : report->compact_job) >= job->id;
+}
+
+/* The newest job covers the earlier ones. Clustering ends with a compaction. */
+static uint64_t next_job(const struct tablet *tablet, const struct replica_report *report,
+                         enum job_kind kind)
+{
+    const struct table_retention *retention = &tablet->table->retention;
+    uint64_t id = 0;
+
+    for (uint32_t i = 0; i < retention->job_count; i++) {
+        const struct table_job *job = &retention->jobs[i];
+
+        if ((job->kind == JOB_CLUSTERING ? JOB_COMPACT : job->kind) != kind || job->bulk_only ||
+            !table_job_covers(job, tablet->partition))
+            continue;
+        if (!job->started)
+            break;
+        if (!replica_report_has_done(report, job))
+            id = job->id;
+    }
+    return id;
+}
+
+static bool needs_index_plan(const struct table *table, const struct replica_report *report)
+{
+    return table->indexes.changed_us != 0 && report->index_job != UINT64_MAX &&
+           (report->index_job != table->indexes.changed_us ||
+            report->index_schema != table->schema.id);
+}
+
+/* Returns the size of the plan. Without memory it is left out, and sent later. */
+static size_t add_index_plan(const struct table *table, struct replica_order *order)
+{
+    record_encode(index_plan_record, &(struct index_plan){table->schema, table->indexes},
+                  &order->index_plan);
+    if (order->index_plan.err != 0)
+        buf_close(&order->index_plan);
+    return order->index_plan.len;
+}
+
+int replica_orders_build(const struct state *state, const struct msg_heartbeat *message,
+                         struct msg_heartbeat_reply *reply)
+{
+    uint32_t versions = 0;
+    size_t plan_bytes = 0;
+
+    for (uint32_t i = 0; i < message->report_count && versions < ORDERED_VERSIONS_MAX; i++) {
+        const struct replica_report *report = &message->reports[i];
+        const struct tablet *tablet = find_placed(state, report->tablet, message->node);
+
+        if (tablet == NULL)
+            continue;
+        const struct table_retention *retention = &tablet->table->retention;
+        struct replica_order order = {.tablet = tablet->id,
+                                      .clustered = tablet_partition(tablet)->clustering.issued,
+                                      .compact_job = next_job(tablet, report, JOB_COMPACT),
+                                      .clean_job = next_job(tablet, report, JOB_CLEAN)};
+
+        bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
+        if (!indexes && report->retention_seq >= retention->issued.seq && order.compact_job == 0 &&
+            order.clean_job == 0 && report->clustered >= order.clustered)
+            continue;
+        if (reply->orders == NULL)
+            reply->orders = calloc(message->report_count - i, sizeof *reply->orders);
+        if (reply->orders == NULL || retention_copy(&order.retention, &retention->issued) != 0)
+            return TG_NOMEM;
+        if (indexes)
+            plan_bytes += add_index_plan(tablet->table, &order);
+        order.required_version = tablet_required_version(tablet, retention->expired_restore);
+        reply->orders[reply->order_count++] = order;
+        versions += order.retention.kept_count +
+                    (uint32_t)(order.retention.expired_columns.len / sizeof(version_t));
+    }
+    return 0;
+}

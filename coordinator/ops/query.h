@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Executes MSG_QUERY on the leader, on the event loop. Changes go through the Raft log and reads
+ * wait for a barrier, so results are linearizable.
+ *
+ * The loop parses a statement only as far as the name of its object, and checks the user's privilege
+ * on that. Workers parse the rest and bind it to copies of what it needs from the state. */
+#ifndef TG_COORDINATOR_OPS_QUERY_H
+#define TG_COORDINATOR_OPS_QUERY_H
+
+#include "common/base/buf.h"
+#include "common/base/clock.h"
+#include "common/proto/msg_query.h"
+#include "coordinator/archive/archive_store.h"
+#include "coordinator/consensus/consensus.h"
+#include "coordinator/health/health.h"
+#include "coordinator/health/peer_status.h"
+#include "coordinator/ops/query_waits.h"
+#include "coordinator/ops/query_workers.h"
+
+/* Limits the statements in flight that can grow the state by STATE_GROWTH_MAX, so that together they
+ * do not carry it far beyond state_memory_max. One is always allowed; others fail with TG_BUSY. */
+struct query_growth {
+    uint64_t allowed; /* set by the owner */
+    uint64_t in_flight;
+};
+
+struct query_context {
+    struct consensus *consensus;
+    const struct health *health;
+    struct clock *clock;
+    struct archive_store *archive;
+    struct query_waits *waits;     /* if NULL, a change responds once it is in the log */
+    struct query_workers *workers; /* if NULL, their work is done on the calling thread */
+    struct query_growth *growth;   /* may be NULL */
+    uint64_t self;                 /* this coordinator's id */
+    uint16_t mysql_port;
+    const struct peer_table *peers; /* may be NULL */
+    struct job_daemon *const *jobs; /* may be NULL, and *jobs becomes NULL at shutdown */
+};
+
+/* Called exactly once, possibly before query_run returns. On success, header is an encoded
+ * msg_query_reply, valid only during the call. A statement retried with the same idempotency key is
+ * applied once. */
+typedef void query_done(void *data, int err, const char *error, struct slice header);
+
+/* Copies the message and the context. What the context points to must outlive the query. */
+void query_run(const struct query_context *context, const struct msg_query *message,
+               query_done *done, void *data);
+
+/* The "state" that the HTTP API reports for a participant; member is NULL once it is dropped. */
+const char *query_node_state(const struct member *member, uint64_t replicas);
+
+#endif

@@ -1,0 +1,313 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers shared by all queries. */
+#include "coordinator/ops/query_call.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/state/txn_access.h"
+
+uint64_t query_now_ms(const struct query_call *call)
+{
+    return clock_monotonic_ms(call->context.clock);
+}
+
+uint64_t query_took_ms(const struct query_call *call)
+{
+    return query_now_ms(call) - call->started_ms;
+}
+
+int query_begin_growth(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct query_growth *growth = call->context.growth;
+
+    if (growth == NULL)
+        return 0;
+    if (growth->in_flight > 0 && growth->in_flight >= growth->allowed)
+        return tg_fail(msg, TG_BUSY, "too many definitions are being added; retry later");
+    growth->in_flight++;
+    call->is_growing = true;
+    return 0;
+}
+
+void query_end_growth(struct query_call *call)
+{
+    if (call->is_growing)
+        call->context.growth->in_flight--;
+    call->is_growing = false;
+}
+
+void query_propose(struct query_call *call, struct command *command)
+{
+    memcpy(command->user, call->user, sizeof command->user);
+    consensus_propose(call->context.consensus, command, &call->request);
+}
+
+int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
+                    struct tg_errmsg *msg)
+{
+    if (db[0] == '\0' && need != NEED_LOGIN && need != PRIV_ADMIN)
+        return tg_fail(msg, TG_INVALID, "No database selected.");
+    if (need == NEED_ANY && ddl_is_information_schema(db))
+        need = NEED_LOGIN;
+    return users_check(&query_state(call)->users, call->user, need, db, table, msg);
+}
+
+bool query_may_see(const struct query_call *call, const char *db, const char *table)
+{
+    return users_allow(&query_state(call)->users, call->user, NEED_ANY, db, table);
+}
+
+/* ---- Completion ---- */
+
+static void query_free(struct query_call *call)
+{
+    if (call->has_ddl)
+        ddl_close(&call->ddl);
+    query_end_growth(call);
+    record_close(load_job_record, &call->draft.job);
+    buf_close(&call->draft.response);
+    buf_close(&call->text);
+    free(call);
+}
+
+void query_fail(struct query_call *call, int err, const char *error)
+{
+    call->done(call->data, err, error[0] != '\0' ? error : tg_strerror(err), slice_of(NULL, 0));
+    query_free(call);
+}
+
+void query_respond(struct query_call *call, struct buf *json)
+{
+    struct msg_query_reply reply = {.data = *json};
+    struct buf header = BUF_INIT;
+
+    buf_init(json);
+    if (call->command != NULL) {
+        struct buf response = reply.data;
+        struct tg_errmsg msg = {{0}};
+
+        buf_init(&reply.data);
+        int err = query_command_print(call->command, buf_slice(&response), query_took_ms(call),
+                                      &reply.data, &msg);
+        buf_close(&response);
+        if (err != 0) {
+            msg_query_reply_close(&reply);
+            query_fail(call, err, msg.text);
+            return;
+        }
+    }
+    msg_query_reply_encode(&reply, &header);
+    TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
+    call->done(call->data, 0, "", slice_of(header.data, header.len));
+    buf_close(&header);
+    msg_query_reply_close(&reply);
+    query_free(call);
+}
+
+static void print_no_effect(const struct buf *list, struct json_writer *out)
+{
+    const char *entries = (const char *)list->data;
+
+    json_writer_key(out, "no_effect");
+    json_writer_array(out);
+    for (size_t at = 0; at < list->len; at += strlen(entries + at) + 1)
+        json_writer_str(out, entries + at);
+    json_writer_array_end(out);
+}
+
+void query_respond_ok(struct query_call *call)
+{
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_member_str(&out, "type", "exec_status");
+    json_writer_key(&out, "status");
+    json_writer_object(&out);
+    json_writer_object_end(&out);
+    if (call->has_ddl && call->ddl.no_effect.len > 0)
+        print_no_effect(&call->ddl.no_effect, &out);
+    json_member_uint(&out, "time", query_took_ms(call));
+    json_writer_object_end(&out);
+    query_respond(call, &json);
+}
+
+int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
+{
+    if (out->out->len > QUERY_DATA_MAX)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "result exceeds %d bytes; narrow it by name, label or limit",
+                       QUERY_DATA_MAX);
+    return 0;
+}
+
+/* ---- Workers ---- */
+
+static int run_work(void *data)
+{
+    struct query_call *call = data;
+
+    return call->work(call, &call->work_msg);
+}
+
+static void on_worked(void *data, int err)
+{
+    struct query_call *call = data;
+    struct tg_errmsg msg = call->work_msg;
+
+    if (err != 0 || (err = call->after_work(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}
+
+void query_offload(struct query_call *call, query_work *work, query_step *step)
+{
+    call->work = work;
+    call->after_work = step;
+    call->work_msg.text[0] = '\0';
+    if (call->context.workers == NULL) {
+        on_worked(call, run_work(call));
+        return;
+    }
+    const size_t bytes =
+        call->text.len + call->draft.response.len + schema_bytes(&call->ddl.schema);
+    int err =
+        query_workers_submit(call->context.workers, call->user, bytes, run_work, on_worked, call);
+    if (err != 0)
+        query_fail(call, err, err == TG_BUSY ? "too many statements are waiting; retry later" : "");
+}
+
+/* ---- Reads ---- */
+
+void query_finish(struct query_call *call)
+{
+    struct tg_errmsg msg = {{0}};
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (call->print == NULL) {
+        query_respond_ok(call);
+        return;
+    }
+    json_writer_init(&out, &json, 0);
+    int err = call->print(call, &out, &msg);
+    if (err == 0)
+        err = query_check_size(&out, &msg);
+    if (err == 0) {
+        query_respond(call, &json);
+        return;
+    }
+    buf_close(&json);
+    query_fail(call, err, msg.text);
+}
+
+static void on_barrier(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    if (err != 0 || (err = call->after_barrier(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}
+
+void query_after_barrier(struct query_call *call, query_step *step)
+{
+    call->after_barrier = step;
+    call->request.done = on_barrier;
+    consensus_barrier(call->context.consensus, 0, &call->request);
+}
+
+static int finish_read(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    query_finish(call);
+    return 0;
+}
+
+void query_read(struct query_call *call, query_printer *print)
+{
+    call->print = print;
+    query_after_barrier(call, finish_read);
+}
+
+/* ---- Searches for transactions ---- */
+
+static int start_search(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct database *db = NULL;
+    int err = query_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    call->search.db = db->id;
+    txn_search(call->context.archive, query_state(call), &call->search, call->searched, call);
+    return 0;
+}
+
+void query_search(struct query_call *call, txn_search_done *done)
+{
+    call->searched = done;
+    query_after_barrier(call, start_search);
+}
+
+/* Hiding the transaction would tell a client that its label is free. */
+static void check_label_access(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct query_call *call = data;
+
+    if (err == 0 && txn != NULL && !txn_allows(query_state(call), txn, call->user, PRIV_ALL))
+        query_fail(
+            call, TG_REFUSED,
+            "Access denied; inspecting a label needs a privilege on the tables of its transaction");
+    else
+        call->label_found(call, err, error, txn);
+}
+
+void query_search_label(struct query_call *call, txn_search_done *done)
+{
+    call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
+    memcpy(call->search.label, call->label, sizeof call->label);
+    call->label_found = done;
+    query_search(call, check_label_access);
+}
+
+void query_print_found(void *data, int err, const char *error, const struct txn *newest)
+{
+    struct query_call *call = data;
+
+    call->txns = newest;
+    if (err != 0)
+        query_fail(call, err, error);
+    else
+        query_finish(call);
+}
+
+/* ---- Name resolution ---- */
+
+int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg)
+{
+    if (call->db[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "No database selected.");
+    *db = catalog_database(&query_state(call)->catalog, call->db);
+    if (*db == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", call->db);
+    return 0;
+}
+
+int query_find_table(const struct query_call *call, const struct table **table,
+                     struct tg_errmsg *msg)
+{
+    const struct database *db;
+    int err = query_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    *table = catalog_table(db, call->table);
+    if (*table == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
+    return 0;
+}

@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Internal to this module: the state of a query in flight. */
+#ifndef TG_COORDINATOR_OPS_QUERY_CALL_H
+#define TG_COORDINATOR_OPS_QUERY_CALL_H
+
+#include "common/base/json.h"
+#include "coordinator/archive/txn_search.h"
+#include "coordinator/ops/query.h"
+#include "coordinator/ops/query_command.h"
+#include "coordinator/parser/ddl.h"
+
+enum {
+    QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of JSON that fit in a reply */
+    QUERY_ROWS_MAX = 10000,                /* rows of SHOW TRANSACTION, instants, tables */
+    QUERY_REPLICATION_DEFAULT = 3
+};
+
+/* Renders the result of a read from the current state. Returns 0 or an error. */
+typedef int query_printer(const struct query_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg);
+
+typedef bool query_condition(const struct query_call *call);
+/* Continues a call, which it may complete, and returns 0. After an error the caller fails the call. */
+typedef int query_step(struct query_call *call, struct tg_errmsg *msg);
+/* Runs on a worker. It may change the call, but must not complete it or use its context. */
+typedef int query_work(struct query_call *call, struct tg_errmsg *msg);
+
+/* The parameters of _compact, _cluster, _clean, _savepoint and _hold. */
+struct retention_query {
+    enum query_kind kind;
+    struct command_keep target;
+    uint64_t keep;
+    char partition[NAME_BYTES];
+    uint32_t buckets;
+    uint64_t wait_ms;
+    bool dry_run;
+};
+
+struct query_call {
+    struct consensus_request request;
+    struct query_context context;
+    char db[NAME_BYTES]; /* these two: as the request or its statement names them */
+    char table[NAME_BYTES];
+    char label[LABEL_BYTES];
+    char user[NAME_BYTES];
+    struct request_key key;              /* a statement's idempotency key */
+    struct buf text;                     /* NUL-terminated */
+    const struct query_command *command; /* if the request was translated from SQL */
+    struct ddl ddl;
+    bool has_ddl;
+    struct retention_query retention;
+    query_step *after_barrier;
+    query_work *work; /* this and the next two: see query_offload */
+    query_step *after_work;
+    struct tg_errmsg work_msg;
+    /* Copies from the state for the worker, and what it makes of them. All owned. */
+    struct {
+        table_id table;
+        uint32_t distribution_count, distribution[DISTRIBUTION_COLUMNS_MAX];
+        struct load_job job;
+        struct buf response;
+    } draft;
+    bool is_growing;      /* counted in context.growth */
+    query_printer *print; /* NULL for a mutating statement */
+    struct txn_query search;
+    uint64_t labels_until_us;
+    uint64_t label_free_until; /* see COMMAND_TXN_BEGIN */
+    txn_search_done *searched;
+    txn_search_done *label_found;
+    const struct txn *txns; /* the result of the search, while printing */
+    query_done *done;
+    void *data;
+    uint64_t started_ms;
+    query_condition *is_pending; /* this and the following: while on the query_waits list */
+    uint64_t waits_for;          /* a transaction, job, timestamp or version of the users */
+    uint64_t until_ms;
+    struct query_call *prev, *next;
+};
+
+static inline const struct state *query_state(const struct query_call *call)
+{
+    return consensus_state(call->context.consensus);
+}
+uint64_t query_now_ms(const struct query_call *call);
+/* The time since the call started. */
+uint64_t query_took_ms(const struct query_call *call);
+
+/* Each of these completes the call and frees it. */
+void query_fail(struct query_call *call, int err, const char *error);
+void query_respond(struct query_call *call, struct buf *json); /* takes ownership of json */
+/* Responds to a successful mutating statement with {"type":"exec_status", ...}. */
+void query_respond_ok(struct query_call *call);
+
+/* Responds with the output of call->print, or like query_respond_ok if there is none. */
+void query_finish(struct query_call *call);
+/* Runs the step once the state is current, or fails the call. */
+void query_after_barrier(struct query_call *call, query_step *step);
+/* Runs `work` on a worker and then `step` on the loop, or fails the call. */
+void query_offload(struct query_call *call, query_work *work, query_step *step);
+/* Waits for a barrier, then responds with the printer's output. */
+void query_read(struct query_call *call, query_printer *print);
+/* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
+ * data is the call. done also gets the errors of the search. */
+void query_search(struct query_call *call, txn_search_done *done);
+/* The same, for the newest transaction with call->label. Refused unless the user may inspect it. */
+void query_search_label(struct query_call *call, txn_search_done *done);
+/* Completes a search with the output of call->print. */
+txn_search_done query_print_found;
+/* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
+void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
+
+/* The completion of a proposal. If that committed a version, calls query_finish once it is visible. */
+void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
+
+void query_set_time_zone(struct query_call *call);
+/* Adds to call->ddl the zones that the statement leaves to the cluster or to the table. */
+int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg);
+
+/* Counts the call in context.growth until it is applied. Returns 0 or TG_BUSY. */
+int query_begin_growth(struct query_call *call, struct tg_errmsg *msg);
+void query_end_growth(struct query_call *call);
+/* Proposes the command on behalf of the call's user. call->request.done gets the result. */
+void query_propose(struct query_call *call, struct command *command);
+
+/* users_check() for the call's user. The routes check their own needs before they send a query. */
+int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
+                    struct tg_errmsg *msg);
+/* Whether listings show the table to the user, or the database if table is "". */
+bool query_may_see(const struct query_call *call, const char *db, const char *table);
+
+/* Look up call->db and call->table. Return TG_NOT_FOUND or TG_INVALID with Doris's message. */
+int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
+int query_find_table(const struct query_call *call, const struct table **table,
+                     struct tg_errmsg *msg);
+/* Returns TG_TOO_LARGE once the output no longer fits in a reply. */
+int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
+
+/* Parses and executes call->text. */
+void query_statement(struct query_call *call);
+void query_show_transactions(struct query_call *call);
+void query_change_jobs(struct query_call *call);
+bool query_owns_job(const struct query_call *call, const struct load_job *job);
+/* True if the statement selects the job, and the user has one of the privileges on its tables. */
+bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of);
+void query_change_user(struct query_call *call);
+void query_poll_users(struct query_call *call, const struct users_poll *poll);
+void query_load_state(struct query_call *call);
+void query_restore(struct query_call *call);
+void query_backup(struct query_call *call);
+void query_list_labels(struct query_call *call);
+void query_import_labels(struct query_call *call);
+/* Lists the instants that the query string in call->text selects. */
+void query_timeline(struct query_call *call);
+/* Prints an instant as it appears in the table's timeline. */
+void query_print_instant(const struct state *state, const struct instant *instant,
+                         const struct table *table, struct json_writer *out);
+/* Executes one of the kinds of struct retention_query. */
+bool query_is_retention(enum query_kind kind);
+void query_retention(struct query_call *call, enum query_kind kind);
+
+/* The names of the tables in information_schema. The caller frees the list. */
+const char **query_information_tables(size_t *count);
+
+query_printer query_print_schema;
+query_printer query_print_count;
+query_printer query_print_grants;
+query_printer query_print_jobs;
+query_printer query_print_health;
+query_printer query_print_replicas;
+query_printer query_print_cluster;
+query_printer query_print_nodes;
+query_printer query_print_table_sizes;
+query_printer query_print_unfinished;
+query_printer query_print_create_database;
+query_printer query_print_columns;
+query_printer query_print_backends;
+query_printer query_print_frontends;
+query_printer query_print_variables;
+query_printer query_print_warnings;
+query_printer query_print_information;
+query_printer query_print_databases;
+query_printer query_print_tables;
+query_printer query_print_indexes;
+query_printer query_print_partitions;
+query_printer query_print_create_table;
+query_printer query_print_describe;
+
+#endif

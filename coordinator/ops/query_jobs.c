@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statements that create and change load jobs. Their commands are built after a barrier. */
+#include <string.h>
+
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/ops/query_call.h"
+#include "coordinator/parser/job_settings.h"
+
+static int fail_unknown(const struct ddl *ddl, struct tg_errmsg *msg)
+{
+    if (ddl->job.kind == BROKER_LOAD)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "There is no uncompleted job that matches, on tables with your LOAD_PRIV");
+    return tg_fail(
+        msg, TG_NOT_FOUND,
+        "There is no operable routine load job with name %s, on a table with your LOAD_PRIV",
+        ddl->job.name);
+}
+
+/* A job keeps its zone, so that an instant always becomes the same key. */
+static int record_zone(const struct query_call *call, const struct table *table,
+                       struct properties *headers, struct tg_errmsg *msg)
+{
+    const struct table_zones zones = state_table_zones(query_state(call), table);
+    const char *zone = table_zones_for_requests(&zones);
+
+    if (zone[0] == '\0' || properties_get(headers, "timezone") != NULL ||
+        properties_get(&call->ddl.job_properties, "timezone") != NULL ||
+        properties_set(headers, "timezone", zone))
+        return 0;
+    return tg_fail(msg, TG_INVALID, "a job has at most %d properties", PROPERTIES_MAX);
+}
+
+static int build_create(const struct query_call *call, const struct database *db,
+                        struct load_job *job, struct tg_errmsg *msg)
+{
+    record_copy(load_job_record, &call->ddl.job, job);
+    job->db = db->id;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        struct job_target *target = &job->targets[i];
+        const struct table *table = catalog_table(db, target->name);
+        int err = query_authorize(call, PRIV_LOAD, db->name, target->name, msg);
+
+        if (err != 0)
+            return err;
+        if (table == NULL)
+            return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", target->name);
+        target->table = table->id;
+        if ((err = record_zone(call, table, &target->headers, msg)) != 0)
+            return err;
+    }
+    return 0;
+}
+
+static int build_alter(const struct query_call *call, const struct database *db,
+                       struct load_job *job, struct tg_errmsg *msg)
+{
+    const struct load_job *old =
+        load_jobs_named(&query_state(call)->load_jobs, ROUTINE_LOAD, db->id, call->ddl.job.name);
+
+    if (old == NULL || !query_selects_job(call, old, PRIV_LOAD))
+        return fail_unknown(&call->ddl, msg);
+    record_copy(load_job_record, old, job);
+    job->outdated = false;
+    /* Whoever can alter a job can send its credentials to another broker. */
+    return query_owns_job(call, old) ? 0 : query_authorize(call, PRIV_ADMIN, "", "", msg);
+}
+
+static int build_control(const struct query_call *call, struct command_job_control *control,
+                         struct tg_errmsg *msg)
+{
+    const struct load_jobs *jobs = &query_state(call)->load_jobs;
+    const struct load_job *named = &call->ddl.job;
+
+    for (uint32_t i = 0; i < jobs->count; i++)
+        if (query_selects_job(call, &jobs->list[i], PRIV_LOAD))
+            control->jobs[control->count++] = jobs->list[i].id;
+    return control->count == 0 && (named->kind == BROKER_LOAD || named->name[0] != '\0')
+               ? fail_unknown(&call->ddl, msg)
+               : 0;
+}
+
+static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct query_call *call = data;
+    const struct state *state = query_state(call);
+    struct apply_result used;
+
+    if (err != 0)
+        query_fail(call, err, error);
+    else if (txn != NULL && txn->state != TXN_ABORTED &&
+             !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
+        query_fail(call, txn_fail_label_used(txn, &used), used.msg.text);
+    else
+        query_change_jobs(call);
+}
+
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    if (err == 0 && result->needs_archive) {
+        const struct txn_table *txns = &query_state(call)->txns;
+
+        call->label_free_until = txns->evicted + txns->finished.count;
+        call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
+        memcpy(call->search.label, call->ddl.job.name, sizeof call->search.label);
+        query_search(call, on_label_found);
+    } else {
+        query_applied(request, err, result);
+    }
+}
+
+static int apply_settings(struct query_call *call, struct tg_errmsg *msg)
+{
+    return job_settings_apply(&call->ddl, &call->draft.job, msg);
+}
+
+static int propose_job(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = call->ddl.kind == DDL_CREATE_JOB ? COMMAND_LOAD_JOB_CREATE
+                                                                       : COMMAND_LOAD_JOB_ALTER,
+                              .load_job = {.key = call->key,
+                                           .job = call->draft.job, /* borrowed */
+                                           .label_free_until = call->label_free_until}};
+
+    (void)msg;
+    query_propose(call, &command);
+    return 0;
+}
+
+static int propose_control(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_LOAD_JOB_CONTROL,
+                              .job_control = {.key = call->key, .state = call->ddl.job.state}};
+    int err = build_control(call, &command.job_control, msg);
+
+    if (err == 0)
+        query_propose(call, &command);
+    return err;
+}
+
+static int propose(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct database *db = NULL;
+    struct load_job *job = &call->draft.job;
+
+    /* A retried STOP would no longer find its job. */
+    if (statements_find(&query_state(call)->statements, &call->key) != NULL) {
+        query_respond_ok(call);
+        return 0;
+    }
+    call->request.done = on_applied;
+    int err = query_find_db(call, &db, msg);
+    if (err != 0 || call->ddl.kind == DDL_CONTROL_JOBS)
+        return err != 0 ? err : propose_control(call, msg);
+    record_close(load_job_record, job); /* of an attempt that needed the archive */
+    err = (call->ddl.kind == DDL_CREATE_JOB ? build_create : build_alter)(call, db, job, msg);
+    memcpy(job->owner, call->user, sizeof job->owner);
+    if (err == 0)
+        query_offload(call, apply_settings, propose_job);
+    return err;
+}
+
+void query_change_jobs(struct query_call *call)
+{
+    query_after_barrier(call, propose);
+}

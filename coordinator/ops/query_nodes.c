@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists of nodes: /api/nodes, SHOW BACKENDS and SHOW FRONTENDS. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/ops/query_call.h"
+#include "coordinator/ops/query_result.h"
+#include "coordinator/state/move.h"
+
+/* One node's replicas, excluding dropped tables. */
+struct node_counts {
+    uint64_t replicas;
+    uint64_t lagging;
+    uint64_t joining; /* a subset of the lagging ones */
+    txn_id blocker;   /* transaction that delays a replica's removal, or 0 */
+};
+
+struct tablet_counts {
+    uint64_t moving;           /* with a surplus or joining replica */
+    uint64_t under_replicated; /* with fewer healthy replicas than replication_num */
+    txn_id blocker;            /* transaction that delays a move, or 0 */
+};
+
+/* by_node is parallel to the member list. */
+static void count_replicas(const struct state *state, struct node_counts *by_node,
+                           struct tablet_counts *counts)
+{
+    for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
+         tablet = tablet->hh.next) {
+        if (tablet->table->dropped)
+            continue;
+        bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet->table->replication;
+        counts->moving += surplus || tablet_joining(tablet) != 0;
+        counts->under_replicated +=
+            __builtin_popcount(tablet_healthy(tablet)) < tablet->table->replication;
+        for (unsigned i = 0; i < tablet->replica_count; i++) {
+            const struct replica *replica = &tablet->replicas[i];
+            int index = members_index(&state->members, replica->node);
+            if (index < 0)
+                continue;
+            struct node_counts *node_counts = &by_node[index];
+            node_counts->replicas++;
+            node_counts->lagging += replica->lagging;
+            node_counts->joining += replica->joining;
+            if (surplus && tablet_joining(tablet) == 0 && node_counts->blocker == 0) {
+                const struct txn *txn = move_blocker(state, tablet, i);
+                node_counts->blocker = txn != NULL ? txn->id : 0;
+                if (txn != NULL)
+                    counts->blocker = txn->id;
+            }
+        }
+    }
+}
+
+const char *query_node_state(const struct member *member, uint64_t replicas)
+{
+    if (member == NULL)
+        return "dropped";
+    if (!member->draining)
+        return "active";
+    return replicas > 0 ? "draining" : "decommissioned";
+}
+
+static void print_node(const struct query_call *call, const struct member *member,
+                       const struct node_counts *node_counts, struct json_writer *out)
+{
+    const struct health_node *health = health_find(call->context.health, member->node);
+
+    json_writer_object(out);
+    json_member_uint(out, "id", member->node);
+    json_member_str(out, "http", member->http);
+    json_member_str(out, "rpc", member->rpc);
+    json_member_str(out, "zone", member->zone);
+    json_member_uint(out, "feature_level", member->feature_level);
+    json_member_bool(out, "alive",
+                     health_is_online(call->context.health, member->node, query_now_ms(call)));
+    json_member_uint(
+        out, "silent_ms",
+        health_heartbeat_age_ms(call->context.health, member->node, query_now_ms(call)));
+    json_member_str(out, "state", query_node_state(member, node_counts->replicas));
+    json_member_uint(out, "tablets", node_counts->replicas);
+    json_member_uint(out, "behind", node_counts->lagging);
+    json_member_uint(out, "joining", node_counts->joining);
+    json_writer_key(out, "waits_for_txn");
+    if (member->draining && node_counts->blocker != 0)
+        json_writer_uint(out, node_counts->blocker);
+    else
+        json_writer_null(out);
+    json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
+    json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
+    json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
+    const char *error = health_target_error(call->context.health, member->node, query_now_ms(call));
+    json_writer_key(out, "placement_error");
+    query_result_text(out, error);
+    json_writer_object_end(out);
+}
+
+int query_print_nodes(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    struct node_counts by_node[NODES_MAX] = {{0}};
+    struct tablet_counts counts = {0};
+
+    (void)msg;
+    count_replicas(state, by_node, &counts);
+    json_writer_object(out);
+    json_writer_key(out, "nodes");
+    json_writer_array(out);
+    for (uint32_t i = 0; i < state->members.count; i++)
+        print_node(call, &state->members.list[i], &by_node[i], out);
+    json_writer_array_end(out);
+    json_member_uint(out, "tablets_moving", counts.moving);
+    json_writer_key(out, "moves_wait_for_txn");
+    if (counts.blocker != 0)
+        json_writer_uint(out, counts.blocker);
+    else
+        json_writer_null(out);
+    json_member_uint(out, "tablets_low", counts.under_replicated);
+    json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
+    json_writer_object_end(out);
+    return 0;
+}
+
+/* ---- SHOW BACKENDS and SHOW FRONTENDS, with Doris's names for the columns ---- */
+
+/* An IPv6 host keeps its brackets, because connectors append ":port". */
+static void print_host(const char *address, struct json_writer *out)
+{
+    const char *colon = strrchr(address, ':');
+
+    json_writer_slice(out, slice_of(address, colon != NULL ? (size_t)(colon - address) : 0));
+}
+
+static void print_port(const char *address, struct json_writer *out)
+{
+    char host[HOST_BYTES];
+    uint16_t port = 0;
+
+    address_split(address, host, &port, NULL);
+    json_writer_uint(out, port);
+}
+
+static void print_flag(bool value, struct json_writer *out)
+{
+    json_writer_str(out, value ? "true" : "false");
+}
+
+int query_print_backends(const struct query_call *call, struct json_writer *out,
+                         struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {
+        {"BackendId", "BIGINT"},          {"Host", "CHAR"},
+        {"HttpPort", "BIGINT"},           {"BrpcPort", "BIGINT"},
+        {"ArrowFlightSqlPort", "BIGINT"}, {"Alive", "CHAR"},
+        {"SystemDecommissioned", "CHAR"}, {"TabletNum", "BIGINT"},
+        {"LaggingTabletNum", "BIGINT"},   {"AvailBytes", "BIGINT"},
+        {"TotalBytes", "BIGINT"},         {"Zone", "CHAR"}};
+    const struct state *state = query_state(call);
+    struct node_counts by_node[NODES_MAX] = {{0}};
+    struct tablet_counts counts = {0};
+
+    (void)msg;
+    count_replicas(state, by_node, &counts);
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    for (uint32_t i = 0; i < state->members.count; i++) {
+        const struct member *member = &state->members.list[i];
+        const struct health_node *health = health_find(call->context.health, member->node);
+
+        json_writer_array(out);
+        json_writer_uint(out, member->node);
+        print_host(member->http, out);
+        print_port(member->http, out);
+        print_port(member->rpc, out);
+        json_writer_int(out, -1);
+        print_flag(health_is_online(call->context.health, member->node, query_now_ms(call)), out);
+        print_flag(member->draining, out);
+        json_writer_uint(out, by_node[i].replicas);
+        json_writer_uint(out, by_node[i].lagging);
+        json_writer_uint(out, health != NULL ? health->disk_free_bytes : 0);
+        json_writer_uint(out, health != NULL ? health->disk_total_bytes : 0);
+        json_writer_str(out, member->zone);
+        json_writer_array_end(out);
+    }
+    query_result_end(out, query_took_ms(call));
+    return 0;
+}
+
+int query_print_frontends(const struct query_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {{"Name", "CHAR"},
+                                                  {"Host", "CHAR"},
+                                                  {"EditLogPort", "BIGINT"},
+                                                  {"HttpPort", "BIGINT"},
+                                                  {"QueryPort", "BIGINT"},
+                                                  {"RpcPort", "BIGINT"},
+                                                  {"ArrowFlightSqlPort", "BIGINT"},
+                                                  {"Role", "CHAR"},
+                                                  {"IsMaster", "CHAR"},
+                                                  {"Alive", "CHAR"}};
+    const struct query_context *context = &call->context;
+    const struct coordinators *coordinators = &query_state(call)->coordinators;
+
+    (void)msg;
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    for (uint32_t i = 0; i < coordinators->count; i++) {
+        const struct coordinator_record *node = &coordinators->list[i];
+        const struct peer_status *peer =
+            context->peers != NULL ? peer_table_find(context->peers, node->id) : NULL;
+        bool is_self = node->id == context->self;
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, "coordinator-%" PRIu64, node->id);
+        json_writer_array(out);
+        json_writer_str(out, name);
+        print_host(node->http, out);
+        print_port(node->raft, out);
+        print_port(node->http, out);
+        json_writer_uint(out, is_self ? context->mysql_port : peer != NULL ? peer->mysql_port : 0u);
+        print_port(node->rpc, out);
+        json_writer_int(out, -1); /* makes Flink read through Thrift */
+        json_writer_str(out, node->status == COORDINATOR_VOTING ? "FOLLOWER" : "OBSERVER");
+        print_flag(is_self, out);
+        print_flag(is_self ||
+                       (peer != NULL && peer_table_is_alive(context->peers, node->id,
+                                                            clock_monotonic_us(context->clock))),
+                   out);
+        json_writer_array_end(out);
+    }
+    query_result_end(out, query_took_ms(call));
+    return 0;
+}

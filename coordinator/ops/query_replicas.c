@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* /api/_replicas: tablets and their replicas, from the replicated state. */
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/ops/query_call.h"
+
+/* Null if the digest chain is unknown; see struct tablet. */
+static void print_digest(const struct tablet *tablet, struct json_writer *out)
+{
+    char text[2 * sizeof tablet->chain.bytes + 1];
+
+    for (size_t i = 0; i < sizeof tablet->chain.bytes; i++)
+        snprintf(text + 2 * i, 3, "%02x", tablet->chain.bytes[i]);
+    json_writer_key(out, "digest");
+    if (tablet->chain_known)
+        json_writer_str(out, text);
+    else
+        json_writer_null(out);
+}
+
+static void print_tablet(const struct table *table, const struct tablet *tablet,
+                         struct json_writer *out)
+{
+    json_writer_object(out);
+    json_member_uint(out, "tablet", tablet->id);
+    json_member_str(out, "table", table->name);
+    if (table->partitions.kind != PARTITION_NONE)
+        json_member_str(out, "partition", tablet_partition(tablet)->name);
+    json_member_uint(out, "bucket", tablet->bucket);
+    json_member_uint(out, "version", tablet_required_version(tablet, UINT64_MAX));
+    print_digest(tablet, out);
+    if (tablet->disputed)
+        json_member_bool(out, "disputed", true);
+    json_writer_key(out, "replicas");
+    json_writer_array(out);
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        const struct replica *replica = &tablet->replicas[i];
+
+        if (replica->node == 0) /* a free slot */
+            continue;
+        json_writer_object(out);
+        json_member_uint(out, "participant", replica->node);
+        json_member_str(out, "standing",
+                        replica->catching_up ? "catching"
+                        : replica->lagging   ? "behind"
+                                             : "good");
+        json_member_uint(out, "lacks_from", replica->first_missing);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+    json_writer_object_end(out);
+}
+
+int query_print_replicas(const struct query_call *call, struct json_writer *out,
+                         struct tg_errmsg *msg)
+{
+    const struct catalog *catalog = &query_state(call)->catalog;
+    uint64_t count = 0;
+    int err = 0;
+
+    json_writer_object(out);
+    json_writer_key(out, "tablets");
+    json_writer_array(out);
+    for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
+        if (call->db[0] != '\0' && strcmp(call->db, db->name) != 0)
+            continue;
+        for (const struct table *table = db->tables; table != NULL && err == 0;
+             table = table->hh_name.next) {
+            bool wanted = call->table[0] == '\0' || strcmp(call->table, table->name) == 0;
+
+            for (uint32_t i = 0; wanted && i < table->tablet_count; i++)
+                if (count++ < QUERY_ROWS_MAX)
+                    print_tablet(table, table->tablets[i], out);
+            err = query_check_size(out, msg);
+        }
+    }
+    json_writer_array_end(out);
+    json_member_uint(out, "tablets_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
+    json_writer_object_end(out);
+    return err;
+}

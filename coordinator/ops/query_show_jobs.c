@@ -1,0 +1,405 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* SHOW ROUTINE LOAD [TASK] and SHOW LOAD, with Doris's columns. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "coordinator/job/job_daemon.h"
+#include "coordinator/ops/query_call.h"
+#include "coordinator/ops/query_result.h"
+#include "coordinator/state/txn_access.h"
+
+struct row {
+    const struct load_job *job;
+    const struct job_run *run;
+    const char *state, *db, *table;
+    bool shows_errors; /* they may quote rows */
+};
+
+static const struct job_run *run_of(const struct query_call *call, const struct load_job *job)
+{
+    return job_daemon_find(call->context.jobs != NULL ? *call->context.jobs : NULL, job);
+}
+
+static const char *state_name(const struct query_call *call, const struct load_job *job)
+{
+    static const char *const names[] = {"RUNNING", "PAUSED", "STOPPED", "CANCELLED", "FINISHED"};
+    const struct txn *txn = txn_table_find(&query_state(call)->txns, job->txn);
+
+    if (job->state == LOAD_JOB_RUNNING && job->kind == BROKER_LOAD)
+        return run_of(call, job)->slot_count > 0 ? "LOADING" : "PENDING";
+    if (job->state == LOAD_JOB_RUNNING && !load_job_is_positioned(job))
+        return "NEED_SCHEDULE";
+    /* Clients take FINISHED to mean that they can read the rows. */
+    return txn != NULL && txn->state == TXN_COMMITTED ? "LOADING" : names[job->state];
+}
+
+/* NULL selects all databases. */
+static const char *selected_db(const struct query_call *call)
+{
+    return call->db[0] == '\0' || ddl_is_information_schema(call->db) ? NULL : call->db;
+}
+
+bool query_owns_job(const struct query_call *call, const struct load_job *job)
+{
+    return users_is_owner(&query_state(call)->users, call->user, job->owner, job->created_us);
+}
+
+bool query_selects_job(const struct query_call *call, const struct load_job *job, uint32_t any_of)
+{
+    const struct ddl *ddl = &call->ddl;
+    const struct database *db = catalog_database_by_id(&query_state(call)->catalog, job->db);
+    const char *db_name = selected_db(call);
+
+    return job->kind == ddl->job.kind && db != NULL &&
+           (db_name == NULL || strcmp(db_name, db->name) == 0) &&
+           (ddl->job.name[0] == '\0' || strcmp(ddl->job.name, job->name) == 0) &&
+           (ddl->filter != DDL_FILTER_LIKE || ddl_like(ddl->pattern, job->name)) &&
+           (ddl->job_state[0] == '\0' || strcasecmp(ddl->job_state, state_name(call, job)) == 0) &&
+           (load_job_allows(query_state(call), job, call->user, any_of) ||
+            (any_of == PRIV_ALL && query_owns_job(call, job)));
+}
+
+/* ---- Cells ---- */
+
+__attribute__((format(printf, 2, 3))) static void print_text(struct json_writer *out,
+                                                             const char *format, ...)
+{
+    char text[2 * TG_ERRMSG_MAX];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_writer_str(out, text);
+}
+
+/* A cell whose text is a JSON object. */
+static void print_object(struct json_writer *out, const struct row *row,
+                         void (*members)(const struct row *row, struct json_writer *out))
+{
+    struct buf text = BUF_INIT;
+    struct json_writer inner;
+
+    json_writer_init(&inner, &text, 0);
+    json_writer_object(&inner);
+    members(row, &inner);
+    json_writer_object_end(&inner);
+    json_writer_slice(out, buf_slice(&text));
+    if (text.err != 0)
+        out->out->err = text.err;
+    buf_close(&text);
+}
+
+static const char *error_text(const struct row *row, const char *text)
+{
+    return row->shows_errors || text[0] == '\0' ? text : "(needs SELECT_PRIV)";
+}
+
+static void print_partition_key(struct json_writer *out, int32_t partition)
+{
+    char key[16];
+
+    snprintf(key, sizeof key, "%d", partition);
+    json_writer_key(out, key);
+}
+
+/* ---- Routine Load ---- */
+
+static void job_properties(const struct row *row, struct json_writer *out)
+{
+    const struct job_limits *limits = &row->job->limits;
+    const struct properties *headers = &row->job->targets[0].headers;
+    const struct {
+        const char *name;
+        uint64_t value;
+    } numbers[] = {{"desired_concurrent_number", limits->tasks > 0 ? limits->tasks : UINT64_MAX},
+                   {"max_batch_interval", limits->batch_seconds},
+                   {"max_batch_rows", limits->batch_rows},
+                   {"max_batch_size", limits->batch_bytes},
+                   {"max_error_number", limits->error_rows}};
+
+    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
+        if (numbers[i].value != UINT64_MAX) {
+            json_writer_key(out, numbers[i].name);
+            print_text(out, "%" PRIu64, numbers[i].value);
+        }
+    json_writer_key(out, "max_filter_ratio");
+    print_text(out, "%g", (double)limits->error_ratio / JOB_RATIO_ONE);
+    for (uint32_t i = 0; i < headers->count; i++)
+        json_member_str(out, headers->list[i].name, headers->list[i].value);
+}
+
+static void source_properties(const struct row *row, struct json_writer *out)
+{
+    char partitions[JOB_CURSORS_MAX * 12] = "";
+    size_t at = 0;
+
+    for (uint32_t i = 0; i < row->job->cursor_count; i++)
+        at += (size_t)snprintf(partitions + at, sizeof partitions - at, "%s%d", i > 0 ? "," : "",
+                               row->job->cursors[i].partition);
+    json_writer_key(out, "topic");
+    query_result_text(out, properties_get(&row->job->source, "kafka_topic"));
+    json_member_str(out, "currentKafkaPartitions", partitions);
+    json_writer_key(out, "brokerList");
+    query_result_text(out, properties_get(&row->job->source, "kafka_broker_list"));
+}
+
+static void custom_properties(const struct row *row, struct json_writer *out)
+{
+    static const char PREFIX[] = "property.";
+
+    for (uint32_t i = 0; i < row->job->source.count; i++) {
+        const struct named_text *property = &row->job->source.list[i];
+        if (strncmp(property->name, PREFIX, strlen(PREFIX)) == 0)
+            json_member_str(out, property->name + strlen(PREFIX),
+                            job_property_is_secret(property->name) ? "******" : property->value);
+    }
+}
+
+static void statistic(const struct row *row, struct json_writer *out)
+{
+    const struct job_counts *counts = &row->job->counts;
+
+    json_member_uint(out, "receivedBytes", counts->bytes);
+    json_member_uint(out, "totalRows", counts->loaded + counts->filtered + counts->unselected);
+    json_member_uint(out, "loadedRows", counts->loaded);
+    json_member_uint(out, "errorRows", counts->filtered);
+    json_member_uint(out, "unselectedRows", counts->unselected);
+    json_member_uint(out, "committedTaskNum", row->job->batches);
+    json_member_uint(out, "abortedTaskNum", row->run->failures);
+    json_member_uint(out, "changedValues", counts->changed);
+}
+
+/* As in Doris, the last offset that was loaded. */
+static void progress(const struct row *row, struct json_writer *out)
+{
+    for (uint32_t i = 0; i < row->job->cursor_count; i++) {
+        const int64_t offset = row->job->cursors[i].offset;
+
+        print_partition_key(out, row->job->cursors[i].partition);
+        if (offset > 0)
+            print_text(out, "%" PRId64, offset - 1);
+        else
+            json_writer_str(out, offset == 0                      ? "OFFSET_ZERO"
+                                 : offset == JOB_OFFSET_END       ? "OFFSET_END"
+                                 : offset == JOB_OFFSET_BEGINNING ? "OFFSET_BEGINNING"
+                                                                  : "OFFSET_TIME");
+    }
+}
+
+static void lag(const struct row *row, struct json_writer *out)
+{
+    for (uint32_t i = 0; i < row->job->cursor_count; i++) {
+        const int64_t offsets = job_run_lag(row->run, &row->job->cursors[i]);
+
+        if (offsets >= 0) {
+            print_partition_key(out, row->job->cursors[i].partition);
+            json_writer_int(out, offsets);
+        }
+    }
+}
+
+static const struct query_column routine_columns[] = {{"Id", "BIGINT"},
+                                                      {"Name", "CHAR"},
+                                                      {"CreateTime", "CHAR"},
+                                                      {"PauseTime", "CHAR"},
+                                                      {"EndTime", "CHAR"},
+                                                      {"DbName", "CHAR"},
+                                                      {"TableName", "CHAR"},
+                                                      {"IsMultiTable", "CHAR"},
+                                                      {"State", "CHAR"},
+                                                      {"DataSourceType", "CHAR"},
+                                                      {"CurrentTaskNum", "BIGINT"},
+                                                      {"JobProperties", "CHAR"},
+                                                      {"DataSourceProperties", "CHAR"},
+                                                      {"CustomProperties", "CHAR"},
+                                                      {"Statistic", "CHAR"},
+                                                      {"Progress", "CHAR"},
+                                                      {"Lag", "CHAR"},
+                                                      {"ReasonOfStateChanged", "CHAR"},
+                                                      {"ErrorLogUrls", "CHAR"},
+                                                      {"OtherMsg", "CHAR"},
+                                                      {"User", "CHAR"},
+                                                      {"Comment", "CHAR"}};
+
+static void print_routine(const struct row *row, struct json_writer *out)
+{
+    const struct load_job *job = row->job;
+
+    json_writer_array(out);
+    json_writer_uint(out, job->id);
+    json_writer_str(out, job->name);
+    query_result_time(out, job->created_us);
+    query_result_time(out, job->state == LOAD_JOB_PAUSED ? job->changed_us : 0);
+    query_result_time(out, load_job_has_ended(job) ? job->changed_us : 0);
+    json_writer_str(out, row->db);
+    json_writer_str(out, row->table);
+    json_writer_str(out, "false");
+    json_writer_str(out, row->state);
+    json_writer_str(out, "KAFKA");
+    json_writer_uint(out, job_run_task_count(row->run));
+    print_object(out, row, job_properties);
+    print_object(out, row, source_properties);
+    print_object(out, row, custom_properties);
+    print_object(out, row, statistic);
+    print_object(out, row, progress);
+    print_object(out, row, lag);
+    json_writer_str(out, error_text(row, job->reason));
+    json_writer_str(out, row->shows_errors ? job->error_url : "");
+    json_writer_str(out, error_text(row, row->run->error));
+    json_writer_str(out, job->owner);
+    json_writer_str(out, job->comment);
+    json_writer_array_end(out);
+}
+
+static const struct query_column task_columns[] = {
+    {"TaskId", "CHAR"}, {"JobId", "BIGINT"}, {"BeId", "BIGINT"}};
+
+static void print_tasks(const struct row *row, struct json_writer *out)
+{
+    for (uint32_t i = 0; i < JOB_TASKS_MAX; i++) {
+        if (row->run->slots[i].task == 0)
+            continue;
+        json_writer_array(out);
+        print_text(out, "%016" PRIx64, row->run->slots[i].task);
+        json_writer_uint(out, row->job->id);
+        json_writer_uint(out, row->run->slots[i].node);
+        json_writer_array_end(out);
+    }
+}
+
+/* ---- Broker Load ---- */
+
+static uint64_t bytes_read(const struct row *row)
+{
+    uint64_t bytes = row->job->counts.bytes;
+
+    for (uint32_t i = 0; i < row->run->slot_count; i++)
+        bytes += row->run->slots[i].bytes;
+    return bytes;
+}
+
+/* Until the job finishes, its run has the totals. */
+static void details(const struct row *row, struct json_writer *out)
+{
+    struct job_counts counts = row->job->counts;
+
+    job_counts_add(&counts, &row->run->counts);
+    json_member_uint(out, "ScannedRows", counts.loaded + counts.filtered + counts.unselected);
+    json_member_uint(out, "LoadBytes", bytes_read(row));
+    json_member_uint(out, "FileNumber", row->job->objects + row->run->objects);
+    json_member_uint(out, "FileSize", row->job->counts.bytes + row->run->bytes);
+    json_member_uint(out, "TaskNumber", job_run_task_count(row->run));
+    json_member_uint(out, "Attempt", row->job->generation);
+    json_member_uint(out, "ChangedValues", counts.changed);
+}
+
+static const struct query_column load_columns[] = {
+    {"JobId", "BIGINT"},         {"Label", "CHAR"},         {"State", "CHAR"},
+    {"Progress", "CHAR"},        {"Type", "CHAR"},          {"EtlInfo", "CHAR"},
+    {"TaskInfo", "CHAR"},        {"ErrorMsg", "CHAR"},      {"CreateTime", "CHAR"},
+    {"EtlStartTime", "CHAR"},    {"EtlFinishTime", "CHAR"}, {"LoadStartTime", "CHAR"},
+    {"LoadFinishTime", "CHAR"},  {"URL", "CHAR"},           {"JobDetails", "CHAR"},
+    {"TransactionId", "BIGINT"}, {"ErrorTablets", "CHAR"},  {"User", "CHAR"},
+    {"Comment", "CHAR"},         {"DbName", "CHAR"}};
+
+static void print_load(const struct row *row, struct json_writer *out)
+{
+    const struct load_job *job = row->job;
+    const uint64_t percent = row->run->bytes > 0 ? bytes_read(row) * 100 / row->run->bytes : 0;
+
+    json_writer_array(out);
+    json_writer_uint(out, job->id);
+    json_writer_str(out, job->name);
+    json_writer_str(out, row->state);
+    print_text(out, "%" PRIu64 "%%", job->state == LOAD_JOB_FINISHED ? 100 : MIN(percent, 99));
+    json_writer_str(out, "BROKER");
+    if (job->state == LOAD_JOB_FINISHED)
+        print_text(out,
+                   "unselected.rows=%" PRIu64 "; dpp.abnorm.ALL=%" PRIu64 "; dpp.norm.ALL=%" PRIu64,
+                   job->counts.unselected, job->counts.filtered, job->counts.loaded);
+    else
+        json_writer_null(out);
+    print_text(out, "timeout(s):%" PRIu64 "; max_filter_ratio:%g", job->limits.timeout_seconds,
+               (double)job->limits.error_ratio / JOB_RATIO_ONE);
+    if (job->reason[0] != '\0')
+        print_text(out, "type:%s; msg:%s",
+                   load_job_has_ended(job) && !job->failed ? "USER_CANCEL" : "LOAD_RUN_FAIL",
+                   error_text(row, job->reason));
+    else
+        json_writer_null(out);
+    for (int i = 0; i < 4; i++) /* there is no ETL phase */
+        query_result_time(out, job->created_us);
+    query_result_time(out, load_job_has_ended(job) ? job->changed_us : 0);
+    query_result_text(out, row->shows_errors && job->error_url[0] != '\0' ? job->error_url : NULL);
+    print_object(out, row, details);
+    json_writer_uint(out, job->txn);
+    json_writer_str(out, "{}");
+    json_writer_str(out, job->owner);
+    json_writer_str(out, job->comment);
+    json_writer_str(out, row->db);
+    json_writer_array_end(out);
+}
+
+/* ---- Listing ---- */
+
+static struct row row_of(const struct query_call *call, const struct load_job *job)
+{
+    const struct state *state = query_state(call);
+    const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
+
+    return (struct row){.job = job,
+                        .run = run_of(call, job),
+                        .state = state_name(call, job),
+                        .db = catalog_database_by_id(&state->catalog, job->db)->name,
+                        .table = table != NULL ? table->name : job->targets[0].name,
+                        .shows_errors = query_owns_job(call, job) ||
+                                        load_job_allows(state, job, call->user, PRIV_SELECT)};
+}
+
+static int compare_rows(const void *a, const void *b)
+{
+    const uint64_t left = ((const struct row *)a)->job->id,
+                   right = ((const struct row *)b)->job->id;
+    return (left > right) - (left < right);
+}
+
+int query_print_jobs(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
+    const struct load_jobs *jobs = &query_state(call)->load_jobs;
+    const struct ddl *ddl = &call->ddl;
+    void (*print)(const struct row *row, struct json_writer *out) = print_routine;
+    struct row rows[LOAD_JOBS_MAX + LOAD_JOBS_KEPT] = {{0}};
+    const struct database *db;
+    uint32_t count = 0;
+
+    if (selected_db(call) != NULL) {
+        int err = query_authorize(call, NEED_ANY, selected_db(call), "", msg);
+        if (err != 0 || (err = query_find_db(call, &db, msg)) != 0)
+            return err;
+    }
+    for (uint32_t i = 0; i < jobs->count + (ddl->full ? jobs->ended_count : 0); i++) {
+        const struct load_job *job =
+            i < jobs->count ? &jobs->list[i] : &jobs->ended[i - jobs->count];
+        if (query_selects_job(call, job, PRIV_ALL))
+            rows[count++] = row_of(call, job);
+    }
+    if (count > 0)
+        qsort(rows, count, sizeof *rows, compare_rows);
+    if (ddl->kind == DDL_SHOW_TASKS) {
+        print = print_tasks;
+        query_result_begin(out, QUERY_COLUMNS(task_columns));
+    } else if (ddl->job.kind == BROKER_LOAD) {
+        print = print_load;
+        query_result_begin(out, QUERY_COLUMNS(load_columns));
+    } else {
+        query_result_begin(out, QUERY_COLUMNS(routine_columns));
+    }
+    for (uint64_t i = ddl->offset; i < count && i - ddl->offset < ddl->limit; i++)
+        print(&rows[ddl->newest_first ? count - 1 - i : i], out);
+    query_result_end(out, query_took_ms(call));
+    return 0;
+}

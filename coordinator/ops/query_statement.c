@@ -1,0 +1,341 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Executes SQL statements. Each kind has one row in the table at the end. */
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/ops/query_call.h"
+#include "coordinator/parser/ddl_index.h"
+
+static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
+{
+    return health_candidates(call->context.health, &query_state(call)->members, query_now_ms(call),
+                             out);
+}
+
+/* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
+static void build_window(const struct query_call *call, struct partition_map *window)
+{
+    const struct ddl *ddl = &call->ddl;
+    struct dynamic_policy policy;
+    struct time_zone zone;
+
+    if (dynamic_policy_parse(&ddl->dynamic, &ddl->partitions, &ddl->schema, &policy, NULL) != 0 ||
+        !policy.enabled || time_zone_open(policy.time_zone, &zone) != 0)
+        return;
+    TG_CHECK_MEMORY(dynamic_policy_missing(&policy, &ddl->partitions, &zone,
+                                           clock_wall_us(call->context.clock), window) == 0);
+    time_zone_close(&zone);
+}
+
+static struct retention_change retention_of(const struct ddl *ddl)
+{
+    return (struct retention_change){.has_seconds = ddl->has_retention_seconds,
+                                     .seconds = ddl->retention_seconds,
+                                     .has_clustering = ddl->has_clustering,
+                                     .clustering_loads = ddl->clustering_loads,
+                                     .versions = ddl->retention_versions};
+}
+
+static void build_create_table(const struct query_call *call, struct command *command)
+{
+    const struct ddl *ddl = &call->ddl;
+    uint32_t members = members_active(&query_state(call)->members, 0);
+    struct command_create_table *create = &command->create_table;
+
+    create->key = call->key;
+    memcpy(create->db, call->db, sizeof create->db);
+    memcpy(create->table, ddl->table, sizeof create->table);
+    create->if_not_exists = ddl->if_exists;
+    create->schema = ddl->schema; /* borrowed; propose encodes it immediately */
+    create->distribution_count = ddl->distribution_count;
+    memcpy(create->distribution, ddl->distribution,
+           ddl->distribution_count * sizeof ddl->distribution[0]);
+    create->bucket_count = ddl->bucket_count;
+    create->replication = ddl->replication;
+    if (ddl->replication == 0) {
+        create->replication = QUERY_REPLICATION_DEFAULT;
+        if (members > 0 && members < QUERY_REPLICATION_DEFAULT)
+            create->replication = (uint8_t)members;
+    }
+    create->write_all = ddl->write_all;
+    create->occ = ddl->occ;
+    create->retention = retention_of(ddl);
+    create->comment = ddl->comment;
+    create->partitions = ddl->partitions;
+    create->dynamic = ddl->dynamic;
+    create->indexes = ddl->indexes;
+    build_window(call, &create->window);
+    create->candidate_count = find_candidates(call, create->candidates);
+}
+
+static void build_alter_table(const struct query_call *call, struct command *command)
+{
+    struct command_alter_table *alter = &command->alter_table;
+
+    alter->key = call->key;
+    memcpy(alter->db, call->db, sizeof alter->db);
+    memcpy(alter->table, call->ddl.table, sizeof alter->table);
+    alter->dynamic = call->ddl.dynamic;
+    alter->retention = retention_of(&call->ddl);
+}
+
+static void build_alter_schema(const struct query_call *call, struct command *command)
+{
+    struct command_alter_schema *alter = &command->alter_schema;
+
+    alter->key = call->key;
+    memcpy(alter->db, call->db, sizeof alter->db);
+    memcpy(alter->table, call->ddl.table, sizeof alter->table);
+    alter->change = call->ddl.change;
+    memcpy(alter->new_name, call->ddl.new_name, sizeof alter->new_name);
+}
+
+static void build_name(const struct query_call *call, struct command *command)
+{
+    command->name.key = call->key;
+    memcpy(command->name.db, call->db, sizeof command->name.db);
+    memcpy(command->name.table, call->ddl.table, sizeof command->name.table);
+    command->name.if_exists = call->ddl.if_exists;
+    command->name.force = call->ddl.force;
+}
+
+/* Copies what a worker needs of the statement's table. The commands name the table by its id, and
+ * are checked again when they are applied. */
+static int copy_table(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct table *table = NULL;
+    int err = query_find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    call->draft.table = table->id;
+    if (call->ddl.kind == DDL_ADD_PARTITIONS) {
+        TG_CHECK(table->distribution_count <= DISTRIBUTION_COLUMNS_MAX);
+        call->draft.distribution_count = table->distribution_count;
+        memcpy(call->draft.distribution, table->distribution,
+               table->distribution_count * sizeof *table->distribution);
+        call->ddl.partitions = partition_map_like(&table->partitions);
+    }
+    return call->ddl.kind == DDL_ADD_PARTITIONS || call->ddl.indexes.count > 0
+               ? schema_copy(&table->schema, &call->ddl.schema)
+               : 0;
+}
+
+/* Returns TG_BUSY if the command has to wait for others that grow the state. */
+static int propose(struct query_call *call, struct command *command, struct tg_errmsg *msg)
+{
+    const bool grows = command->type == COMMAND_CREATE_TABLE ||
+                       command->type == COMMAND_ALTER_COLUMNS ||
+                       command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
+    int err = grows ? query_begin_growth(call, msg) : 0;
+
+    call->request.done = query_applied;
+    if (err == 0)
+        query_propose(call, command);
+    return err;
+}
+
+static int resolve_indexes(struct query_call *call, struct tg_errmsg *msg)
+{
+    return ddl_index_resolve(&call->ddl, msg);
+}
+
+static int propose_indexes(struct query_call *call, struct tg_errmsg *msg)
+{
+    static const enum index_change changes[] = {[DDL_CREATE_INDEX] = INDEX_CREATE,
+                                                [DDL_DROP_INDEX] = INDEX_DROP,
+                                                [DDL_BUILD_INDEX] = INDEX_BUILD,
+                                                [DDL_SET_BLOOM_FILTERS] = INDEX_SET_BLOOM_FILTERS};
+    const struct ddl *ddl = &call->ddl;
+    struct command command = {.type = COMMAND_INDEX_CHANGE,
+                              .index = {.table = call->draft.table,
+                                        .key = call->key,
+                                        .change = changes[ddl->kind],
+                                        .if_exists = ddl->if_exists,
+                                        .added = ddl->indexes}};
+
+    memcpy(command.index.name, ddl->index, sizeof ddl->index);
+    return propose(call, &command, msg);
+}
+
+static int change_indexes(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = copy_table(call, msg);
+
+    if (err == 0)
+        query_offload(call, resolve_indexes, propose_indexes);
+    return err;
+}
+
+static int parse_added(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct ddl *ddl = &call->ddl;
+    int err = ddl_parse_added((const char *)call->text.data, call->text.len, ddl, msg);
+
+    if (err == 0 && ddl->has_distribution &&
+        (ddl->distribution_count != call->draft.distribution_count ||
+         memcmp(ddl->distribution, call->draft.distribution,
+                ddl->distribution_count * sizeof *ddl->distribution) != 0))
+        return tg_fail(msg, TG_INVALID,
+                       "a partition must be distributed like table %s; only BUCKETS may differ",
+                       call->table);
+    return err;
+}
+
+static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct ddl *ddl = &call->ddl;
+    struct command command = {.type = ddl->kind == DDL_ADD_PARTITIONS ? COMMAND_PARTITION_ADD
+                                      : ddl->kind == DDL_DROP_PARTITIONS
+                                          ? COMMAND_PARTITION_DROP
+                                          : COMMAND_PARTITION_TRUNCATE,
+                              .partitions = {.table = call->draft.table,
+                                             .key = call->key,
+                                             .partitions = ddl->partitions,
+                                             .if_exists = ddl->if_exists,
+                                             .force = ddl->force}};
+
+    command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
+    return propose(call, &command, msg);
+}
+
+static int change_partitions(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = copy_table(call, msg);
+
+    if (err != 0 || call->ddl.kind != DDL_ADD_PARTITIONS)
+        return err != 0 ? err : propose_partitions(call, msg);
+    query_offload(call, parse_added, propose_partitions);
+    return 0;
+}
+
+/* A statement has one of run, after_barrier, command with build, and print. */
+static const struct statement_handler {
+    uint32_t need;                        /* on the database or table that it names */
+    void (*run)(struct query_call *call); /* a statement that completes the call itself */
+    query_step *after_barrier;            /* one whose command depends on the state */
+    enum command_type command;
+    void (*build)(const struct query_call *call, struct command *command);
+    query_printer *print;
+} handlers[] = {
+    [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
+    [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_name},
+    [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
+    [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
+                          .build = build_create_table},
+    [DDL_ALTER_TABLE] = {PRIV_ALTER, .command = COMMAND_ALTER_TABLE, .build = build_alter_table},
+    [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
+                           .build = build_alter_schema},
+    [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
+    [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_name},
+    [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
+    [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
+    [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = change_partitions},
+    [DDL_SHOW_PARTITIONS] = {NEED_ANY, .print = query_print_partitions},
+    [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = change_indexes},
+    [DDL_SHOW_INDEX] = {NEED_ANY, .print = query_print_indexes},
+    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .print = query_print_databases},
+    [DDL_SHOW_TABLES] = {NEED_ANY, .print = query_print_tables},
+    [DDL_SHOW_CREATE_TABLE] = {NEED_ANY, .print = query_print_create_table},
+    [DDL_SHOW_CREATE_DATABASE] = {NEED_ANY, .print = query_print_create_database},
+    [DDL_SHOW_COLUMNS] = {NEED_ANY, .print = query_print_columns},
+    [DDL_SHOW_BACKENDS] = {NEED_LOGIN, .print = query_print_backends},
+    [DDL_SHOW_FRONTENDS] = {NEED_LOGIN, .print = query_print_frontends},
+    [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
+    [DDL_SHOW_VARIABLES] = {NEED_LOGIN, .print = query_print_variables},
+    [DDL_SHOW_WARNINGS] = {NEED_LOGIN, .print = query_print_warnings},
+    [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
+    [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
+    [DDL_SET_PASSWORD] = {PRIV_ADMIN, .run = query_change_user},
+    [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .print = query_print_grants},
+    /* These also check the tables of each job. */
+    [DDL_CREATE_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_ALTER_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_CONTROL_JOBS] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
+    [DDL_SHOW_JOBS] = {NEED_LOGIN, .print = query_print_jobs},
+    [DDL_SHOW_TASKS] = {NEED_LOGIN, .print = query_print_jobs},
+    [DDL_DESCRIBE] = {NEED_ANY, .print = query_print_describe},
+};
+
+/* Grants follow names, so a rename must not give its user access to the table's rows. */
+static int authorize_rename(const struct query_call *call, struct tg_errmsg *msg)
+{
+    const uint32_t after =
+        users_privileges(&query_state(call)->users, call->user, call->db, call->ddl.new_name);
+    int err = query_authorize(call, PRIV_CREATE, call->db, call->ddl.new_name, msg);
+
+    return err != 0
+               ? err
+               : query_authorize(call, PRIV_ALTER | (after & (PRIV_SELECT | PRIV_LOAD | PRIV_DROP)),
+                                 call->db, call->ddl.table, msg);
+}
+
+/* Takes the names from the statement, and checks the user's privileges on them. */
+static int authorize(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct ddl *ddl = &call->ddl;
+
+    TG_CHECK(ddl->kind < sizeof handlers / sizeof handlers[0]);
+    if (ddl->db[0] != '\0')
+        memcpy(call->db, ddl->db, sizeof call->db);
+    memcpy(call->table, ddl->table, sizeof call->table);
+    if (ddl->user.name[0] == '\0')
+        memcpy(ddl->user.name, call->user, sizeof call->user);
+    const bool is_own_account = (ddl->kind == DDL_SET_PASSWORD || ddl->kind == DDL_SHOW_GRANTS) &&
+                                !ddl->full && strcmp(ddl->user.name, call->user) == 0;
+    int err = query_authorize(call, is_own_account ? NEED_LOGIN : handlers[ddl->kind].need,
+                              call->db, ddl->table, msg);
+
+    return err == 0 && ddl->kind == DDL_RENAME_TABLE ? authorize_rename(call, msg) : err;
+}
+
+static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
+{
+    ddl_close(&call->ddl);
+    int err = ddl_parse((const char *)call->text.data, call->text.len, &call->ddl, msg);
+
+    call->has_ddl = err == 0;
+    return err;
+}
+
+static int execute(struct query_call *call, struct tg_errmsg *msg)
+{
+    int err = authorize(call, msg);
+
+    if (err != 0)
+        return err;
+    const struct statement_handler *handler = &handlers[call->ddl.kind];
+    if (!call->ddl.is_partial && (err = query_record_time_zone(call, msg)) != 0)
+        return err;
+    if (call->ddl.is_partial) {
+        query_offload(call, parse_whole, execute);
+    } else if (handler->run != NULL) {
+        handler->run(call);
+    } else if (handler->after_barrier != NULL) {
+        query_after_barrier(call, handler->after_barrier);
+    } else if (handler->print != NULL) {
+        query_read(call, handler->print);
+    } else {
+        struct command command = {.type = handler->command};
+        handler->build(call, &command);
+        err = propose(call, &command, msg);
+        if (command.type == COMMAND_CREATE_TABLE)
+            partition_map_close(&command.create_table.window);
+    }
+    return err;
+}
+
+void query_statement(struct query_call *call)
+{
+    struct tg_errmsg msg = {{0}};
+    int err = ddl_parse_target((const char *)call->text.data, call->text.len, &call->ddl, &msg);
+
+    call->has_ddl = err == 0;
+    if (err != 0 || (err = execute(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}

@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* /api/_tables: the size and replica health of each table. */
+#include <string.h>
+
+#include "coordinator/ops/query_call.h"
+
+static void print_replicas(const struct query_call *call, const struct table *table,
+                           struct json_writer *out)
+{
+    const struct health *health = call->context.health;
+    const uint64_t now_ms = query_now_ms(call);
+    uint64_t bytes = 0, unreported = 0, lagging = 0, offline = 0, under_replicated = 0;
+
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
+        const struct tablet *tablet = table->tablets[i];
+
+        under_replicated += __builtin_popcount(tablet_healthy(tablet)) < table->replication;
+        for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
+            const struct replica *replica = &tablet->replicas[slot];
+
+            if (replica->node == 0) /* a free slot */
+                continue;
+            const struct replica_report *report =
+                replica_reports_find(&health->reports, tablet->id, replica->node);
+            if (report != NULL)
+                bytes += report->live_bytes + report->reclaimable_bytes;
+            else /* a participant knows a tablet only once it is written */
+                unreported += tablet_required_version(tablet, UINT64_MAX) > 0;
+            lagging += replica->lagging;
+            offline += !health_is_online(health, replica->node, now_ms);
+        }
+    }
+    json_member_uint(out, "stored_bytes", bytes);
+    json_member_uint(out, "unreported_replicas", unreported);
+    json_member_uint(out, "replicas_behind", lagging);
+    json_member_uint(out, "replicas_offline", offline);
+    json_member_uint(out, "tablets_low", under_replicated);
+}
+
+static void print_table(const struct query_call *call, const struct database *db,
+                        const struct table *table, struct json_writer *out)
+{
+    json_writer_object(out);
+    json_member_str(out, "db", db->name);
+    json_member_str(out, "table", table->name);
+    json_member_str(out, "key_model", key_model_name(table->schema.key_model));
+    json_member_uint(out, "version", table->visible);
+    json_member_uint(out, "earliest_version", table->retention.horizon);
+    json_member_uint(out, "changed_us", table_version_time(table, table->visible));
+    json_member_uint(out, "rows", table->row_estimate);
+    json_member_uint(out, "tablets", table->tablet_count);
+    json_member_uint(out, "replication", table->replication);
+    print_replicas(call, table, out);
+    json_writer_object_end(out);
+}
+
+int query_print_table_sizes(const struct query_call *call, struct json_writer *out,
+                            struct tg_errmsg *msg)
+{
+    const struct catalog *catalog = &query_state(call)->catalog;
+    uint64_t count = 0;
+
+    json_writer_object(out);
+    json_writer_key(out, "tables");
+    json_writer_array(out);
+    for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
+        if (call->db[0] == '\0' ? db->id == SYSTEM_DB_ID : strcmp(call->db, db->name) != 0)
+            continue;
+        for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
+            bool wanted = call->table[0] == '\0' || strcmp(call->table, table->name) == 0;
+
+            if (wanted && query_may_see(call, db->name, table->name) && count++ < QUERY_ROWS_MAX)
+                print_table(call, db, table, out);
+        }
+    }
+    json_writer_array_end(out);
+    json_member_uint(out, "tables_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
+    json_writer_object_end(out);
+    return query_check_size(out, msg);
+}

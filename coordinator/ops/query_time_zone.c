@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* SET GLOBAL time_zone, and the zones that statements record (docs/guide/time-zones.md).
+ *
+ * Loads and reads get the zone from the leader. Followers also resolve reads of the past and evaluate
+ * SELECT without a table, so the statement responds only once those that are alive have applied it. */
+#include <string.h>
+
+#include "common/base/log.h"
+#include "coordinator/ops/query_call.h"
+
+enum { FOLLOWERS_WAIT_MS = 4000 };
+
+static bool is_propagating(const struct query_call *call)
+{
+    const struct peer_table *peers = call->context.peers;
+    const uint64_t now_us = clock_monotonic_us(call->context.clock);
+
+    for (uint32_t i = 0; peers != NULL && i < peers->count; i++)
+        if (peers->list[i].applied_us < call->waits_for &&
+            peer_table_is_alive(peers, peers->list[i].id, now_us))
+            return true;
+    return false;
+}
+
+static void on_set(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    if (err != 0 || result->err != 0) {
+        query_applied(request, err, result);
+        return;
+    }
+    log_info("sql", "time_zone_set zone=%s by=%s", call->ddl.time_zone, call->user);
+    call->waits_for = query_state(call)->timestamp_us;
+    query_wait(call, is_propagating, FOLLOWERS_WAIT_MS);
+}
+
+void query_set_time_zone(struct query_call *call)
+{
+    struct command command = {.type = COMMAND_SET_TIME_ZONE, .time_zone.key = call->key};
+
+    memcpy(command.time_zone.name, call->ddl.time_zone, sizeof command.time_zone.name);
+    call->request.done = on_set;
+    query_propose(call, &command);
+}
+
+/* If only one of the TTL and the dynamic partitions names a zone, it is that of both. */
+static void record_in_new_table(const struct state *state, struct ddl *ddl)
+{
+    struct row_ttl *ttl = &ddl->schema.ttl;
+    struct dynamic_properties dynamic = ddl->dynamic;
+
+    dynamic_properties_record_zone(&dynamic, state->time_zone);
+    if (ttl->seconds > 0 || row_ttl_gives_zone(&ddl->change.ttl) ||
+        row_ttl_stamps_sequence(&ddl->schema))
+        row_ttl_record_zone(
+            &ddl->change.ttl,
+            dynamic.count > 0 ? dynamic_properties_zone(&dynamic) : state->time_zone, ttl);
+    dynamic_properties_record_zone(&ddl->dynamic,
+                                   ttl->zone[0] != '\0' ? ttl->zone : state->time_zone);
+}
+
+/* Applying a command reads no files, so the offset goes into it. */
+static int record_offset(const struct query_call *call, struct schema_change *change,
+                         struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    const struct database *db = catalog_database(&state->catalog, call->db);
+    const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
+    struct time_zone zone;
+    bool stamps = false;
+
+    for (uint32_t i = 0; i < change->count; i++)
+        stamps |= change->list[i].column.default_kind == DEFAULT_NOW;
+    if (!stamps || table == NULL)
+        return 0;
+    const struct table_zones zones = state_table_zones(state, table);
+    int err = time_zone_open_recorded(table_zones_for_stamps(&zones), &zone, msg);
+    if (err != 0)
+        return err;
+    change->has_utc_offset = true;
+    change->utc_offset =
+        time_zone_offset(&zone, (int64_t)(clock_wall_us(call->context.clock) / 1000000));
+    time_zone_close(&zone);
+    return 0;
+}
+
+int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+
+    if (state->feature_level < 2)
+        return call->ddl.change.ttl.zone[0] == '\0' && call->ddl.kind != DDL_SET_TIME_ZONE
+                   ? 0
+                   : state_require_level(state, 2, "this time zone setting", msg);
+    if (call->ddl.kind == DDL_CREATE_TABLE)
+        record_in_new_table(state, &call->ddl);
+    return call->ddl.kind == DDL_ALTER_COLUMNS ? record_offset(call, &call->ddl.change, msg) : 0;
+}

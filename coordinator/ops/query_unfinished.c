@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* /api/_transactions: the transactions of all databases that are neither visible nor aborted. */
+#include "coordinator/ops/query_call.h"
+#include "coordinator/state/txn_access.h"
+
+enum { UNFINISHED_MAX = 1000 };
+
+static uint64_t time_in_state_ms(const struct query_call *call, const struct txn *txn)
+{
+    uint64_t now_us = clock_wall_us(call->context.clock);
+    uint64_t since_us = txn->state == TXN_PREPARE        ? txn->begin_us
+                        : txn->state == TXN_PRECOMMITTED ? txn->precommit_us
+                                                         : txn->commit_us;
+
+    return now_us > since_us ? (now_us - since_us) / 1000 : 0;
+}
+
+static void print_txn(const struct query_call *call, const struct database *db,
+                      const struct txn *txn, struct json_writer *out)
+{
+    uint64_t rows = 0, running = 0;
+
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        rows += txn->loads[i].rows;
+        running += txn->loads[i].state == LOAD_RUNNING;
+    }
+    json_writer_object(out);
+    json_member_uint(out, "txn", txn->id);
+    json_member_str(out, "db", db->name);
+    json_writer_key(out, "tables");
+    json_writer_array(out);
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table =
+            catalog_table_by_id(&query_state(call)->catalog, txn->tables[i].table);
+
+        if (table != NULL)
+            json_writer_str(out, table->name);
+    }
+    json_writer_array_end(out);
+    json_member_str(out, "label", txn->label);
+    json_member_str(out, "user", txn->user);
+    json_member_uint(out, "begin_us", txn->begin_us);
+    json_member_str(out, "state", txn_state_name((enum txn_state)txn->state));
+    json_member_uint(out, "state_ms", time_in_state_ms(call, txn));
+    json_member_uint(out, "running_loads", running);
+    json_member_uint(out, "rows", rows);
+    json_member_bool(out, "failed", txn->failed);
+    json_writer_object_end(out);
+}
+
+static void print_list(const struct query_call *call, const struct txn_list *list, uint64_t *count,
+                       struct json_writer *out)
+{
+    for (const struct txn *txn = list->first; txn != NULL; txn = txn->next) {
+        const struct database *db = catalog_database_by_id(&query_state(call)->catalog, txn->db);
+
+        if (db == NULL || db->id == SYSTEM_DB_ID || txn->state == TXN_VISIBLE)
+            continue;
+        if (txn_allows(query_state(call), txn, call->user, PRIV_ALL) && (*count)++ < UNFINISHED_MAX)
+            print_txn(call, db, txn, out);
+    }
+}
+
+int query_print_unfinished(const struct query_call *call, struct json_writer *out,
+                           struct tg_errmsg *msg)
+{
+    uint64_t count = 0;
+
+    json_writer_object(out);
+    json_writer_key(out, "transactions");
+    json_writer_array(out);
+    print_list(call, &query_state(call)->txns.publishing, &count, out);
+    print_list(call, &query_state(call)->txns.open, &count, out);
+    json_writer_array_end(out);
+    json_member_uint(out, "transactions_left_off",
+                     count > UNFINISHED_MAX ? count - UNFINISHED_MAX : 0);
+    json_writer_object_end(out);
+    return query_check_size(out, msg);
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statements on users, and the leader's side of common/login/user_sync.h.
+ *
+ * A change responds once every node has acknowledged it or has an expired lease. From then on, no
+ * node admits a request by the old table. */
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "coordinator/ops/query_call.h"
+#include "coordinator/ops/query_result.h"
+
+/* ---- Polls ---- */
+
+static struct users_lease *find_lease(struct query_waits *waits, bool is_coordinator, uint64_t id)
+{
+    for (size_t i = 0; i < USERS_LEASES_MAX; i++)
+        if (waits->leases[i].poll.is_coordinator == is_coordinator &&
+            waits->leases[i].poll.id == id)
+            return &waits->leases[i];
+    return NULL;
+}
+
+static void record_poll(struct query_waits *waits, const struct users_poll *poll, uint64_t now_ms)
+{
+    struct users_lease *lease = find_lease(waits, poll->is_coordinator, poll->id);
+
+    if (lease == NULL) {
+        lease = waits->leases;
+        for (size_t i = 1; i < USERS_LEASES_MAX; i++)
+            if (waits->leases[i].polled_ms < lease->polled_ms)
+                lease = &waits->leases[i];
+    }
+    *lease = (struct users_lease){*poll, now_ms};
+    if (waits->first_poll_ms == 0)
+        waits->first_poll_ms = now_ms;
+}
+
+static bool is_unchanged(const struct query_call *call)
+{
+    return query_state(call)->users.version == call->waits_for;
+}
+
+/* A barrier would make an idle cluster write to its log. Without one, a leader that has been cut
+ * off still renews leases until it steps down, after about an election timeout. */
+static int encode_users(const struct query_call *call, struct json_writer *out,
+                        struct tg_errmsg *msg)
+{
+    (void)msg;
+    if (!consensus_is_leader(call->context.consensus))
+        return TG_NOT_LEADER;
+    if (!is_unchanged(call))
+        record_encode(users_record, &query_state(call)->users, out->out);
+    return out->out->err;
+}
+
+void query_poll_users(struct query_call *call, const struct users_poll *poll)
+{
+    if (call->context.waits != NULL)
+        record_poll(call->context.waits, poll, query_now_ms(call));
+    call->waits_for = poll->version;
+    call->print = encode_users;
+    query_wait(call, is_unchanged, poll->wait ? USERS_POLL_MS : 0);
+}
+
+/* ---- Changes ---- */
+
+static bool may_use_old_table(const struct query_call *call, bool is_coordinator, uint64_t id)
+{
+    struct query_waits *waits = call->context.waits;
+    const struct users_lease *lease = find_lease(waits, is_coordinator, id);
+
+    if (lease == NULL) /* it may have one from the previous leader */
+        return waits->first_poll_ms == 0 ||
+               query_now_ms(call) < waits->first_poll_ms + USERS_LEASE_MS;
+    return lease->poll.version < call->waits_for &&
+           query_now_ms(call) < lease->polled_ms + USERS_LEASE_MS;
+}
+
+static bool is_propagating(const struct query_call *call)
+{
+    const struct state *state = query_state(call);
+
+    for (uint32_t i = 0; i < state->members.count; i++)
+        if (may_use_old_table(call, false, state->members.list[i].node))
+            return true;
+    for (uint32_t i = 0; i < state->coordinators.count; i++)
+        if (may_use_old_table(call, true, state->coordinators.list[i].id))
+            return true;
+    return may_use_old_table(call, true, call->context.self);
+}
+
+static void log_change(const struct user_change *change, const char *by)
+{
+    static const char *const events[] = {"user_created", "password_changed", "user_dropped",
+                                         "granted", "revoked"};
+    const struct grant *grant = &change->grant;
+    char text[GRANT_TEXT_BYTES];
+
+    if (grant->privileges == 0)
+        log_info("users", "%s user=%s by=%s", events[change->action], log_quote(change->name), by);
+    else
+        log_info("users", "%s user=%s by=%s grant=%s", events[change->action],
+                 log_quote(change->name), by,
+                 log_quote(grant_describe(grant->privileges, grant->db, grant->table, text)));
+}
+
+static void on_changed(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    if (err != 0 || result->err != 0) {
+        query_applied(request, err, result);
+        return;
+    }
+    log_change(&call->ddl.user, call->user);
+    call->waits_for = result->time_us;
+    query_wait(call, is_propagating, USERS_LEASE_MS);
+}
+
+void query_change_user(struct query_call *call)
+{
+    call->request.done = on_changed;
+    query_propose(call, &(struct command){.type = COMMAND_USER_CHANGE,
+                                          .user_change = {call->key, call->ddl.user}});
+}
+
+/* ---- SHOW GRANTS, in Doris's notation ---- */
+
+static void append_privileges(uint32_t privileges, struct buf *text)
+{
+    for (uint32_t bit = 1; bit < PRIV_ALL; bit <<= 1) {
+        const char *name = privilege_name(bit);
+
+        if ((privileges & bit) == 0)
+            continue;
+        buf_printf(text, "%s%c", (privileges & (bit - 1)) != 0 ? "," : "", name[0]);
+        while (*++name != '\0')
+            buf_append_u8(text, (uint8_t)tolower((unsigned char)*name));
+    }
+}
+
+/* Prints the grants whose object has this many names: none, a database, or also a table. */
+static void print_level(const struct user *user, int names, struct json_writer *out)
+{
+    struct buf text = BUF_INIT;
+
+    for (uint32_t i = 0; i < user->grant_count; i++) {
+        const struct grant *grant = &user->grants[i];
+
+        if ((grant->db[0] != '\0') + (grant->table[0] != '\0') != names)
+            continue;
+        if (names > 0)
+            buf_printf(&text, "%sinternal.%s%s%s: ", text.len > 0 ? "; " : "", grant->db,
+                       names > 1 ? "." : "", grant->table);
+        append_privileges(grant->privileges, &text);
+    }
+    query_result_text(out, text.len > 0 ? buf_cstr(&text) : NULL);
+    TG_CHECK_MEMORY(text.err == 0);
+    buf_close(&text);
+}
+
+static void print_user(const struct user *user, struct json_writer *out)
+{
+    char identity[NAME_BYTES + 8];
+
+    snprintf(identity, sizeof identity, "'%s'@'%%'", user->name);
+    json_writer_array(out);
+    json_writer_str(out, identity);
+    for (int names = 0; names <= 2; names++)
+        print_level(user, names, out);
+    json_writer_array_end(out);
+}
+
+int query_print_grants(const struct query_call *call, struct json_writer *out,
+                       struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {{"UserIdentity", "CHAR"},
+                                                  {"GlobalPrivs", "CHAR"},
+                                                  {"DatabasePrivs", "CHAR"},
+                                                  {"TablePrivs", "CHAR"}};
+    const struct user root = {
+        .name = ROOT_USER, .grant_count = 1, .grants = &(struct grant){.privileges = PRIV_ADMIN}};
+    const struct users *users = &query_state(call)->users;
+    const char *name = call->ddl.user.name;
+    const struct user *first =
+        call->ddl.full || strcmp(name, ROOT_USER) == 0 ? &root : users_find(users, name);
+
+    if (first == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown user '%s'", name);
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    print_user(first, out);
+    for (uint32_t i = 0; call->ddl.full && i < users->count; i++)
+        print_user(&users->list[i], out);
+    query_result_end(out, query_took_ms(call));
+    return 0;
+}

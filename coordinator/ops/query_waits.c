@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The list of waiting queries. */
+#include "coordinator/ops/query_waits.h"
+
+#include <utlist.h>
+
+#include "coordinator/ops/query_call.h"
+
+void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms)
+{
+    struct query_waits *waits = call->context.waits;
+
+    if (waits == NULL || timeout_ms == 0 || !is_pending(call)) {
+        query_finish(call);
+        return;
+    }
+    call->is_pending = is_pending;
+    call->until_ms = query_now_ms(call) + timeout_ms;
+    DL_PREPEND(waits->first, call);
+}
+
+void query_waits_run(struct query_waits *waits, uint64_t now_ms)
+{
+    struct query_call *next;
+
+    for (struct query_call *call = waits->first; call != NULL; call = next) {
+        next = call->next;
+        if (call->is_pending(call) && now_ms < call->until_ms)
+            continue;
+        DL_DELETE(waits->first, call);
+        query_finish(call);
+    }
+}
+
+void query_waits_end(struct query_waits *waits)
+{
+    while (waits->first != NULL) {
+        struct query_call *call = waits->first;
+
+        DL_DELETE(waits->first, call);
+        query_finish(call);
+    }
+    *waits = (struct query_waits){0};
+}
+
+static bool is_publishing(const struct query_call *call)
+{
+    const struct txn *txn = txn_table_find(&query_state(call)->txns, call->waits_for);
+
+    return txn != NULL && txn->state == TXN_COMMITTED;
+}
+
+static void wait_visible(struct query_call *call, txn_id txn)
+{
+    call->waits_for = txn;
+    query_wait(call, is_publishing, QUERY_VISIBLE_WAIT_MS);
+}
+
+void query_applied(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    query_end_growth(call);
+    if (err == TG_TOO_LARGE)
+        query_fail(call, err,
+                   "the definitions do not fit in one log entry; "
+                   "add some of the partitions, columns or indexes with ALTER TABLE");
+    else if (err != 0)
+        query_fail(call, err, "");
+    else if (result->err != 0)
+        query_fail(call, result->err, result->msg.text);
+    else if (result->txn != 0)
+        wait_visible(call, result->txn);
+    else
+        query_respond_ok(call);
+}

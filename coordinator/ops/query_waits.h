@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Queries whose response waits for their effect, such as TRUNCATE and _clean. */
+#ifndef TG_COORDINATOR_OPS_QUERY_WAITS_H
+#define TG_COORDINATOR_OPS_QUERY_WAITS_H
+
+#include <stdint.h>
+
+#include "common/proto/msg_query.h"
+
+enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a committed statement succeeds anyway */
+
+struct query_call;
+
+/* A node's last poll for the table of users. */
+struct users_lease {
+    struct users_poll poll;
+    uint64_t polled_ms;
+};
+
+enum { USERS_LEASES_MAX = NODES_MAX + COORDINATORS_MAX };
+
+struct query_waits {
+    struct query_call *first;
+    /* These cover the current leadership. */
+    uint64_t first_poll_ms;
+    struct users_lease leases[USERS_LEASES_MAX];
+};
+
+/* Completes the queries that are done or have timed out. Call after every applied batch and
+ * on a timer. */
+void query_waits_run(struct query_waits *waits, uint64_t now_ms);
+/* Completes all queries, on loss of leadership or shutdown. They succeed: any later leader will
+ * finish what is in the log. */
+void query_waits_end(struct query_waits *waits);
+
+#endif

@@ -1,0 +1,128 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A task always ends with a call posted to the loop, which frees it. If the workers were stopped by
+ * then, its owner has been told already. */
+#include "coordinator/ops/query_workers.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "common/base/fair_share.h"
+#include "common/base/thread_pool.h"
+
+enum { WAITING_BYTES_MAX = 32 * 1024 * 1024 };
+
+static const struct thread_pool_options POOL = {
+    .threads_max = 4, .queue_max = 256, .stack_bytes = 2 << 20};
+
+struct task {
+    struct query_workers *workers; /* NULL once they are stopped */
+    size_t bytes;
+    int (*work)(void *data);
+    void (*done)(void *data, int err);
+    void *data;
+    int err;
+    struct thread_pool_job job;
+    struct loop_call post;
+    struct task *prev, *next;
+};
+
+struct query_workers {
+    struct loop *loop;
+    struct thread_pool *pool;
+    atomic_bool stopped;
+    struct task *tasks;
+    size_t bytes; /* of the tasks */
+};
+
+int query_workers_open(struct loop *loop, struct query_workers **workers)
+{
+    struct query_workers *w = calloc(1, sizeof *w);
+
+    if (w == NULL || thread_pool_open(&POOL, &w->pool) != 0) {
+        free(w);
+        return TG_NOMEM;
+    }
+    w->loop = loop;
+    *workers = w;
+    return 0;
+}
+
+static void complete(struct query_workers *w, struct task *task, int err)
+{
+    DL_DELETE(w->tasks, task);
+    w->bytes -= task->bytes;
+    task->workers = NULL;
+    task->done(task->data, err);
+}
+
+void query_workers_stop(struct query_workers *w)
+{
+    if (w == NULL || atomic_exchange(&w->stopped, true))
+        return;
+    thread_pool_close(w->pool);
+    while (w->tasks != NULL)
+        complete(w, w->tasks, TG_NOT_LEADER);
+}
+
+void query_workers_close(struct query_workers *w)
+{
+    free(w);
+}
+
+static void on_posted(struct loop_call *post)
+{
+    struct task *task = post->data;
+
+    if (task->workers != NULL)
+        complete(task->workers, task, task->err);
+    free(task);
+}
+
+/* Worker thread. */
+static void run(void *data)
+{
+    struct task *task = data;
+
+    if (!atomic_load(&task->workers->stopped))
+        task->err = task->work(task->data);
+    loop_post(task->workers->loop, &task->post);
+}
+
+static bool can_queue(const struct query_workers *w, uint64_t user, size_t bytes)
+{
+    size_t held = 0;
+
+    if (w->tasks == NULL || w->bytes + bytes <= WAITING_BYTES_MAX)
+        return true;
+    for (const struct task *task = w->tasks; task != NULL; task = task->next)
+        held += task->job.user == user ? task->bytes : 0;
+    return bytes <= fair_share_available(WAITING_BYTES_MAX, w->bytes, held);
+}
+
+int query_workers_submit(struct query_workers *w, const char *user, size_t bytes,
+                         int (*work)(void *data), void (*done)(void *data, int err), void *data)
+{
+    if (atomic_load(&w->stopped))
+        return TG_NOT_LEADER;
+    if (!can_queue(w, fair_share_user(user), bytes))
+        return TG_BUSY;
+    struct task *task = malloc(sizeof *task);
+    if (task == NULL)
+        return TG_NOMEM;
+    *task = (struct task){.workers = w,
+                          .bytes = bytes,
+                          .work = work,
+                          .done = done,
+                          .data = data,
+                          .job = {.run = run, .data = task, .user = fair_share_user(user)},
+                          .post = {.run = on_posted, .data = task}};
+    int err = thread_pool_submit(w->pool, &task->job);
+    if (err != 0) {
+        free(task);
+        return err;
+    }
+    DL_APPEND(w->tasks, task);
+    w->bytes += bytes;
+    return 0;
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Threads for the part of a query whose cost the client controls, so that it cannot delay Raft. The
+ * functions run on the event loop. */
+#ifndef TG_COORDINATOR_OPS_QUERY_WORKERS_H
+#define TG_COORDINATOR_OPS_QUERY_WORKERS_H
+
+#include <stddef.h>
+
+#include "common/net/loop.h"
+
+struct query_workers;
+
+/* Returns 0 or TG_NOMEM. */
+int query_workers_open(struct loop *loop, struct query_workers **workers);
+/* Waits for the work that is running, and completes all work with TG_NOT_LEADER. Later work is refused
+ * in the same way. Accepts NULL. */
+void query_workers_stop(struct query_workers *workers);
+/* Call after query_workers_stop, once no query can submit work. Accepts NULL. */
+void query_workers_close(struct query_workers *workers);
+
+/* Runs `work` on a worker, and then `done` on the loop, with the result of `work` or TG_NOT_LEADER.
+ * `bytes` is the memory that the work holds while it waits. Users share that and the threads by
+ * fair_share.h. Returns TG_BUSY if too much is waiting,
+ * TG_NOT_LEADER or TG_NOMEM; then neither function is called. */
+int query_workers_submit(struct query_workers *workers, const char *user, size_t bytes,
+                         int (*work)(void *data), void (*done)(void *data, int err), void *data);
+
+#endif

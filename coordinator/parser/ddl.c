@@ -1,0 +1,480 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recursive-descent parser for statements. */
+#include "coordinator/parser/ddl.h"
+
+#include <search.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/expr/sql_lexer.h"
+#include "coordinator/parser/ddl_alter.h"
+#include "coordinator/parser/ddl_index.h"
+#include "coordinator/parser/ddl_job.h"
+#include "coordinator/parser/ddl_partition.h"
+#include "coordinator/parser/ddl_table.h"
+#include "coordinator/parser/ddl_tuning.h"
+#include "coordinator/parser/ddl_user.h"
+
+void ddl_close(struct ddl *ddl)
+{
+    schema_close(&ddl->schema);
+    record_close(schema_change_record, &ddl->change);
+    partition_map_close(&ddl->partitions);
+    free(ddl->comment);
+    ddl->comment = NULL;
+    buf_close(&ddl->no_effect);
+    tdestroy(ddl->no_effect_set, free);
+    ddl->no_effect_set = NULL;
+    record_close(index_list_record, &ddl->indexes);
+    record_close(load_job_record, &ddl->job);
+    record_close(properties_record, &ddl->job_properties);
+    record_close(properties_record, &ddl->source_properties);
+}
+
+const char *ddl_now_default_text(const struct schema_column *column)
+{
+    static const char *const by_scale[DATETIME_SCALE_MAX + 1] = {
+        "CURRENT_TIMESTAMP",    "CURRENT_TIMESTAMP(1)", "CURRENT_TIMESTAMP(2)",
+        "CURRENT_TIMESTAMP(3)", "CURRENT_TIMESTAMP(4)", "CURRENT_TIMESTAMP(5)",
+        "CURRENT_TIMESTAMP(6)"};
+
+    return column->type.kind == TYPE_DATE ? "CURRENT_DATE" : by_scale[column->default_scale];
+}
+
+const char *ddl_default_text(const struct schema_column *column)
+{
+    if (column->default_kind == DEFAULT_NOW)
+        return ddl_now_default_text(column);
+    return column->default_kind == DEFAULT_TEXT ? column->default_text : NULL;
+}
+
+bool ddl_is_information_schema(const char *db)
+{
+    return strcasecmp(db, INFORMATION_SCHEMA) == 0;
+}
+
+static int parse_table_name(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    return ddl_parse_table_name(lexer, ddl->db, ddl->table);
+}
+
+/* The rest of CREATE, DROP or BUILD INDEX, or of ALTER TABLE ... ADD or DROP INDEX. */
+static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind kind)
+{
+    ddl->kind = kind;
+    ddl_index_parse_name(lexer, ddl);
+    if (ddl->table[0] == '\0' && sql_lexer_expect(lexer, "ON") == 0)
+        parse_table_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
+    return kind == DDL_CREATE_INDEX ? ddl_index_parse_definition(lexer, ddl) : lexer->err;
+}
+
+static int parse_new_database(struct sql_lexer *lexer, char name[NAME_BYTES])
+{
+    if (ddl_is_information_schema(lexer->token.text))
+        sql_lexer_fail_at(lexer, TG_INVALID, INFORMATION_SCHEMA " is reserved; use another name");
+    return sql_lexer_name(lexer, "a database name", name, NAME_BYTES);
+}
+
+static bool take_database_keyword(struct sql_lexer *lexer)
+{
+    return sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
+}
+
+static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_CREATE, ddl);
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_create(lexer, ddl);
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, DDL_CREATE_INDEX);
+    if (take_database_keyword(lexer)) {
+        ddl->kind = DDL_CREATE_DATABASE;
+        ddl->if_exists = ddl_take_if_exists(lexer, true);
+        parse_new_database(lexer, ddl->db);
+        ddl_end_target(lexer, ddl);
+        ddl_tuning_list_properties(lexer, ddl);
+        return lexer->err;
+    }
+    sql_lexer_reject(lexer, "CREATE",
+                     (const char *const[]){"ROLE", "VIEW", "MATERIALIZED VIEW", NULL});
+    if (!sql_lexer_take(lexer, "TABLE"))
+        return lexer->err != 0
+                   ? lexer->err
+                   : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX, USER or ROUTINE LOAD");
+    ddl->kind = DDL_CREATE_TABLE;
+    ddl->if_exists = ddl_take_if_exists(lexer, true);
+    parse_table_name(lexer, ddl);
+    return ddl_end_target(lexer, ddl) != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
+}
+
+static bool take_partition_keyword(struct sql_lexer *lexer)
+{
+    return sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS");
+}
+
+/* ADD PARTITION ... | DROP PARTITION [IF EXISTS] name [FORCE] | a column clause */
+static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    bool add = sql_lexer_is(lexer, "ADD");
+
+    sql_lexer_step(lexer);
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, add ? DDL_CREATE_INDEX : DDL_DROP_INDEX);
+    if (!take_partition_keyword(lexer))
+        return ddl_alter_parse(lexer, add ? COLUMN_ADD : COLUMN_DROP, ddl);
+    ddl->kind = add ? DDL_ADD_PARTITIONS : DDL_DROP_PARTITIONS;
+    if (add) {
+        ddl->definitions_at = (size_t)(lexer->token.at - lexer->text);
+        while (lexer->err == 0 && lexer->token.kind != SQL_END)
+            sql_lexer_step(lexer);
+        return lexer->err;
+    }
+    ddl->if_exists = ddl_take_if_exists(lexer, false);
+    ddl_partition_parse_names(lexer, ddl);
+    ddl->force = sql_lexer_take(lexer, "FORCE");
+    return lexer->err;
+}
+
+static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_SET_PASSWORD, ddl);
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_alter(lexer, ddl);
+    if (sql_lexer_take(lexer, "DATABASE")) {
+        ddl->kind = DDL_RENAME_DATABASE;
+        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        sql_lexer_expect(lexer, "RENAME");
+        sql_lexer_take(lexer, "TO");
+        return parse_new_database(lexer, ddl->new_name);
+    }
+    sql_lexer_reject(lexer, "ALTER", (const char *const[]){"SYSTEM", NULL});
+    ddl->kind = DDL_ALTER_TABLE;
+    sql_lexer_expect(lexer, "TABLE");
+    parse_table_name(lexer, ddl);
+    if (ddl_end_target(lexer, ddl) != 0)
+        return lexer->err;
+    if (sql_lexer_is(lexer, "ADD") || sql_lexer_is(lexer, "DROP"))
+        return parse_add_or_drop(lexer, ddl);
+    if (sql_lexer_take(lexer, "MODIFY"))
+        return ddl_alter_parse(lexer, COLUMN_MODIFY, ddl);
+    if (sql_lexer_take(lexer, "RENAME"))
+        return ddl_alter_parse(lexer, COLUMN_RENAME, ddl);
+    sql_lexer_reject(lexer, "ALTER TABLE",
+                     (const char *const[]){"REPLACE", "ORDER BY", "ENABLE FEATURE", NULL});
+    sql_lexer_expect(lexer, "SET");
+    return ddl_table_parse_properties(lexer, ddl);
+}
+
+static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (sql_lexer_take(lexer, "USER"))
+        return ddl_user_parse(lexer, USER_DROP, ddl);
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, DDL_DROP_INDEX);
+    bool database = take_database_keyword(lexer);
+
+    if (!database && !sql_lexer_take(lexer, "TABLE"))
+        return lexer->err != 0 ? lexer->err
+                               : sql_lexer_fail(lexer, "DATABASE, TABLE, INDEX or USER");
+    ddl->kind = database ? DDL_DROP_DATABASE : DDL_DROP_TABLE;
+    ddl->if_exists = ddl_take_if_exists(lexer, false);
+    if (database)
+        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+    else
+        parse_table_name(lexer, ddl);
+    ddl->force = sql_lexer_take(lexer, "FORCE");
+    return lexer->err;
+}
+
+static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!sql_lexer_take(lexer, "LIKE"))
+        return lexer->err;
+    ddl->filter = DDL_FILTER_LIKE;
+    return ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
+}
+
+/* Rejects a misspelled status, which would otherwise match no transaction. */
+static int check_status(struct sql_lexer *lexer, const struct ddl *ddl, struct sql_token start)
+{
+    static const char *const states[] = {"prepare", "precommitted", "committed", "visible",
+                                         "aborted"};
+
+    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++)
+        if (strcasecmp(ddl->pattern, states[i]) == 0)
+            return lexer->err;
+    lexer->token = start;
+    return sql_lexer_fail_at(lexer, TG_INVALID,
+                             "status must be prepare, precommitted, committed, visible or aborted");
+}
+
+/* WHERE id = n | label = 'x' | label LIKE 'x%' | status = 'visible' */
+static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!sql_lexer_take(lexer, "WHERE"))
+        return lexer->err;
+    if (sql_lexer_take(lexer, "ID")) {
+        ddl->filter = DDL_FILTER_ID;
+        sql_lexer_expect(lexer, "=");
+        return sql_lexer_uint(lexer, "a transaction id", UINT64_MAX, &ddl->filter_id);
+    }
+    if (sql_lexer_take(lexer, "LABEL")) {
+        if (sql_lexer_is(lexer, "LIKE"))
+            return parse_like(lexer, ddl);
+        ddl->filter = DDL_FILTER_LABEL;
+    } else if (sql_lexer_take(lexer, "STATUS") || sql_lexer_take(lexer, "TRANSACTIONSTATUS")) {
+        ddl->filter = DDL_FILTER_STATUS;
+    } else {
+        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "id, label or status");
+    }
+    sql_lexer_expect(lexer, "=");
+    struct sql_token start = lexer->token;
+    if (ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern) == 0 &&
+        ddl->filter == DDL_FILTER_STATUS)
+        return check_status(lexer, ddl, start);
+    return lexer->err;
+}
+
+/* FROM|IN table [FROM|IN db] */
+static int parse_from_table(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (!sql_lexer_take(lexer, "IN"))
+        sql_lexer_expect(lexer, "FROM");
+    parse_table_name(lexer, ddl);
+    return ddl_parse_from(lexer, ddl);
+}
+
+static int parse_show_create(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    if (take_database_keyword(lexer)) {
+        ddl->kind = DDL_SHOW_CREATE_DATABASE;
+        return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+    }
+    sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
+    ddl->kind = DDL_SHOW_CREATE_TABLE;
+    sql_lexer_expect(lexer, "TABLE");
+    return parse_table_name(lexer, ddl);
+}
+
+/* The SHOW statements on databases and tables. */
+static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->full = sql_lexer_take(lexer, "FULL");
+    if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
+        ddl->kind = DDL_SHOW_COLUMNS;
+        parse_from_table(lexer, ddl);
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
+        ddl->kind = DDL_SHOW_DATABASES;
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "TABLES")) {
+        ddl->kind = DDL_SHOW_TABLES;
+        ddl_parse_from(lexer, ddl);
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "CREATE"))
+        return parse_show_create(lexer, ddl);
+    if (sql_lexer_take(lexer, "PARTITIONS")) {
+        ddl->kind = DDL_SHOW_PARTITIONS;
+        sql_lexer_expect(lexer, "FROM");
+        return parse_table_name(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
+        sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
+        ddl->kind = DDL_SHOW_INDEX;
+        return parse_from_table(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "TRANSACTION")) {
+        ddl->kind = DDL_SHOW_TRANSACTION;
+        ddl_parse_from(lexer, ddl);
+        return parse_transaction_filter(lexer, ddl);
+    }
+    return lexer->err != 0
+               ? lexer->err
+               : sql_lexer_fail(
+                     lexer, "DATABASES, TABLES, COLUMNS, PARTITIONS, INDEX, CREATE, TRANSACTION, "
+                            "TIMELINE, SAVEPOINTS, HOLDS, GRANTS, LOAD, ROUTINE LOAD, BACKENDS, "
+                            "FRONTENDS, VARIABLES or WARNINGS");
+}
+
+static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    static const struct {
+        const char *word;
+        enum ddl_kind kind;
+    } plain[] = {{"BACKENDS", DDL_SHOW_BACKENDS},
+                 {"FRONTENDS", DDL_SHOW_FRONTENDS},
+                 {"WARNINGS", DDL_SHOW_WARNINGS}};
+
+    sql_lexer_reject(lexer, "SHOW",
+                     (const char *const[]){"ALTER TABLE", "STREAM LOAD", "USERS", NULL});
+    for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++)
+        if (sql_lexer_take(lexer, plain[i].word)) {
+            ddl->kind = plain[i].kind;
+            return 0;
+        }
+    if (sql_lexer_take(lexer, "GLOBAL") || sql_lexer_take(lexer, "SESSION") ||
+        sql_lexer_is(lexer, "VARIABLES")) {
+        ddl->kind = DDL_SHOW_VARIABLES;
+        sql_lexer_expect(lexer, "VARIABLES");
+        return parse_like(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "LOAD"))
+        return ddl_job_parse_show_load(lexer, ddl);
+    ddl->full = sql_lexer_take(lexer, "ALL");
+    if (sql_lexer_take(lexer, "ROUTINE"))
+        return ddl_job_parse_show_routine(lexer, ddl);
+    if (sql_lexer_is(lexer, "GRANTS") || ddl->full)
+        return ddl_user_parse_show_grants(lexer, ddl);
+    return parse_show_catalog(lexer, ddl);
+}
+
+/* {GLOBAL | @@GLOBAL.} time_zone [:]= {'name' | word | DEFAULT} */
+static int parse_set_global(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    const bool is_variable = sql_lexer_take(lexer, "@") && sql_lexer_expect(lexer, "@") == 0;
+    struct time_zone zone;
+
+    if (!sql_lexer_take(lexer, "GLOBAL"))
+        return sql_lexer_fail(lexer, "GLOBAL or PASSWORD");
+    if (is_variable)
+        sql_lexer_expect(lexer, ".");
+    if (!sql_lexer_take(lexer, "time_zone"))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                                 "SET GLOBAL is not supported, except for time_zone");
+    sql_lexer_take(lexer, ":");
+    sql_lexer_expect(lexer, "=");
+    ddl->kind = DDL_SET_TIME_ZONE;
+    const struct sql_token value = lexer->token;
+    if (sql_lexer_take(lexer, "DEFAULT"))
+        strcpy(ddl->time_zone, TIME_ZONE_INITIAL);
+    else if (value.kind == SQL_WORD)
+        sql_lexer_name(lexer, "a time zone", ddl->time_zone, sizeof ddl->time_zone);
+    else
+        ddl_parse_string(lexer, ddl->time_zone, sizeof ddl->time_zone);
+    if (lexer->err != 0)
+        return lexer->err;
+    if (time_zone_open(ddl->time_zone, &zone) != 0) {
+        lexer->token = value;
+        return sql_lexer_fail_at(
+            lexer, TG_INVALID,
+            "unknown time zone '%s'; use a zone such as 'UTC', '+02:00' or 'Europe/Berlin'",
+            ddl->time_zone);
+    }
+    time_zone_close(&zone);
+    return 0;
+}
+
+static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    static const char *const controls[] = {[LOAD_JOB_RUNNING] = "RESUME",
+                                           [LOAD_JOB_PAUSED] = "PAUSE",
+                                           [LOAD_JOB_STOPPED] = "STOP",
+                                           [LOAD_JOB_CANCELLED] = "CANCEL"};
+
+    for (enum load_job_state state = 0; state <= LOAD_JOB_CANCELLED; state++)
+        if (sql_lexer_take(lexer, controls[state]))
+            return ddl_job_parse_control(lexer, state, ddl);
+    if (sql_lexer_take(lexer, "LOAD"))
+        return ddl_job_parse_load(lexer, ddl);
+    sql_lexer_reject(lexer, "the statement",
+                     (const char *const[]){"UPDATE", "EXPLAIN", "BACKUP", NULL});
+    if (sql_lexer_take(lexer, "CREATE"))
+        return parse_create(lexer, ddl);
+    if (sql_lexer_take(lexer, "ALTER"))
+        return parse_alter(lexer, ddl);
+    if (sql_lexer_take(lexer, "DROP"))
+        return parse_drop(lexer, ddl);
+    if (sql_lexer_take(lexer, "BUILD") && sql_lexer_expect(lexer, "INDEX") == 0)
+        return parse_index(lexer, ddl, DDL_BUILD_INDEX);
+    if (sql_lexer_take(lexer, "TRUNCATE")) {
+        ddl->kind = DDL_TRUNCATE_TABLE;
+        sql_lexer_expect(lexer, "TABLE");
+        parse_table_name(lexer, ddl);
+        if (!take_partition_keyword(lexer))
+            return lexer->err;
+        ddl->kind = DDL_TRUNCATE_PARTITIONS;
+        ddl_end_target(lexer, ddl);
+        return ddl_partition_parse_names(lexer, ddl);
+    }
+    if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is in query_command.c */
+        sql_lexer_reject(lexer, "RESTORE", (const char *const[]){"SNAPSHOT", NULL});
+        return sql_lexer_fail(lexer, "TABLE");
+    }
+    if (sql_lexer_take(lexer, "GRANT"))
+        return ddl_user_parse(lexer, USER_GRANT, ddl);
+    if (sql_lexer_take(lexer, "REVOKE"))
+        return ddl_user_parse(lexer, USER_REVOKE, ddl);
+    if (sql_lexer_take(lexer, "SET"))
+        return sql_lexer_take(lexer, "PASSWORD") ? ddl_user_parse_set_password(lexer, ddl)
+                                                 : parse_set_global(lexer, ddl);
+    if (sql_lexer_take(lexer, "SHOW"))
+        return parse_show(lexer, ddl);
+    if (sql_lexer_take(lexer, "DESCRIBE") || sql_lexer_take(lexer, "DESC")) {
+        ddl->kind = DDL_DESCRIBE;
+        return parse_table_name(lexer, ddl);
+    }
+    return lexer->err != 0 ? lexer->err
+                           : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
+}
+
+static int parse(const char *text, size_t len, bool stops_at_target, struct ddl *ddl,
+                 struct tg_errmsg *msg)
+{
+    struct sql_lexer lexer;
+    int err;
+
+    memset(ddl, 0, sizeof *ddl);
+    ddl->stops_at_target = stops_at_target;
+    schema_init(&ddl->schema);
+    ddl->schema.key_model = 0; /* not specified yet */
+    err = sql_lexer_open(&lexer, text, len, msg);
+    if (err == 0)
+        parse_statement(&lexer, ddl);
+    ddl_parse_end(&lexer);
+    if (ddl->no_effect.err != 0)
+        sql_lexer_fail_at(&lexer, TG_NOMEM, "out of memory");
+    if (err == 0 && !ddl->is_partial)
+        err = lexer.err;
+    sql_lexer_close(&lexer);
+    if (err != 0)
+        ddl_close(ddl);
+    return err;
+}
+
+int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    return parse(text, len, false, ddl, msg);
+}
+
+int ddl_parse_target(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    return parse(text, len, true, ddl, msg);
+}
+
+int ddl_parse_added(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    struct sql_lexer lexer;
+
+    if (ddl->partitions.kind == PARTITION_NONE)
+        return tg_fail(msg, TG_INVALID, "table %s is not partitioned", ddl->table);
+    int err = sql_lexer_open(&lexer, text, len, msg);
+    if (err == 0) {
+        lexer.next = ddl->definitions_at;
+        sql_lexer_step(&lexer);
+        ddl_partition_parse(&lexer, ddl);
+        if (sql_lexer_take(&lexer, "DISTRIBUTED"))
+            ddl_table_parse_distribution(&lexer, ddl);
+        err = ddl_parse_end(&lexer);
+    }
+    sql_lexer_close(&lexer);
+    for (uint32_t i = 0; ddl->bucket_count > 0 && i < ddl->partitions.count; i++)
+        ddl->partitions.list[i].bucket_count = ddl->bucket_count;
+    return err;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parses a column definition, following the columnDef rule of Doris's grammar:
+ *
+ *   name type [KEY] [[NOT] NULL] [DEFAULT value | AUTO_INCREMENT[(start)]] [COMMENT 'text']
+ *
+ * As in MySQL, the attributes may come in any order. */
+#ifndef TG_COORDINATOR_PARSER_DDL_COLUMN_H
+#define TG_COORDINATOR_PARSER_DDL_COLUMN_H
+
+#include "common/catalog/schema_change.h"
+#include "common/expr/sql_lexer.h"
+
+/* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
+int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
+/* Parses what follows COLUMN in ALTER TABLE, up to the position. change->action must be set, and may
+ * become COLUMN_COMMENT. The caller closes the change even after an error. */
+int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *change);
+/* For a table without a key clause: if a column has an aggregation type, makes those before it an
+ * AGGREGATE key and returns true. */
+bool ddl_column_infer_aggregate(struct schema *schema);
+/* Completes the rules of the columns once the key is known. `sequence` names the sequence column, or is "". */
+int ddl_column_resolve_rules(struct sql_lexer *lexer, struct schema *schema, const char *sequence);
+/* Appends the hidden sequence column. `type` is SQL text. */
+int ddl_column_add_sequence(struct sql_lexer *lexer, struct schema *schema, const char *type);
+
+/* Parses the name of a column that is not yet in indexes[0..*count), and appends its index. */
+int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, uint32_t *indexes,
+                          uint32_t *count, uint32_t max);
+
+#endif

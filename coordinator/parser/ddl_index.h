@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parses and prints the definitions of indexes. */
+#ifndef TG_COORDINATOR_PARSER_DDL_INDEX_H
+#define TG_COORDINATOR_PARSER_DDL_INDEX_H
+
+#include "common/expr/sql_lexer.h"
+#include "coordinator/parser/ddl.h"
+
+#define DDL_BLOOM_PROPERTY "bloom_filter_columns"
+
+/* [IF [NOT] EXISTS] name, into ddl->index. */
+int ddl_index_parse_name(struct sql_lexer *lexer, struct ddl *ddl);
+/* (terms) [USING method] [PROPERTIES (...)] [COMMENT text], into ddl->indexes. CREATE TABLE lists an
+ * index that cannot be built as having no effect; other statements fail. */
+int ddl_index_parse_definition(struct sql_lexer *lexer, struct ddl *ddl);
+/* Adds an index for each column in the value of DDL_BLOOM_PROPERTY. */
+int ddl_index_parse_bloom_columns(struct sql_lexer *lexer, struct ddl *ddl, const char *columns);
+/* Checks ddl->indexes against ddl->schema and replaces their column names with ids. ddl_parse does this
+ * only for CREATE TABLE. Compiles patterns, so it must not run on the event loop. Returns 0, TG_SYNTAX,
+ * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE or TG_NOMEM. */
+int ddl_index_resolve(struct ddl *ddl, struct tg_errmsg *msg);
+/* Appends the terms of a resolved index, with the schema's column names. */
+void ddl_index_print_terms(const struct index_def *index, const struct schema *schema,
+                           struct buf *out);
+
+#endif

@@ -1,0 +1,462 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Translates the clauses that describe the input into Stream Load headers. */
+#include "coordinator/parser/ddl_job.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/expr/sql_parse.h"
+#include "common/proto/txn_2pc_response.h"
+#include "coordinator/parser/job_settings.h"
+
+/* ---- Names and properties ---- */
+
+/* Takes the keywords if the first one is there. They are separated by spaces. */
+static bool take_words(struct sql_lexer *lexer, const char *words)
+{
+    for (const char *at = words; *at != '\0'; at += strspn(at, " ")) {
+        char word[16];
+        const size_t len = strcspn(at, " ");
+
+        snprintf(word, sizeof word, "%.*s", (int)len, at);
+        if (at == words && !sql_lexer_is(lexer, word))
+            return false;
+        sql_lexer_expect(lexer, word);
+        at += len;
+    }
+    return true;
+}
+
+static void expect_words(struct sql_lexer *lexer, const char *words)
+{
+    if (!take_words(lexer, words))
+        sql_lexer_fail(lexer, words);
+}
+
+/* [db .] name */
+static int parse_job_name(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    char *name = ddl->job.name;
+
+    sql_lexer_name(lexer, "a job name or label", name, LABEL_BYTES);
+    if (strlen(name) < NAME_BYTES && sql_lexer_take(lexer, ".")) {
+        memcpy(ddl->db, name, NAME_BYTES);
+        sql_lexer_name(lexer, "a job name or label", name, LABEL_BYTES);
+    }
+    if (!txn_label_is_valid(name))
+        sql_lexer_fail_at(lexer, TG_INVALID, "a job name or label must match [-_A-Za-z0-9:]+");
+    return lexer->err;
+}
+
+static void add(struct sql_lexer *lexer, struct properties *list, const char *name,
+                const char *value)
+{
+    if (lexer->err != 0)
+        return;
+    TG_CHECK_MEMORY(value != NULL);
+    if (properties_get(list, name) != NULL)
+        sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is given twice", name);
+    else if (!properties_set(list, name, value))
+        sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is too long, or there are over %d properties",
+                          name, PROPERTIES_MAX);
+}
+
+/* An empty header would silently mean its default. For the exceptions, that is "none". */
+static bool needs_value(const char *name)
+{
+    static const char *const exceptions[] = {"jsonpaths", "json_root",     "enclose",
+                                             "escape",    "compress_type", "workload_group"};
+
+    for (size_t i = 0; i < sizeof exceptions / sizeof exceptions[0]; i++)
+        if (strcmp(name, exceptions[i]) == 0)
+            return false;
+    return job_property_is_header(BROKER_LOAD, name);
+}
+
+static void parse_value(struct sql_lexer *lexer, struct properties *list, const char *name)
+{
+    const struct sql_token *token = &lexer->token;
+
+    if (token->kind != SQL_STRING && token->kind != SQL_NUMBER && token->kind != SQL_WORD) {
+        sql_lexer_fail(lexer, "a string literal");
+        return;
+    }
+    if (token->len == 0 && needs_value(name))
+        sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is empty; give it a value or omit it", name);
+    /* SQL would turn the separator "\x01" into "x01". */
+    const bool is_hex = token->kind == SQL_STRING && token->at[1] == '\\' && token->at[2] == 'x';
+    char *value = is_hex ? strndup(token->at + 1, token->raw_len - 2) : strdup(token->text);
+    add(lexer, list, name, value);
+    free(value);
+    sql_lexer_step(lexer);
+}
+
+/* ( "name" = "value", ... ) */
+static void parse_properties(struct sql_lexer *lexer, struct properties *list)
+{
+    sql_lexer_expect(lexer, "(");
+    for (bool more = !sql_lexer_is(lexer, ")"); more; more = sql_lexer_take(lexer, ",")) {
+        char name[NAME_BYTES] = "";
+
+        ddl_parse_string(lexer, name, sizeof name);
+        for (char *c = name; *c != '\0'; c++)
+            *c = (char)tolower((unsigned char)*c);
+        sql_lexer_expect(lexer, "=");
+        parse_value(lexer, list, name);
+    }
+    sql_lexer_expect(lexer, ")");
+}
+
+/* ---- Clauses ---- */
+
+static bool at_clause_end(const struct sql_lexer *lexer)
+{
+    static const char *const words[] = {",", ")", ";", "PROPERTIES", "FROM", "DELETE", "ORDER"};
+
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+        if (sql_lexer_is(lexer, words[i]))
+            return true;
+    return false;
+}
+
+/* Appends the text of an expression, after checking its syntax. */
+static void parse_expression(struct sql_lexer *lexer, struct buf *out)
+{
+    const char *begin = lexer->token.at, *end = begin;
+    const size_t at = out->len;
+    struct sql_tree tree;
+    struct tg_errmsg msg;
+
+    for (int depth = 0;
+         lexer->err == 0 && lexer->token.kind != SQL_END && (depth > 0 || !at_clause_end(lexer));
+         sql_lexer_step(lexer)) {
+        depth += sql_lexer_is(lexer, "(") - sql_lexer_is(lexer, ")");
+        end = lexer->token.at + lexer->token.raw_len;
+    }
+    buf_append(out, begin, (size_t)(end - begin));
+    TG_CHECK_MEMORY(buf_cstr(out) != NULL);
+    int err = sql_parse_expression((const char *)out->data + at, NULL, &tree, &msg);
+    if (err != 0)
+        sql_lexer_fail_at(lexer, err, "in the preceding expression: %s", msg.text);
+    sql_tree_close(&tree);
+}
+
+/* ( name [= expression], ... ), appended to a list. Partitions are not `quoted`. */
+static void parse_list(struct sql_lexer *lexer, bool quoted, bool assigns, struct buf *out)
+{
+    sql_lexer_expect(lexer, "(");
+    do {
+        char name[NAME_BYTES] = "";
+
+        sql_lexer_name(lexer, "a name", name, sizeof name);
+        buf_append_str(out, out->len > 0 ? "," : "");
+        if (quoted)
+            ascii_backquote(name, out);
+        else if (strchr(name, ',') == NULL)
+            buf_append_str(out, name);
+        else
+            sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is not a valid partition name", name);
+        if (assigns && sql_lexer_take(lexer, "=")) {
+            buf_append_u8(out, '=');
+            parse_expression(lexer, out);
+        }
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
+}
+
+static void parse_input_properties(struct sql_lexer *lexer, struct properties *headers)
+{
+    struct properties given = {0};
+
+    parse_properties(lexer, &given);
+    for (uint32_t i = 0; i < given.count; i++) {
+        if (!job_property_is_header(BROKER_LOAD, given.list[i].name))
+            sql_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", given.list[i].name);
+        add(lexer, headers, given.list[i].name, given.list[i].value);
+    }
+    record_close(properties_record, &given);
+}
+
+/* Returns false if no clause follows. Doris fixes their order; any is accepted here. */
+static bool parse_clause(struct sql_lexer *lexer, bool is_broker, struct properties *headers,
+                         struct buf *columns)
+{
+    const bool after_columns = sql_lexer_take(lexer, "COLUMNS");
+    const char *header = NULL;
+    struct buf text = BUF_INIT;
+    char name[NAME_BYTES] = "";
+
+    sql_lexer_reject(lexer, "the clause",
+                     (const char *const[]){"PRECEDING FILTER", "TEMPORARY PARTITION", NULL});
+    if (after_columns && take_words(lexer, "TERMINATED BY")) {
+        parse_value(lexer, headers, "column_separator");
+    } else if (after_columns && is_broker && take_words(lexer, "FROM PATH AS")) {
+        header = "columns_from_path";
+        parse_list(lexer, true, false, &text);
+    } else if (after_columns || sql_lexer_is(lexer, "(") || sql_lexer_take(lexer, "SET")) {
+        parse_list(lexer, true, true, columns);
+    } else if (take_words(lexer, "LINES TERMINATED BY")) {
+        parse_value(lexer, headers, "line_delimiter");
+    } else if (is_broker && take_words(lexer, "FORMAT AS")) {
+        parse_value(lexer, headers, "format");
+    } else if (is_broker && take_words(lexer, "COMPRESS_TYPE AS")) {
+        parse_value(lexer, headers, "compress_type");
+    } else if (is_broker && sql_lexer_take(lexer, "PROPERTIES")) {
+        parse_input_properties(lexer, headers);
+    } else if (sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS")) {
+        header = "partitions";
+        parse_list(lexer, false, false, &text);
+    } else if (sql_lexer_take(lexer, "WHERE")) {
+        header = "where";
+        parse_expression(lexer, &text);
+    } else if (take_words(lexer, "DELETE ON")) {
+        header = "delete";
+        parse_expression(lexer, &text);
+    } else if (take_words(lexer, "ORDER BY")) {
+        sql_lexer_name(lexer, "a column name", name, sizeof name);
+        add(lexer, headers, "function_column.sequence_col", name);
+    } else {
+        return false;
+    }
+    if (header != NULL)
+        add(lexer, headers, header, buf_cstr(&text));
+    buf_close(&text);
+    return lexer->err == 0;
+}
+
+static void parse_clauses(struct sql_lexer *lexer, bool is_broker, struct properties *headers)
+{
+    struct buf columns = BUF_INIT;
+
+    while (parse_clause(lexer, is_broker, headers, &columns))
+        if (!is_broker)
+            sql_lexer_take(lexer, ",");
+    if (columns.len > 0 || columns.err != 0)
+        add(lexer, headers, "columns", buf_cstr(&columns));
+    buf_close(&columns);
+}
+
+static void parse_merge_type(struct sql_lexer *lexer, struct properties *headers)
+{
+    const bool required = sql_lexer_take(lexer, "WITH");
+
+    if (sql_lexer_is(lexer, "APPEND") || sql_lexer_is(lexer, "MERGE") ||
+        sql_lexer_is(lexer, "DELETE"))
+        parse_value(lexer, headers, "merge_type");
+    else if (required)
+        sql_lexer_fail(lexer, "APPEND, MERGE or DELETE");
+}
+
+static struct job_target *add_target(struct load_job *job)
+{
+    job->targets = tg_must_realloc(job->targets, (job->target_count + 1) * sizeof *job->targets);
+    job->targets[job->target_count] = (struct job_target){0};
+    return &job->targets[job->target_count++];
+}
+
+/* [PROPERTIES (...)] [FROM KAFKA (...)] [COMMENT "..."] */
+static int parse_tail(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    lexer->has_secret = true;
+    if (sql_lexer_take(lexer, "PROPERTIES"))
+        parse_properties(lexer, &ddl->job_properties);
+    if (ddl->job.kind == ROUTINE_LOAD &&
+        (ddl->kind == DDL_CREATE_JOB || sql_lexer_is(lexer, "FROM"))) {
+        expect_words(lexer, "FROM KAFKA");
+        parse_properties(lexer, &ddl->source_properties);
+    }
+    if (ddl->kind == DDL_CREATE_JOB && sql_lexer_take(lexer, "COMMENT"))
+        ddl_parse_string(lexer, ddl->job.comment, sizeof ddl->job.comment);
+    return lexer->err;
+}
+
+/* ---- Routine Load ---- */
+
+int ddl_job_parse_create(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    struct job_target *target = add_target(&ddl->job);
+
+    ddl->kind = DDL_CREATE_JOB;
+    sql_lexer_expect(lexer, "LOAD");
+    parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
+    if (!sql_lexer_take(lexer, "ON"))
+        sql_lexer_fail(lexer, "ON (a job for several tables is not supported)");
+    sql_lexer_name(lexer, "a table name", target->name, sizeof target->name);
+    if (sql_lexer_is(lexer, "WITH"))
+        parse_merge_type(lexer, &target->headers);
+    parse_clauses(lexer, false, &target->headers);
+    return parse_tail(lexer, ddl);
+}
+
+int ddl_job_parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_ALTER_JOB;
+    expect_words(lexer, "LOAD FOR");
+    parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
+    parse_clauses(lexer, false, &add_target(&ddl->job)->headers);
+    return parse_tail(lexer, ddl);
+}
+
+static void parse_like(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->filter = DDL_FILTER_LIKE;
+    ddl_parse_string(lexer, ddl->pattern, sizeof ddl->pattern);
+}
+
+/* = "name" */
+static void parse_equals_name(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    sql_lexer_expect(lexer, "=");
+    if (lexer->token.len == 0) /* which would select all jobs */
+        sql_lexer_fail(lexer, "a job name or label");
+    ddl_parse_string(lexer, ddl->job.name, sizeof ddl->job.name);
+}
+
+int ddl_job_parse_show_routine(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    sql_lexer_expect(lexer, "LOAD");
+    ddl->kind = sql_lexer_take(lexer, "TASK") ? DDL_SHOW_TASKS : DDL_SHOW_JOBS;
+    ddl->limit = UINT64_MAX;
+    ddl_parse_from(lexer, ddl);
+    if (sql_lexer_take(lexer, "FOR"))
+        parse_job_name(lexer, ddl);
+    else if (sql_lexer_take(lexer, "LIKE"))
+        parse_like(lexer, ddl);
+    else if (take_words(lexer, "WHERE JOBNAME"))
+        parse_equals_name(lexer, ddl);
+    return lexer->err;
+}
+
+/* ---- Broker Load ---- */
+
+static void parse_data(struct sql_lexer *lexer, struct job_target *target)
+{
+    parse_merge_type(lexer, &target->headers);
+    expect_words(lexer, "DATA INFILE (");
+    do {
+        char url[JOB_URL_BYTES_MAX] = "";
+
+        if (target->path_count == JOB_PATHS_MAX)
+            sql_lexer_fail_at(lexer, TG_INVALID, "more than %d paths; use a glob", JOB_PATHS_MAX);
+        ddl_parse_string(lexer, url, sizeof url);
+        target->paths =
+            tg_must_realloc(target->paths, (target->path_count + 1) * sizeof *target->paths);
+        target->paths[target->path_count].url = strdup(url);
+        TG_CHECK_MEMORY(target->paths[target->path_count].url != NULL);
+        target->path_count++;
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
+    if (sql_lexer_take(lexer, "NEGATIVE"))
+        add(lexer, &target->headers, "negative", "true");
+    expect_words(lexer, "INTO TABLE");
+    sql_lexer_name(lexer, "a table name", target->name, sizeof target->name);
+    parse_clauses(lexer, true, &target->headers);
+}
+
+int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_CREATE_JOB;
+    ddl->job.kind = BROKER_LOAD;
+    sql_lexer_reject(lexer, "LOAD", (const char *const[]){"DATA", NULL});
+    sql_lexer_expect(lexer, "LABEL");
+    parse_job_name(lexer, ddl);
+    ddl_end_target(lexer, ddl);
+    lexer->has_secret = true; /* URLs may be signed */
+    sql_lexer_expect(lexer, "(");
+    do {
+        if (ddl->job.target_count == TABLES_PER_TXN_MAX)
+            sql_lexer_fail_at(lexer, TG_INVALID, "more than %d DATA INFILE clauses",
+                              TABLES_PER_TXN_MAX);
+        parse_data(lexer, add_target(&ddl->job));
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
+    if (sql_lexer_take(lexer, "WITH")) {
+        sql_lexer_reject(lexer, "LOAD WITH",
+                         (const char *const[]){"HDFS", "BROKER", "RESOURCE", "LOCAL", NULL});
+        if (!sql_lexer_take(lexer, "HTTP"))
+            sql_lexer_expect(lexer, "S3");
+        if (sql_lexer_is(lexer, "("))
+            parse_properties(lexer, &ddl->source_properties);
+    }
+    return parse_tail(lexer, ddl);
+}
+
+static void parse_state(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    static const char *const states[] = {"PENDING", "ETL", "LOADING", "FINISHED", "CANCELLED"};
+
+    ddl_parse_string(lexer, ddl->job_state, sizeof ddl->job_state);
+    for (size_t i = 0; i < sizeof states / sizeof states[0]; i++)
+        if (strcasecmp(ddl->job_state, states[i]) == 0)
+            return;
+    sql_lexer_fail_at(lexer, TG_INVALID,
+                      "the state must be PENDING, LOADING, FINISHED or CANCELLED");
+}
+
+/* LABEL = "x" | LABEL LIKE "x%" | STATE = "x", or one of each joined by AND */
+static int parse_load_filter(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    bool has_label = false;
+
+    do {
+        if (ddl->job_state[0] == '\0' && take_words(lexer, "STATE =")) {
+            parse_state(lexer, ddl);
+        } else if (!has_label && sql_lexer_take(lexer, "LABEL")) {
+            has_label = true;
+            (sql_lexer_take(lexer, "LIKE") ? parse_like : parse_equals_name)(lexer, ddl);
+        } else {
+            sql_lexer_fail(lexer, "LABEL or STATE, once each");
+        }
+    } while (sql_lexer_take(lexer, "AND"));
+    return lexer->err;
+}
+
+int ddl_job_parse_show_load(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    sql_lexer_reject(lexer, "SHOW LOAD", (const char *const[]){"WARNINGS", "PROFILE", NULL});
+    ddl->kind = DDL_SHOW_JOBS;
+    ddl->job.kind = BROKER_LOAD;
+    ddl->full = true;
+    ddl->limit = UINT64_MAX;
+    ddl_parse_from(lexer, ddl);
+    if (sql_lexer_take(lexer, "WHERE"))
+        parse_load_filter(lexer, ddl);
+    if (take_words(lexer, "ORDER BY")) {
+        if (!sql_lexer_take(lexer, "JobId") && !sql_lexer_take(lexer, "LoadStartTime"))
+            sql_lexer_expect(lexer, "CreateTime");
+        ddl->newest_first = !sql_lexer_take(lexer, "ASC") && sql_lexer_take(lexer, "DESC");
+    }
+    if (!sql_lexer_take(lexer, "LIMIT"))
+        return lexer->err;
+    sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->limit);
+    if (sql_lexer_take(lexer, ",")) {
+        ddl->offset = ddl->limit;
+        sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->limit);
+    } else if (sql_lexer_take(lexer, "OFFSET")) {
+        sql_lexer_uint(lexer, "a number of rows", UINT32_MAX, &ddl->offset);
+    }
+    return lexer->err;
+}
+
+int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, struct ddl *ddl)
+{
+    ddl->kind = DDL_CONTROL_JOBS;
+    ddl->job.state = state;
+    if (state == LOAD_JOB_CANCELLED) {
+        ddl->job.kind = BROKER_LOAD;
+        sql_lexer_expect(lexer, "LOAD");
+        ddl_parse_from(lexer, ddl);
+        sql_lexer_expect(lexer, "WHERE");
+        return parse_load_filter(lexer, ddl);
+    }
+    if (state != LOAD_JOB_STOPPED && take_words(lexer, "ALL ROUTINE LOAD"))
+        return lexer->err;
+    expect_words(lexer, "ROUTINE LOAD FOR");
+    return parse_job_name(lexer, ddl);
+}

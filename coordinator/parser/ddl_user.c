@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parser of statements on users and grants. */
+#include "coordinator/parser/ddl_user.h"
+
+#include <string.h>
+#include <strings.h>
+
+int ddl_parse_user_name(struct sql_lexer *lexer, char name[NAME_BYTES])
+{
+    const struct sql_token *token = &lexer->token;
+
+    sql_lexer_reject(lexer, "a", (const char *const[]){"ROLE", NULL});
+    if (token->kind == SQL_END || token->kind == SQL_SYMBOL || token->len == 0 ||
+        token->len >= NAME_BYTES)
+        return sql_lexer_fail(lexer, "a user name of at most 64 bytes");
+    memcpy(name, token->text, token->len + 1);
+    sql_lexer_step(lexer);
+    if (!sql_lexer_take(lexer, "@"))
+        return lexer->err;
+    if (token->kind == SQL_END || strcmp(token->text, "%") != 0)
+        return sql_lexer_fail_at(
+            lexer, TG_UNSUPPORTED,
+            "the host must be '%%'; restrict client addresses with a firewall");
+    sql_lexer_step(lexer);
+    return lexer->err;
+}
+
+static int parse_password(struct sql_lexer *lexer, bool is_hash, struct password_hash *hash)
+{
+    const struct sql_token *token = &lexer->token;
+
+    if (token->kind != SQL_STRING || token->len > PASSWORD_LENGTH_MAX)
+        return sql_lexer_fail(lexer, "a quoted password of at most 255 bytes");
+    if (!is_hash)
+        *hash = password_hash_of(token->text);
+    else if (!password_hash_parse(token->text, hash))
+        return sql_lexer_fail(lexer, "a password hash: '*' and 40 hexadecimal digits");
+    sql_lexer_step(lexer);
+    return lexer->err;
+}
+
+static uint32_t parse_privilege(struct sql_lexer *lexer, enum user_action action)
+{
+    if (sql_lexer_take(lexer, "ALL")) {
+        sql_lexer_take(lexer, "PRIVILEGES");
+        return action == USER_REVOKE ? PRIV_ALL : PRIV_ALL - PRIV_ADMIN;
+    }
+    for (uint32_t bit = 1; bit < PRIV_ALL; bit <<= 1)
+        if (sql_lexer_take(lexer, privilege_name(bit)))
+            return bit;
+    sql_lexer_fail(lexer,
+                   "SELECT_PRIV, LOAD_PRIV, ALTER_PRIV, CREATE_PRIV, DROP_PRIV, ADMIN_PRIV or ALL");
+    return 0;
+}
+
+/* [catalog .] db . table, where trailing parts may be '*' */
+static void parse_object(struct sql_lexer *lexer, struct grant *grant)
+{
+    char parts[3][NAME_BYTES] = {""};
+    size_t count = 0;
+
+    do {
+        if (count > 0 && parts[count - 1][0] == '\0')
+            sql_lexer_expect(lexer, "*");
+        else if (!sql_lexer_take(lexer, "*"))
+            sql_lexer_name(lexer, "a name or *", parts[count], NAME_BYTES);
+    } while (++count < 3 && sql_lexer_take(lexer, "."));
+    if (count == 1) {
+        sql_lexer_fail(lexer, "db.table, db.* or *.*");
+        return;
+    }
+    if (count == 3 && parts[0][0] != '\0' && strcasecmp(parts[0], "internal") != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "unknown catalog '%s'; expected internal", parts[0]);
+    memcpy(grant->db, parts[count - 2], NAME_BYTES);
+    memcpy(grant->table, parts[count - 1], NAME_BYTES);
+}
+
+static int parse_grant(struct sql_lexer *lexer, struct user_change *change)
+{
+    do
+        change->grant.privileges |= parse_privilege(lexer, change->action);
+    while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, "ON");
+    parse_object(lexer, &change->grant);
+    sql_lexer_expect(lexer, change->action == USER_GRANT ? "TO" : "FROM");
+    return ddl_parse_user_name(lexer, change->name);
+}
+
+int ddl_user_parse(struct sql_lexer *lexer, enum user_action action, struct ddl *ddl)
+{
+    struct user_change *change = &ddl->user;
+
+    ddl->kind = action == USER_SET_PASSWORD ? DDL_SET_PASSWORD : DDL_CHANGE_USER;
+    change->action = action;
+    if (action == USER_GRANT || action == USER_REVOKE)
+        return ddl_end_target(lexer, ddl) != 0 ? lexer->err : parse_grant(lexer, change);
+    lexer->has_secret = true;
+    change->if_exists = ddl_take_if_exists(lexer, action == USER_CREATE);
+    if (ddl_parse_user_name(lexer, change->name) != 0 || action == USER_DROP)
+        return lexer->err;
+    if (!sql_lexer_take(lexer, "IDENTIFIED") || !sql_lexer_take(lexer, "BY"))
+        return sql_lexer_fail(lexer, "IDENTIFIED BY 'password'");
+    return parse_password(lexer, sql_lexer_take(lexer, "PASSWORD"), &change->password);
+}
+
+/* [FOR user] = PASSWORD('password') | 'hash' */
+int ddl_user_parse_set_password(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_SET_PASSWORD;
+    ddl->user.action = USER_SET_PASSWORD;
+    lexer->has_secret = true;
+    if (sql_lexer_take(lexer, "FOR"))
+        ddl_parse_user_name(lexer, ddl->user.name);
+    sql_lexer_expect(lexer, "=");
+    if (!sql_lexer_take(lexer, "PASSWORD"))
+        return parse_password(lexer, true, &ddl->user.password);
+    sql_lexer_expect(lexer, "(");
+    parse_password(lexer, false, &ddl->user.password);
+    return sql_lexer_expect(lexer, ")");
+}
+
+/* ALL GRANTS | GRANTS [FOR user] */
+int ddl_user_parse_show_grants(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_SHOW_GRANTS;
+    sql_lexer_expect(lexer, "GRANTS");
+    return !ddl->full && sql_lexer_take(lexer, "FOR") ? ddl_parse_user_name(lexer, ddl->user.name)
+                                                      : lexer->err;
+}

@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "coordinator/statement/frontend.h"
+
+#include <stdlib.h>
+
+#include "common/base/thread_pool.h"
+
+enum { PARTICIPANT_DOWN_MS = 500 };
+
+static const struct thread_pool_options SQL_WORKERS = {
+    .threads_max = 4, .queue_max = 1024, .stack_bytes = 2 << 20};
+
+int frontend_open(struct leader_link *link, const struct frontend_options *options,
+                  struct random_source *random, struct frontend **frontend)
+{
+    struct frontend *f = calloc(1, sizeof *f);
+
+    if (f == NULL || rpc_pool_init(&f->participants, link->loop, link->pool.secret, NULL) != 0 ||
+        thread_pool_open(&SQL_WORKERS, &f->sql_workers) != 0) {
+        free(f);
+        return TG_NOMEM;
+    }
+    f->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
+    f->link = link;
+    f->options = *options;
+    f->random = random;
+    backend_list_init(&f->backends, link);
+    *frontend = f;
+    return 0;
+}
+
+void frontend_close(struct frontend *frontend)
+{
+    if (frontend == NULL)
+        return;
+    rpc_pool_close(&frontend->participants);
+    thread_pool_close(frontend->sql_workers);
+    free(frontend);
+}
+
+/* Counts from a random start, which saves a system call per request. */
+void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo)
+{
+    if (frontend->key_hi == 0) {
+        frontend->key_hi = random_u64(frontend->random) | 1;
+        frontend->key_lo = random_u64(frontend->random) >> 1;
+    }
+    *hi = frontend->key_hi;
+    *lo = ++frontend->key_lo;
+}

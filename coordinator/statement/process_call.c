@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A listing that lacks a node or some of its rows says so in a row without an id, and a KILL that may have
+ * missed a request fails. */
+#include "coordinator/statement/process_call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/ops/query_result.h"
+#include "coordinator/statement/fan_out.h"
+
+enum { PROCESS_LEVEL = 2, NODE_NAME_BYTES = 40 };
+
+/* MySQL's, and the node. */
+static const struct query_column COLUMNS[] = {
+    {"Id", "BIGINT"},   {"User", "CHAR"},  {"Host", "CHAR"}, {"db", "CHAR"},  {"Command", "CHAR"},
+    {"Time", "BIGINT"}, {"State", "CHAR"}, {"Info", "CHAR"}, {"Node", "CHAR"}};
+
+struct process_call {
+    struct fan_out fan_out; /* must be first */
+    struct msg_process filter;
+    process_call_done *done;
+    void *data;
+    uint32_t selected;
+    struct buf json;
+    struct json_writer out;
+};
+
+static void print_optional(struct json_writer *out, const char *text)
+{
+    query_result_text(out, text[0] != 0 ? text : NULL);
+}
+
+static void print_row(struct json_writer *out, const struct process_row *row, const char *role,
+                      uint64_t node)
+{
+    char name[NODE_NAME_BYTES];
+
+    json_writer_array(out);
+    if (row->id != 0)
+        json_writer_uint(out, row->id);
+    else
+        json_writer_null(out);
+    print_optional(out, row->user);
+    print_optional(out, row->host);
+    print_optional(out, row->db);
+    query_result_text(out, row->command);
+    json_writer_uint(out, row->elapsed_ms / 1000);
+    print_optional(out, row->state);
+    print_optional(out, row->info);
+    snprintf(name, sizeof name, "%s-%" PRIu64, role, node);
+    query_result_text(out, name);
+    json_writer_array_end(out);
+}
+
+static void print_rows(struct json_writer *out, const struct msg_process_reply *reply,
+                       const char *role, uint64_t node)
+{
+    struct process_row rest = {.command = "Unknown"};
+
+    for (uint32_t i = 0; i < reply->row_count; i++)
+        print_row(out, &reply->rows[i], role, node);
+    if (reply->selected <= reply->row_count)
+        return;
+    snprintf(rest.info, sizeof rest.info, "%u newer requests are not shown",
+             reply->selected - reply->row_count);
+    print_row(out, &rest, role, node);
+}
+
+static int add_reply(struct fan_out *fan_out, node_id node, struct slice header)
+{
+    struct process_call *call = (struct process_call *)fan_out;
+    struct msg_process_reply reply;
+    int err = msg_process_reply_decode(header, &reply);
+
+    call->selected += reply.selected;
+    if (fan_out->type == MSG_PROCESS_LIST)
+        print_rows(&call->out, &reply, "participant", node);
+    msg_process_reply_close(&reply);
+    return err;
+}
+
+static void finish(struct process_call *call, int err, const char *message)
+{
+    if (err == 0 && (err = call->json.err) != 0)
+        message = tg_strerror(err);
+    call->done(call->data, err, message, err == 0 ? buf_slice(&call->json) : slice_of(NULL, 0));
+    buf_close(&call->json);
+    free(call);
+}
+
+static void end_listing(struct fan_out *fan_out)
+{
+    static const struct process_row MISSING = {.command = "Unknown",
+                                               .info = "the participant did not respond"};
+    struct process_call *call = (struct process_call *)fan_out;
+
+    for (uint32_t i = 0; i < fan_out->call_count; i++)
+        if (!fan_out->calls[i].responded)
+            print_row(&call->out, &MISSING, "participant", fan_out->calls[i].node);
+    query_result_end(&call->out, 0);
+    finish(call, 0, "");
+}
+
+static void end_kill(struct fan_out *fan_out)
+{
+    struct process_call *call = (struct process_call *)fan_out;
+    struct tg_errmsg msg = {{0}};
+    int err = 0;
+
+    if (call->filter.id != 0 && call->selected == 0)
+        err = tg_fail(&msg, TG_NOT_FOUND,
+                      "Unknown thread id: %" PRIu64 "; it has ended, or belongs to another %s",
+                      call->filter.id,
+                      process_id_node(call->filter.id) == 0 ? "user or coordinator" : "user");
+    for (uint32_t i = 0; i < fan_out->call_count; i++)
+        if (!fan_out->calls[i].responded)
+            err = tg_fail(&msg, TG_UNREACHABLE,
+                          "could not kill the requests on participant %u: it did not respond; "
+                          "repeat the statement",
+                          fan_out->calls[i].node);
+    buf_append_str(&call->json, "{\"type\":\"exec_status\",\"status\":{},\"time\":0}");
+    finish(call, err, msg.text);
+}
+
+static void ask_participants(struct process_call *call, struct frontend *frontend)
+{
+    struct buf header = BUF_INIT;
+
+    msg_process_encode(&call->filter, &header);
+    if (header.err != 0)
+        finish(call, header.err, tg_strerror(header.err));
+    else
+        fan_out_start(&call->fan_out, frontend, buf_slice(&header),
+                      process_id_node(call->filter.id));
+    buf_close(&header);
+}
+
+static void start_listing(struct process_call *call, struct frontend *frontend)
+{
+    const struct dispatch *dispatch = frontend->link->dispatch;
+    struct msg_process_reply own;
+
+    call->fan_out =
+        (struct fan_out){.type = MSG_PROCESS_LIST, .add = add_reply, .done = end_listing};
+    call->filter.limit =
+        PROCESSES_LISTED_MAX / (consensus_state(dispatch->consensus)->members.count + 1);
+    int err =
+        process_list_show(guard_processes(frontend->options.login.guard), &call->filter, &own);
+    if (err != 0) {
+        finish(call, err, tg_strerror(err));
+        return;
+    }
+    json_writer_init(&call->out, &call->json, 0);
+    query_result_begin(&call->out, QUERY_COLUMNS(COLUMNS));
+    print_rows(&call->out, &own, "coordinator", dispatch->self);
+    msg_process_reply_close(&own);
+    ask_participants(call, frontend);
+}
+
+static void start_kill(struct process_call *call, struct frontend *frontend, bool query_only)
+{
+    call->fan_out = (struct fan_out){.type = MSG_PROCESS_KILL, .add = add_reply, .done = end_kill};
+    call->selected = process_list_kill(guard_processes(frontend->options.login.guard),
+                                       &call->filter, query_only);
+    if (call->filter.id != 0 && process_id_node(call->filter.id) == 0)
+        end_kill(&call->fan_out);
+    else
+        ask_participants(call, frontend);
+}
+
+/* Sets the filter to what the statement names and the user may see. */
+static int authorize(struct frontend *frontend, const char *user,
+                     const struct session_statement *statement, struct msg_process *filter,
+                     struct tg_errmsg *msg)
+{
+    const bool is_kill = statement->kind != STATEMENT_SHOW_PROCESSLIST;
+    const bool names_user = statement->user[0] != 0;
+    int err = guard_check(frontend->options.login.guard, user, PRIV_ADMIN, "", "", msg);
+
+    if (err != 0 && (err != TG_REFUSED || (names_user && strcmp(statement->user, user) != 0)))
+        return err;
+    if (is_kill && !names_user && statement->id == 0) /* the filter would select everything */
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown thread id: 0");
+    snprintf(filter->actor, sizeof filter->actor, "%s", user);
+    snprintf(filter->user, sizeof filter->user, "%s", err == 0 ? statement->user : user);
+    filter->id = statement->id;
+    /* Drivers cancel their queries with KILL, also during an upgrade. */
+    if (is_kill && !names_user && process_id_node(statement->id) == 0)
+        return 0;
+    return state_require_level(consensus_state(frontend->link->dispatch->consensus), PROCESS_LEVEL,
+                               is_kill ? "this form of KILL" : "SHOW PROCESSLIST", msg);
+}
+
+void process_call_start(struct frontend *frontend, const char *user,
+                        const struct session_statement *statement, process_call_done *done,
+                        void *data)
+{
+    struct process_call *call = tg_must_calloc(1, sizeof *call);
+    struct tg_errmsg msg = {{0}};
+    int err = authorize(frontend, user, statement, &call->filter, &msg);
+
+    call->done = done;
+    call->data = data;
+    if (err != 0)
+        finish(call, err, msg.text);
+    else if (statement->kind == STATEMENT_SHOW_PROCESSLIST)
+        start_listing(call, frontend);
+    else
+        start_kill(call, frontend, statement->kind == STATEMENT_KILL_QUERY);
+}

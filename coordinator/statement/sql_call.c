@@ -1,0 +1,464 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A call has one step in flight at a time, or none while it is paused. A canceled call is freed when
+ * that step returns, without using the frontend. */
+#include "coordinator/statement/sql_call.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/base/fair_share.h"
+#include "common/base/thread_pool.h"
+#include "common/select/result_encoder.h"
+#include "coordinator/statement/process_call.h"
+#include "coordinator/statement/sql_local.h"
+
+enum { FETCH_TIMEOUT_MS = SQL_FETCH_WAIT_MS + 18000, PARTICIPANTS_TRIED_MAX = 4 };
+
+struct sql_call {
+    struct backend_wait wait; /* must be first */
+    struct frontend *frontend;
+    struct sql_receiver receiver;
+    struct msg_sql_open open;
+    enum dml_kind kind;
+    atomic_bool canceled;
+    struct loop_call post;
+    struct dml_context ctx; /* its error is the call's */
+    struct memory_budget *memory;
+    size_t held; /* for its text and result sets */
+
+    /* On a participant. */
+    struct backend backend;
+    unsigned tried;
+    bool was_restarted; /* after a participant was lost while it may have been running it */
+    bool is_open, has_replied, has_columns, is_paused;
+
+    /* Here. */
+    struct thread_pool_job work;
+    struct dml_statement statement; /* empty if it runs on a participant */
+    uint32_t result_set_count;
+    struct buf result_sets[DML_TABLES_MAX];
+    struct result_encoder encoder;
+};
+
+static bool is_canceled(const struct sql_call *call)
+{
+    return atomic_load(&call->canceled);
+}
+
+static bool set_held(struct sql_call *call, size_t bytes)
+{
+    return memory_budget_resize(call->memory, fair_share_user(call->open.session.user), &call->held,
+                                bytes);
+}
+
+static void finish(struct sql_call *call, struct sql_outcome outcome)
+{
+    outcome.err = call->ctx.err;
+    outcome.message = call->ctx.msg.text;
+    if (!is_canceled(call))
+        call->receiver.done(call->receiver.data, &outcome);
+    for (uint32_t i = 0; i < call->result_set_count; i++)
+        buf_close(&call->result_sets[i]);
+    result_encoder_close(&call->encoder);
+    dml_statement_close(&call->statement);
+    dml_context_close(&call->ctx);
+    if (call->held > 0)
+        (void)set_held(call, 0);
+    msg_sql_open_close(&call->open);
+    free(call);
+}
+
+/* Small amounts are never refused, so that ordinary statements run while memory is short. */
+static bool hold(struct sql_call *call, size_t bytes)
+{
+    struct tg_errmsg msg;
+
+    if (bytes <= INBOUND_FREE_BYTES || set_held(call, call->held + bytes))
+        return true;
+    const int err = memory_budget_fail(call->memory, bytes, &msg);
+    return dml_fail(&call->ctx, err, "%s", msg.text);
+}
+
+/* Frees the call and returns true if it has failed or was canceled. */
+static bool finish_if_stopped(struct sql_call *call)
+{
+    if (dml_check(&call->ctx, 0))
+        return false;
+    finish(call, (struct sql_outcome){0});
+    return true;
+}
+
+static void post(struct sql_call *call, void (*step)(struct loop_call *post))
+{
+    call->post = (struct loop_call){.run = step, .data = call};
+    loop_post(call->frontend->link->loop, &call->post);
+}
+
+static const char *message_of(const struct rpc_reply *response, int err)
+{
+    return response->message[0] != 0 ? response->message : tg_strerror(err);
+}
+
+/* Returns whether the receiver takes more rows now. */
+static bool deliver(struct sql_call *call, const struct sql_column *columns, uint32_t count,
+                    struct slice rows)
+{
+    if (count > 0) {
+        call->has_columns = true;
+        call->receiver.columns(call->receiver.data, columns, count);
+    }
+    return rows.len == 0 || is_canceled(call) || call->receiver.rows(call->receiver.data, rows);
+}
+
+/* ---- On the leader ---- */
+
+static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_done *done)
+{
+    const uint64_t timeout_ms = call->frontend->options.txn_timeout_ms;
+    struct buf header = BUF_INIT;
+
+    memcpy(request->user, call->open.session.user, sizeof request->user);
+    frontend_next_key(call->frontend, &request->request_hi, &request->request_lo);
+    msg_query_encode(request, &header);
+    leader_client_call(call->frontend->link->client, MSG_QUERY, &header, timeout_ms, timeout_ms,
+                       done, call);
+}
+
+static struct buf leader_json(struct sql_call *call, const struct rpc_reply *response)
+{
+    struct msg_query_reply reply = {0};
+    int err = response->err != 0 ? response->err : msg_query_reply_decode(response->header, &reply);
+
+    if (err != 0)
+        dml_fail(&call->ctx, err, "%s", message_of(response, err));
+    return reply.data;
+}
+
+static void on_leader_reply(void *data, const struct rpc_reply *response)
+{
+    struct buf json = leader_json(data, response);
+
+    finish(data, (struct sql_outcome){.json = buf_slice(&json)});
+    buf_close(&json);
+}
+
+static void run_on_leader(struct sql_call *call)
+{
+    struct msg_query request = {.kind = QUERY_STATEMENT, .text = call->open.text};
+
+    /* Connectors send "information_schema" over HTTP to mean no default database. */
+    if (call->open.session.encoding != SQL_ROWS_JSON ||
+        strcmp(call->open.session.db, "information_schema") != 0)
+        memcpy(request.db, call->open.session.db, sizeof request.db);
+    ask_leader(call, &request, on_leader_reply);
+}
+
+/* ---- On a participant ---- */
+
+static void send_request(struct sql_call *call, uint16_t type, rpc_done *done)
+{
+    struct rpc_client *client =
+        rpc_pool_client(&call->frontend->participants, call->backend.node, call->backend.rpc, NULL);
+    struct msg_sql_cursor cursor;
+    struct buf header = BUF_INIT;
+    struct buf payload = BUF_INIT;
+
+    memcpy(cursor.id, call->open.id, sizeof cursor.id);
+    if (type == MSG_SQL_OPEN)
+        msg_sql_open_encode(&call->open, &header);
+    else
+        msg_sql_cursor_encode(&cursor, &header);
+    if (client != NULL && header.err == 0)
+        rpc_client_call_take(client, type, &header, &payload, FETCH_TIMEOUT_MS, done, call);
+    else
+        done(call, &(struct rpc_reply){.err = TG_UNREACHABLE, .message = ""});
+    buf_close(&header);
+}
+
+static void ignore_reply(void *data, const struct rpc_reply *response)
+{
+    (void)data;
+    (void)response;
+}
+
+static void close_cursor(struct sql_call *call)
+{
+    if (call->is_open)
+        send_request(call, MSG_SQL_CLOSE, ignore_reply);
+    call->is_open = false;
+}
+
+/* A write goes to another participant only if it cannot have started, and a SELECT only while the
+ * client has seen nothing of it. One that may have started is restarted only once, because it may be what
+ * stopped the participant. */
+static void on_participant_error(struct sql_call *call, int err, const char *message)
+{
+    const bool not_sent = err == TG_UNREACHABLE || err == TG_BUSY;
+    const bool is_lost = not_sent || err == TG_CLOSED || err == TG_TIMEOUT || err == TG_CANCELED;
+    const bool may_have_run = !not_sent || call->has_replied;
+    const bool may_repeat =
+        !may_have_run || (call->kind == DML_SELECT && !call->has_columns && !call->was_restarted);
+
+    close_cursor(call);
+    if (is_lost && may_repeat && call->tried < PARTICIPANTS_TRIED_MAX) {
+        call->was_restarted |= may_have_run;
+        call->has_replied = false;
+        backend_list_choose(&call->frontend->backends, &call->wait);
+        return;
+    }
+    if (call->kind != DML_SELECT && !may_repeat)
+        dml_fail(&call->ctx, TG_UNKNOWN_OUTCOME,
+                 "the statement may have committed on participant %u (%s); before repeating it, "
+                 "check the state of its label, by default %s",
+                 call->backend.node, message, call->open.id);
+    else
+        dml_fail(&call->ctx, err, "the statement failed on participant %u: %s", call->backend.node,
+                 message);
+    finish(call, (struct sql_outcome){0});
+}
+
+static bool is_in_sequence(const struct sql_call *call, const struct msg_sql_reply *reply,
+                           struct slice rows)
+{
+    if (call->kind != DML_SELECT)
+        return reply->column_count == 0 && rows.len == 0;
+    return (reply->column_count > 0) == (!call->has_columns && (rows.len > 0 || reply->done));
+}
+
+static void on_participant_reply(void *data, const struct rpc_reply *response)
+{
+    struct sql_call *call = data;
+    struct msg_sql_reply reply = {0};
+
+    if (finish_if_stopped(call))
+        return;
+    int err = response->err != 0 ? response->err : msg_sql_reply_decode(response->header, &reply);
+    if (err == 0 && reply.err == 0 && !is_in_sequence(call, &reply, response->payload))
+        err = TG_CORRUPT;
+    if (err != 0) {
+        on_participant_error(call, err, message_of(response, err));
+    } else if (reply.err != 0) {
+        dml_fail(&call->ctx, reply.err, "%s", reply.message);
+        finish(call, (struct sql_outcome){0});
+    } else {
+        call->has_replied = true;
+        const bool wants_more = deliver(call, reply.columns, reply.column_count, response->payload);
+
+        if (reply.done || is_canceled(call))
+            finish(call, (struct sql_outcome){.write = call->kind != DML_SELECT ? &reply : NULL});
+        else if (wants_more)
+            send_request(call, MSG_SQL_FETCH, on_participant_reply);
+        else
+            call->is_paused = true;
+    }
+    msg_sql_reply_close(&reply);
+}
+
+static void on_backend(struct backend_wait *wait, const struct backend *backend)
+{
+    struct sql_call *call = (struct sql_call *)wait;
+
+    if (backend == NULL)
+        dml_fail(&call->ctx, TG_UNREACHABLE, "no participant is alive");
+    else
+        call->backend = *backend;
+    if (finish_if_stopped(call))
+        return;
+    uuid_generate(call->frontend->random, call->open.id);
+    call->tried++;
+    call->is_open = true;
+    send_request(call, MSG_SQL_OPEN, on_participant_reply);
+}
+
+static void on_resumed(struct loop_call *step)
+{
+    if (!finish_if_stopped(step->data))
+        send_request(step->data, MSG_SQL_FETCH, on_participant_reply);
+}
+
+/* ---- Here ---- */
+
+static void submit(struct sql_call *call, void (*work)(void *data))
+{
+    call->work = (struct thread_pool_job){
+        .run = work, .data = call, .user = fair_share_user(call->open.session.user)};
+    int err = thread_pool_submit(call->frontend->sql_workers, &call->work);
+    if (err != 0) {
+        dml_fail(&call->ctx, err, "too many statements are waiting; retry later");
+        finish(call, (struct sql_outcome){0});
+    }
+}
+
+static void on_executed(struct loop_call *step)
+{
+    struct sql_call *call = step->data;
+
+    if (dml_check(&call->ctx, 0))
+        deliver(call, call->encoder.columns, call->encoder.column_count,
+                buf_slice(&call->encoder.rows));
+    finish(call, (struct sql_outcome){0});
+}
+
+/* Worker thread. */
+static void execute(void *data)
+{
+    struct sql_call *call = data;
+    const struct dml_output output = result_encoder_output(&call->encoder);
+
+    sql_local_run(&call->ctx, &call->statement, call->result_sets, &output);
+    post(call, on_executed);
+}
+
+static void on_result_set(void *data, const struct rpc_reply *response);
+
+static void continue_select(struct loop_call *step)
+{
+    struct sql_call *call = step->data;
+    struct msg_query request;
+
+    if (finish_if_stopped(call))
+        return;
+    if (call->statement.kind == DML_NONE) {
+        backend_list_choose(&call->frontend->backends, &call->wait);
+    } else if (call->result_set_count < call->statement.table_count) {
+        sql_local_request(&call->statement, call->result_set_count, &request);
+        ask_leader(call, &request, on_result_set);
+        msg_query_close(&request);
+    } else {
+        submit(call, execute);
+    }
+}
+
+static void on_result_set(void *data, const struct rpc_reply *response)
+{
+    struct sql_call *call = data;
+
+    if (hold(call, response->header.len))
+        call->result_sets[call->result_set_count++] = leader_json(call, response);
+    if (!finish_if_stopped(call))
+        post(call, continue_select);
+}
+
+/* Worker thread: a megabyte of SQL would delay Raft. */
+static void parse(void *data)
+{
+    struct sql_call *call = data;
+    struct dml_context *ctx = &call->ctx;
+
+    /* The tree can be a hundred times as large as the text. */
+    if (call->held > 0)
+        dml_enter(ctx);
+    const bool is_local = dml_check(ctx, 0) && dml_context_open(ctx) &&
+                          dml_parse(ctx, buf_slice(&call->open.text), &call->statement) &&
+                          sql_is_local(ctx, &call->statement);
+    memory_account_enter(NULL);
+    if (!is_local) {
+        dml_statement_close(&call->statement);
+        call->statement = (struct dml_statement){0};
+        dml_context_close(ctx);
+    } else if (call->statement.table_count == 0) {
+        execute(call);
+        return;
+    }
+    post(call, continue_select);
+}
+
+/* ---- On all nodes ---- */
+
+static void on_processes(void *data, int err, const char *message, struct slice json)
+{
+    struct sql_call *call = data;
+
+    if (err != 0)
+        dml_fail(&call->ctx, err, "%s", message);
+    finish(call, (struct sql_outcome){.json = json});
+}
+
+/* Returns false if the statement is neither SHOW PROCESSLIST nor KILL. */
+static bool run_on_processes(struct sql_call *call)
+{
+    struct session_statement statement;
+    struct tg_errmsg msg = {{0}};
+    const int err = session_statement_parse(buf_slice(&call->open.text), &statement, &msg);
+
+    buf_close(&statement.select);
+    if (statement.kind != STATEMENT_SHOW_PROCESSLIST && statement.kind != STATEMENT_KILL_QUERY &&
+        statement.kind != STATEMENT_KILL_CONNECTION)
+        return false;
+    if (err != 0)
+        on_processes(call, err, msg.text, slice_of(NULL, 0));
+    else
+        process_call_start(call->frontend, call->open.session.user, &statement, on_processes, call);
+    return true;
+}
+
+/* ---- The receiver's side ---- */
+
+static void on_started(struct loop_call *step)
+{
+    struct sql_call *call = step->data;
+
+    if (finish_if_stopped(call))
+        return;
+    call->kind = dml_kind_of(buf_slice(&call->open.text));
+    if (call->kind == DML_NONE && run_on_processes(call))
+        return;
+    if (call->kind == DML_NONE)
+        run_on_leader(call);
+    else if (call->kind == DML_SELECT)
+        submit(call, parse);
+    else
+        backend_list_choose(&call->frontend->backends, &call->wait);
+}
+
+const char *sql_cluster_zone(const struct frontend *frontend)
+{
+    return consensus_state(frontend->link->dispatch->consensus)->time_zone;
+}
+
+struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,
+                                struct slice text, const struct sql_receiver *receiver)
+{
+    struct sql_call *call = tg_must_calloc(1, sizeof *call);
+    struct buf copy = BUF_INIT;
+
+    call->wait.chosen = on_backend;
+    call->frontend = frontend;
+    call->memory = frontend->options.memory;
+    call->receiver = *receiver;
+    call->ctx = (struct dml_context){.session = &call->open.session,
+                                     .env.now_us = clock_wall_us(clock_system()),
+                                     .memory = frontend->options.sql_memory,
+                                     .stop = &call->canceled};
+    call->encoder.ctx = &call->ctx;
+    record_encode(sql_session_record, session, &copy);
+    if (dml_check(&call->ctx, copy.err))
+        dml_check(&call->ctx,
+                  record_decode(sql_session_record, buf_slice(&copy), &call->open.session));
+    buf_close(&copy);
+    if (text.len > QUERY_TEXT_MAX)
+        dml_fail(&call->ctx, TG_TOO_LARGE,
+                 "the statement is longer than %d bytes; split it, or use Stream Load",
+                 QUERY_TEXT_MAX);
+    else if (hold(call, 3 * text.len)) /* it is copied into a message, and that for each attempt */
+        buf_append(&call->open.text, text.data, text.len);
+    dml_check(&call->ctx, call->open.text.err);
+    post(call, on_started);
+    return call;
+}
+
+void sql_call_resume(struct sql_call *call)
+{
+    if (call->is_paused)
+        post(call, on_resumed);
+    call->is_paused = false;
+}
+
+void sql_call_cancel(struct sql_call *call)
+{
+    atomic_store(&call->canceled, true);
+    close_cursor(call);
+    if (call->is_paused)
+        finish(call, (struct sql_outcome){0});
+}

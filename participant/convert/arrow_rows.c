@@ -1,0 +1,327 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A row's fields are separated by tabs, so that its text is also its line in the error log. */
+#include "participant/convert/arrow_rows.h"
+
+#include <inttypes.h>
+
+#include "common/arrow/arrow_reader.h"
+#include "common/base/ascii.h"
+#include "common/base/check.h"
+#include "common/format/body_signature.h"
+
+enum { BATCH_ROWS = 1024, BATCH_FIELDS = 16384, BATCH_BYTES = 1024 * 1024, TEXT_SLACK = 64 };
+
+/* Where a field of the mapping gets its values. */
+struct source {
+    const struct arrow_field *column; /* NULL if the stream lacks it */
+    const char *absent;
+    bool as_json;
+    bool is_instant_for_date;
+    bool
+        checks_time; /* false if the converter rejects a time that is out of range, or ignores it */
+};
+
+struct arrow_rows {
+    const struct row_mapping *mapping;
+    const struct load_options *options;
+    size_t chunk_bytes;
+    uint32_t batch_rows;
+    uint64_t text_bytes, text_bytes_max;
+
+    struct buf input;
+    size_t input_at; /* of the next message */
+    struct arrow_reader reader;
+    uint64_t row; /* the next one of the record batch */
+
+    struct buf text;
+    struct buf literals; /* struct field_literal */
+    uint32_t begins[BATCH_FIELDS], ends[BATCH_FIELDS];
+    struct slice lines[BATCH_ROWS];
+    struct field_bad bad; /* ends the batch */
+    struct tg_errmsg reason;
+    struct name_set ignored;
+    struct source sources[];
+};
+
+int arrow_rows_open(const struct row_mapping *mapping, const struct load_options *options,
+                    size_t chunk_bytes, uint64_t text_bytes_max, struct arrow_rows **rows)
+{
+    struct arrow_rows *a = *rows = calloc(1, sizeof *a + mapping->field_count * sizeof *a->sources);
+
+    TG_CHECK(mapping->field_count <= BATCH_FIELDS);
+    if (a == NULL)
+        return TG_NOMEM;
+    a->mapping = mapping;
+    a->options = options;
+    a->chunk_bytes = chunk_bytes;
+    a->batch_rows = row_mapping_batch_rows(mapping, options);
+    if (a->batch_rows > BATCH_ROWS)
+        a->batch_rows = BATCH_ROWS;
+    a->text_bytes_max = text_bytes_max;
+    return 0;
+}
+
+void arrow_rows_close(struct arrow_rows *a)
+{
+    if (a == NULL)
+        return;
+    arrow_reader_close(&a->reader);
+    buf_close(&a->input);
+    buf_close(&a->text);
+    buf_close(&a->literals);
+    free(a);
+}
+
+int arrow_rows_buffer(struct arrow_rows *a, uint8_t **at, size_t *len)
+{
+    TG_CHECK(a->row == a->reader.rows); /* a record batch points into the input */
+    if (a->input_at > 0)
+        buf_consume(&a->input, a->input_at);
+    a->input_at = 0;
+    if (buf_reserve(&a->input, a->chunk_bytes) != 0)
+        return TG_NOMEM;
+    *at = a->input.data + a->input.len;
+    *len = a->chunk_bytes;
+    return 0;
+}
+
+void arrow_rows_filled(struct arrow_rows *a, size_t n)
+{
+    a->input.len += n;
+}
+
+size_t arrow_rows_memory(const struct arrow_rows *a)
+{
+    return sizeof *a + a->input.capacity + a->text.capacity + arrow_reader_memory(&a->reader);
+}
+
+/* ---- Matching columns ---- */
+
+static struct source *find_source(struct arrow_rows *a, struct slice name)
+{
+    for (uint32_t i = 0; i < a->mapping->field_count; i++)
+        if (ascii_equal_nocase(name, a->mapping->fields[i].name))
+            return &a->sources[i];
+    return NULL;
+}
+
+/* Decides about a field that the stream lacks. `unused` is a column that matched nothing, or NULL. */
+static int use_default(struct arrow_rows *a, uint32_t index, const struct arrow_field *unused)
+{
+    const struct row_field *field = &a->mapping->fields[index];
+    const struct row_target *target =
+        field->target >= 0 ? &a->mapping->targets[field->target] : NULL;
+    bool is_stored = target != NULL && target->field == (int)index;
+    const char *absent = is_stored && target->absent != NULL ? target->absent : "\\N";
+    bool identifies = is_stored && ((target->is_unique_key && target->absent == NULL) ||
+                                    (target->rule == RULE_SEQUENCE && strcmp(absent, "\\N") == 0));
+
+    a->sources[index].absent = absent;
+    if (field->is_sign)
+        return 0;
+    if (a->options->columns.count > 0 || identifies)
+        return tg_fail(&a->reason, TG_INVALID, "it has no column '%s'; columns are matched by name",
+                       field->name);
+    if (unused != NULL) /* probably a misspelling */
+        return tg_fail(&a->reason, TG_INVALID,
+                       "it has no column '%s', and the table has no column '%.*s'; rename it, or "
+                       "list the columns to load in the header 'columns'",
+                       field->name, (int)unused->name.len, unused->name.data);
+    return 0;
+}
+
+static int match_columns(struct arrow_rows *a)
+{
+    const struct row_mapping *m = a->mapping;
+    const struct arrow_field *unused = NULL;
+    bool any = false;
+
+    memset(a->sources, 0, m->field_count * sizeof *a->sources);
+    for (uint32_t i = 0; i < a->reader.field_count; i += a->reader.fields[i].size) {
+        const struct arrow_field *column = &a->reader.fields[i];
+        struct slice name = column->name;
+        struct source *source = find_source(a, name);
+
+        if (source != NULL && source->column != NULL)
+            return tg_fail(&a->reason, TG_INVALID, "it has two columns named '%.*s'", (int)name.len,
+                           name.data);
+        if (source != NULL)
+            source->column = column;
+        else if (m->unique && !a->options->delete_rows && load_text_is_sign_name(name))
+            return tg_fail(
+                &a->reason, TG_INVALID,
+                "the delete sign '%.*s' would be ignored; list it in the header 'columns'",
+                (int)name.len, name.data);
+        else if (m->unique && a->options->columns.count == 0 && !a->options->delete_rows &&
+                 (slice_equal_str(name, "_deleted") || slice_equal_str(name, "_op")))
+            return tg_fail(&a->reason, TG_INVALID,
+                           "'%.*s' would be ignored, so deleted rows would be loaded; list it in "
+                           "the header 'columns', and use it in 'where' or 'delete'",
+                           (int)name.len, name.data);
+        else if (!slice_equal_str(name, "__index_level_0__")) /* pandas adds this by itself */
+            unused = column;
+        if (source == NULL)
+            name_set_add(&a->ignored, name_set_slot(name), false);
+    }
+    for (uint32_t i = 0; i < m->field_count; i++) {
+        int target = m->fields[i].target;
+        const struct arrow_field *column = a->sources[i].column;
+
+        a->sources[i].as_json = column != NULL && column->value_type.kind == ARROW_BOOL
+                                    ? row_mapping_spells_booleans(m, i)
+                                    : target >= 0 && type_is_document(m->targets[target].type);
+        a->sources[i].is_instant_for_date = column != NULL && column->value_type.is_utc &&
+                                            target >= 0 &&
+                                            m->targets[target].type.kind == TYPE_DATE;
+        a->sources[i].checks_time =
+            m->fields[i].input != NULL || (target >= 0 && type_is_bytes(m->targets[target].type));
+        if (column != NULL)
+            any |= !m->fields[i].is_sign;
+        else if (use_default(a, i, unused) != 0)
+            return TG_INVALID;
+    }
+    return any ? 0 : tg_fail(&a->reason, TG_INVALID, "it has none of the table's columns");
+}
+
+/* ---- Rows ---- */
+
+/* A DATE takes the day as written, but Arrow has no written day, and prints instants in UTC. Rewrites
+ * the one at the end of the text in the load's zone. */
+static void localize_instant(struct arrow_rows *a, size_t begin)
+{
+    const struct column_type type = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    const struct type_rules rules = {.zone = &a->options->zone};
+    char text[TYPE_TEXT_MAX];
+    union type_value local;
+    size_t len = a->text.len - begin;
+
+    /* Rounding nanoseconds could carry into the next day. */
+    if (len > strlen("2000-01-01 00:00:00.000000Z")) {
+        len = strlen("2000-01-01 00:00:00.000000Z");
+        a->text.data[begin + len - 1] = 'Z';
+    }
+    if (type_parse(type, (const char *)a->text.data + begin, len, &rules, &local) != TYPE_PARSED)
+        return;
+    a->text.len = begin;
+    buf_append(&a->text, text, type_print(type, &local, text));
+}
+
+/* Fails as arrow_field_print does. */
+static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
+{
+    const struct source *source = &a->sources[field];
+    size_t at = (size_t)row * a->mapping->field_count + field, begin = a->text.len;
+    int result = 0;
+
+    if (source->column == NULL)
+        buf_append_str(&a->text, source->absent);
+    else if ((result = arrow_field_print(source->column, a->row, source->as_json, &a->text)) > 0)
+        buf_append_str(&a->text, "\\N");
+    else if (result == 0 && source->is_instant_for_date)
+        localize_instant(a, begin);
+    else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
+        buf_append(&a->literals, &(struct field_literal){row, field}, sizeof(struct field_literal));
+    if (result == TG_LIMIT) {
+        buf_append_str(&a->text, "out of range");
+        result = source->checks_time ? TG_LIMIT : 0;
+    }
+    a->begins[at] = (uint32_t)begin;
+    a->ends[at] = (uint32_t)a->text.len;
+    buf_append_u8(&a->text, '\t');
+    if (result >= 0)
+        return 0;
+    if (result == TG_LIMIT)
+        return tg_fail(&a->reason, TG_INVALID, "column(%s) has a date or time that is out of range",
+                       a->mapping->fields[field].name);
+    return tg_fail(&a->reason, result, "column(%s) %s", a->mapping->fields[field].name,
+                   result == TG_INVALID   ? "is not valid UTF-8; encode binary values as text"
+                   : result == TG_CORRUPT ? "has an offset or index that is out of range"
+                                          : "makes its row too long");
+}
+
+static int add_rows(struct arrow_rows *a, struct field_rows *batch)
+{
+    const uint32_t columns = batch->columns;
+
+    batch->ignored = &a->ignored;
+    size_t begin = 0;
+    int err = 0;
+
+    buf_clear(&a->text);
+    buf_clear(&a->literals);
+    for (; err == 0 && a->row < a->reader.rows && batch->rows < a->batch_rows &&
+           (batch->rows + 1) * columns <= BATCH_FIELDS && a->text.len < BATCH_BYTES;
+         a->row++) {
+        begin = a->text.len;
+        for (uint32_t i = 0; err == 0 && i < columns; i++)
+            err = add_field(a, batch->rows, i);
+        if (err == 0) {
+            batch->rows++;
+            batch->literal_count = (uint32_t)(a->literals.len / sizeof(struct field_literal));
+        }
+    }
+    if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0)
+        return TG_NOMEM;
+    memset(a->text.data + a->text.len, 0, TEXT_SLACK);
+    batch->text = (const char *)a->text.data;
+    batch->literals = (const void *)a->literals.data;
+    for (size_t row = 0, at = 0; row < batch->rows; row++, at += columns)
+        a->lines[row] =
+            slice_of(batch->text + a->begins[at], a->ends[at + columns - 1] - a->begins[at]);
+    if ((a->text_bytes += a->text.len) > a->text_bytes_max)
+        return tg_fail(&a->reason, TG_TOO_LARGE,
+                       "its values exceed %" PRIu64 " bytes as text; split the load",
+                       a->text_bytes_max);
+    if (err != TG_INVALID)
+        return err;
+    a->bad.line = slice_of(batch->text + begin, a->text.len - 1 - begin);
+    batch->bad_count = 1;
+    return 0;
+}
+
+static int next_message(struct arrow_rows *a, bool final, bool *done)
+{
+    struct slice input = slice_of(a->input.data + a->input_at, a->input.len - a->input_at);
+    bool starts_stream = !a->reader.in_stream;
+    size_t used = 0;
+    int err = arrow_reader_next(&a->reader, input, &used, &a->reason);
+
+    a->row = 0;
+    if (err == 0) {
+        a->input_at += used;
+        return starts_stream ? match_columns(a) : 0;
+    }
+    if (err == TG_CORRUPT && starts_stream && input.data[0] != 0xFF) {
+        const char *other_format = body_signature_error(input, false);
+
+        if (other_format != NULL)
+            return tg_fail(&a->reason, err, "%s", other_format);
+    }
+    if (err != TG_INCOMPLETE)
+        return err;
+    *done = true;
+    /* Arrow makes the marker optional, but nothing else shows that a producer has finished. */
+    if (final && (input.len > 0 || a->reader.in_stream))
+        return tg_fail(&a->reason, err,
+                       "it is truncated, or lacks the end-of-stream marker; close the writer");
+    return 0;
+}
+
+int arrow_rows_split(struct arrow_rows *a, bool final, struct field_rows *batch)
+{
+    a->bad =
+        (struct field_bad){.kind = FIELD_BAD_TEXT, .line = slice_str(""), .reason = a->reason.text};
+    *batch = (struct field_rows){.columns = a->mapping->field_count,
+                                 .begins = a->begins,
+                                 .ends = a->ends,
+                                 .lines = a->lines,
+                                 .bad = &a->bad};
+    int err = a->row < a->reader.rows ? add_rows(a, batch) : next_message(a, final, &batch->done);
+
+    if (err == 0 || err == TG_NOMEM)
+        return err;
+    tg_wrap(&a->reason, err, "could not load the Arrow stream");
+    batch->bad_count = 1;
+    batch->done = batch->broken = true;
+    return 0;
+}

@@ -1,0 +1,204 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Name resolution for the headers `columns`, `where` and `delete`. */
+#include "participant/convert/row_exprs.h"
+
+#include <stdlib.h>
+#include <strings.h>
+
+#include "common/catalog/row_ttl.h"
+
+struct scope {
+    const struct schema *schema;
+    const struct load_options *options;
+    struct row_mapping *mapping;
+    struct expr **values; /* of the assignments bound so far */
+    uint32_t count;
+};
+
+static bool has_names(const struct sql_node *node)
+{
+    for (uint32_t i = 0; i < node->count; i++)
+        if (has_names(node->args[i]))
+            return true;
+    return node->kind == SQL_NODE_COLUMN;
+}
+
+bool row_exprs_is_constant(const struct load_names *columns, const char *name)
+{
+    for (uint32_t i = 0; i < columns->assignment_count; i++)
+        if (strcasecmp(columns->assignments[i].name, name) == 0)
+            return !has_names(columns->assignments[i].value.root);
+    return false;
+}
+
+/* The fields that an assignment reads, or NULL if no row can omit one. */
+static bool *reads_of(const struct scope *s, uint32_t assignment)
+{
+    const struct row_mapping *m = s->mapping;
+
+    return m->reads != NULL && assignment < s->options->columns.assignment_count
+               ? m->reads + (size_t)assignment * m->field_count
+               : NULL;
+}
+
+static struct expr *use_assignment(const struct scope *s, uint32_t assignment)
+{
+    bool *reads = reads_of(s, s->count);
+
+    for (uint32_t i = 0; reads != NULL && i < s->mapping->field_count; i++)
+        reads[i] |= reads_of(s, assignment)[i];
+    return s->values[assignment];
+}
+
+/* In `columns`, a name is the text of a field or an earlier assignment. As in Doris, an assignment
+ * hides a field of the same name only if it is not to a column of the table. */
+static struct expr *resolve_field(void *ctx, const char *name)
+{
+    struct scope *s = ctx;
+    uint32_t assigned = s->count;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if (strcasecmp(s->options->columns.assignments[i].name, name) == 0)
+            assigned = i;
+    if (assigned < s->count && schema_find(s->schema, name, strlen(name)) < 0)
+        return use_assignment(s, assigned);
+    for (uint32_t i = 0; i < s->mapping->field_count + s->mapping->path_count; i++) {
+        struct row_field *field = &s->mapping->fields[i];
+        if (strcasecmp(field->name, name) != 0 || (field->is_sign && s->mapping->sign_optional))
+            continue;
+        if (field->input == NULL)
+            field->input =
+                expr_input(s->mapping->program, (struct column_type){.kind = TYPE_STRING});
+        if (reads_of(s, s->count) != NULL && i < s->mapping->field_count)
+            reads_of(s, s->count)[i] = true;
+        return field->input;
+    }
+    return assigned < s->count ? use_assignment(s, assigned) : NULL;
+}
+
+/* Conditions see the typed columns first. */
+static struct expr *resolve_column(void *ctx, const char *name)
+{
+    struct scope *s = ctx;
+    int index = schema_find(s->schema, name, strlen(name));
+
+    if (index < 0)
+        return resolve_field(ctx, name);
+    struct row_target *target = &s->mapping->targets[index];
+    if (target->input == NULL)
+        target->input = expr_input(s->mapping->program, target->type);
+    return target->input;
+}
+
+static int bind_assignment(struct scope *s, const struct load_assignment *assignment,
+                           struct tg_errmsg *msg)
+{
+    struct row_mapping *m = s->mapping;
+    const char *name = assignment->name;
+    int index = schema_find(s->schema, name, strlen(name));
+    const bool is_stamp = index >= 0 && row_ttl_holds_stamps(s->schema, &s->schema->columns[index]);
+    struct expr *value = expr_bind_stamp(m->program, assignment->value.root, resolve_field, s,
+                                         is_stamp ? &s->options->stamp_zone : NULL);
+
+    s->values[s->count++] = value;
+    if (index < 0 && load_text_is_sign_name(slice_str(name))) {
+        if (!m->unique || s->options->delete_rows)
+            return tg_fail(msg, TG_INVALID,
+                           "a delete sign needs a UNIQUE table and merge_type APPEND");
+        /* StarRocks's __op = 'delete' would otherwise filter every row. */
+        if (assignment->value.root->kind == SQL_NODE_STRING)
+            return tg_fail(msg, TG_INVALID, "a delete sign must be 0 or 1, not a string");
+        index = (int)m->target_count - 1;
+    } else if (index < 0 && strncasecmp(name, "__DORIS_", strlen("__DORIS_")) == 0) {
+        return tg_fail(msg, TG_INVALID, "the table has no such hidden column");
+    }
+    if (index >= 0) {
+        struct row_target *target = &m->targets[index];
+        if (target->expr != NULL)
+            return tg_fail(msg, TG_INVALID, "Duplicate column: %s", name);
+        if (target->field >= 0)
+            m->fields[target->field].target = -1;
+        target->field = -1;
+        target->reads = reads_of(s, s->count - 1);
+        /* As with CAST, only a JSON or VARIANT column keeps the quotes of a JSON string. */
+        if (value != NULL && expr_type(value).kind == TYPE_JSON && type_is_bytes(target->type) &&
+            target->type.kind != TYPE_JSON && target->type.kind != TYPE_VARIANT)
+            value = expr_cast(m->program, value, (struct column_type){.kind = TYPE_STRING});
+        target->expr =
+            expr_assign(m->program, value, target->type,
+                        target->is_unique_key || target->is_sign || target->rule == RULE_SEQUENCE);
+    }
+    int sequence = schema_find_sequence(s->schema);
+    if (sequence >= 0 && sequence != index && strcasecmp(name, s->options->sequence_field) == 0) {
+        m->targets[sequence].expr = expr_assign(m->program, value, m->targets[sequence].type, true);
+        m->targets[sequence].reads = reads_of(s, s->count - 1);
+    }
+    return expr_program_error(m->program, msg);
+}
+
+/* A condition sees the default of an omitted column. That would be mistaken for the value that the
+ * row has in the table, or is about to be given. */
+static int check_condition(const struct scope *s, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < s->schema->column_count; i++) {
+        const struct row_target *target = &s->mapping->targets[i];
+        bool is_default = !target->is_auto && (target->is_unique_key ||
+                                               !(s->options->partial || s->options->delete_rows));
+
+        if (target->input != NULL && !row_target_is_loaded(target) && !is_default)
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s' is not in the input, and a condition cannot read stored or "
+                           "generated values",
+                           target->name);
+    }
+    return expr_program_error(s->mapping->program, msg);
+}
+
+static int bind_all(struct scope *s, struct tg_errmsg *msg)
+{
+    const struct load_options *o = s->options;
+    struct row_mapping *m = s->mapping;
+    int err;
+
+    expr_program_track_losses(m->program, o->strict_mode);
+    if (o->strict_allows_empty)
+        expr_program_allow_empty(m->program);
+    for (uint32_t i = 0; i < o->columns.assignment_count; i++)
+        if ((err = bind_assignment(s, &o->columns.assignments[i], msg)) != 0)
+            return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);
+    if (o->where.root != NULL)
+        m->where = expr_bind_predicate(m->program, o->where.root, resolve_column, s);
+    if ((err = check_condition(s, msg)) != 0)
+        return load_text_failed(msg, err, "where", NULL);
+    if (o->delete_when.root == NULL)
+        return 0;
+    struct row_target *sign = &m->targets[m->target_count - 1];
+    if (row_target_is_loaded(sign)) {
+        err = tg_fail(msg, TG_INVALID, "the load also has a delete sign; use only one of them");
+    } else {
+        sign->expr = expr_bind_predicate(m->program, o->delete_when.root, resolve_column, s);
+        sign->nullable = true; /* an unknown condition does not delete */
+        err = check_condition(s, msg);
+    }
+    return err != 0 ? load_text_failed(msg, err, "delete", NULL) : 0;
+}
+
+int row_exprs_bind(const struct schema *schema, const struct load_options *options, uint64_t now_us,
+                   struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    const uint32_t count = options->columns.assignment_count;
+
+    if (count == 0 && options->where.root == NULL && options->delete_when.root == NULL)
+        return 0;
+    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
+    mapping->program =
+        expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
+    if (mapping->by_row)
+        mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
+    int err = scope.values != NULL && mapping->program != NULL &&
+                      (mapping->reads != NULL || !mapping->by_row)
+                  ? bind_all(&scope, msg)
+                  : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    free(scope.values);
+    return err;
+}

@@ -1,0 +1,352 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the clones requested by the leader. */
+#include "participant/repair/cloner.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/thread_pool.h"
+#include "participant/repair/tablet_verify.h"
+
+enum job_state { JOB_FREE, JOB_ACTIVE, JOB_FINISHED };
+
+struct job {
+    struct thread_pool_job work;
+    struct cloner *cloner;
+    enum job_state state;
+    uint64_t sequence; /* when it finished; the oldest result is evicted first */
+    struct msg_clone request;
+    struct clone_tablet *clone; /* while it runs */
+    struct msg_clone_reply reply;
+};
+
+struct cloner {
+    struct cloner_options options;
+    struct throttle throttle;
+    atomic_bool stop;
+    atomic_uint_fast64_t rounds;
+    atomic_uint_fast64_t bytes;
+    atomic_uint_fast64_t snapshots, range_repairs;
+    struct thread_pool *pool;
+    pthread_mutex_t lock; /* protects everything below */
+    uint64_t last_sequence;
+    struct job jobs[CLONER_JOBS_MAX];
+    struct unfinished {
+        tablet_id tablet;
+        uint64_t expires_ms;
+        struct snapshot_copy *copy; /* NULL: unused */
+    } unfinished[CLONER_UNFINISHED_MAX];
+    struct recent {
+        tablet_id tablet;
+        uint64_t ms;
+    } recent[CLONER_RECENT_MAX]; /* last request per tablet; tablet 0: unused */
+    uint64_t evicted_ms;         /* newest timestamp evicted from `recent` */
+};
+
+/* ---- the job table; requires the lock ---- */
+
+static struct job *find_job(struct cloner *cloner, tablet_id tablet)
+{
+    for (unsigned i = 0; i < CLONER_JOBS_MAX; i++)
+        if (cloner->jobs[i].state != JOB_FREE && cloner->jobs[i].request.tablet == tablet)
+            return &cloner->jobs[i];
+    return NULL;
+}
+
+static struct job *oldest(struct cloner *cloner, enum job_state state)
+{
+    struct job *found = NULL;
+
+    for (unsigned i = 0; i < CLONER_JOBS_MAX; i++) {
+        struct job *job = &cloner->jobs[i];
+
+        if (job->state == state && (found == NULL || job->sequence < found->sequence))
+            found = job;
+    }
+    return found;
+}
+
+static void run_job(void *data);
+
+static void begin_job(struct cloner *cloner, struct job *job, const struct msg_clone *message)
+{
+    TG_CHECK(job->state != JOB_ACTIVE);
+    *job = (struct job){.work = {.run = run_job, .data = job},
+                        .cloner = cloner,
+                        .state = JOB_ACTIVE,
+                        .request = *message};
+    /* Cannot fail: the threads are running, and the queue is as large as the job table. */
+    int err = thread_pool_submit(cloner->pool, &job->work);
+    TG_CHECK(err == 0);
+}
+
+static void record_request(struct cloner *cloner, tablet_id tablet)
+{
+    struct recent *slot = &cloner->recent[0];
+
+    for (unsigned i = 0; i < CLONER_RECENT_MAX && slot->tablet != tablet; i++) {
+        struct recent *recent = &cloner->recent[i];
+
+        if (recent->tablet == tablet || recent->ms < slot->ms)
+            slot = recent;
+    }
+    if (slot->tablet != 0 && slot->tablet != tablet && slot->ms > cloner->evicted_ms)
+        cloner->evicted_ms = slot->ms;
+    *slot = (struct recent){.tablet = tablet, .ms = clock_monotonic_ms(cloner->options.clock)};
+}
+
+bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms)
+{
+    pthread_mutex_lock(&cloner->lock);
+    bool requested = cloner->evicted_ms >= since_ms && cloner->evicted_ms > 0;
+    for (unsigned i = 0; i < CLONER_RECENT_MAX && !requested; i++)
+        requested = cloner->recent[i].tablet == tablet && cloner->recent[i].ms >= since_ms;
+    pthread_mutex_unlock(&cloner->lock);
+    return requested;
+}
+
+int cloner_request(struct cloner *cloner, const struct msg_clone *message,
+                   struct msg_clone_reply *reply)
+{
+    int err = 0;
+
+    memset(reply, 0, sizeof *reply);
+    if (atomic_load(&cloner->stop))
+        return TG_CLOSED;
+    pthread_mutex_lock(&cloner->lock);
+    record_request(cloner, message->tablet);
+    struct job *job = find_job(cloner, message->tablet);
+    if (job == NULL) {
+        job = oldest(cloner, JOB_FREE);
+        if (job == NULL)
+            job = oldest(cloner, JOB_FINISHED);
+        if (job == NULL)
+            err = TG_BUSY;
+        else
+            begin_job(cloner, job, message);
+    } else if (job->state == JOB_FINISHED && job->request.round != message->round) {
+        begin_job(cloner, job, message);
+    } else if (job->state != JOB_FINISHED && job->request.replace == message->replace &&
+               job->request.loss_generation == message->loss_generation) {
+        job->request.round = message->round; /* a new leader requested the same work */
+    }
+    if (err == 0) {
+        *reply = job->reply;
+        if (job->clone != NULL)
+            reply->bytes = atomic_load(&job->clone->bytes);
+    }
+    pthread_mutex_unlock(&cloner->lock);
+    return err;
+}
+
+/* ---- interrupted snapshot clones ---- */
+
+/* Removes the entry of `tablet`, or if that is 0, one that has expired by `now_ms`. */
+static struct unfinished take_unfinished(struct cloner *cloner, tablet_id tablet, uint64_t now_ms)
+{
+    struct unfinished found = {0};
+
+    pthread_mutex_lock(&cloner->lock);
+    for (unsigned i = 0; i < CLONER_UNFINISHED_MAX && found.copy == NULL; i++) {
+        struct unfinished *entry = &cloner->unfinished[i];
+
+        if (tablet != 0 ? entry->tablet == tablet : entry->expires_ms <= now_ms) {
+            found = *entry;
+            entry->copy = NULL;
+        }
+    }
+    pthread_mutex_unlock(&cloner->lock);
+    return found;
+}
+
+static void keep_unfinished(struct cloner *cloner, tablet_id tablet, struct snapshot_copy *copy)
+{
+    uint64_t expires_ms = clock_monotonic_ms(cloner->options.clock) + CLONER_UNFINISHED_MS;
+
+    pthread_mutex_lock(&cloner->lock);
+    for (unsigned i = 0; i < CLONER_UNFINISHED_MAX && copy != NULL; i++) {
+        if (cloner->unfinished[i].copy == NULL) {
+            cloner->unfinished[i] = (struct unfinished){tablet, expires_ms, copy};
+            copy = NULL;
+        }
+    }
+    pthread_mutex_unlock(&cloner->lock);
+    clone_tablet_abandon(cloner->options.store, tablet, copy);
+}
+
+static void expire_unfinished(struct cloner *cloner, uint64_t now_ms)
+{
+    struct unfinished expired;
+
+    while ((expired = take_unfinished(cloner, 0, now_ms)).copy != NULL)
+        clone_tablet_abandon(cloner->options.store, expired.tablet, expired.copy);
+}
+
+/* ---- threads ---- */
+
+static void run_round(struct cloner *cloner, struct clone_tablet *clone,
+                      struct msg_clone_reply *reply)
+{
+    struct tg_errmsg msg = {{0}};
+    version_t known = corruption_list_find(cloner->options.corruption, clone->request.tablet);
+    struct clone_result end = {0};
+
+    /* The leader ignores reports from a replica that is already lagging at an earlier version. */
+    if (known != 0 && (clone->request.check_from == 0 || known < clone->request.check_from))
+        clone->request.check_from = known;
+    clone->unfinished = take_unfinished(cloner, clone->request.tablet, 0).copy;
+    int err = clone_tablet_run(clone, &end, &msg);
+    keep_unfinished(cloner, clone->request.tablet, clone->unfinished);
+
+    *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
+                                      .bound = end.bound,
+                                      .expired = end.expired,
+                                      .corrupt = end.corrupt,
+                                      .verified = end.verified,
+                                      .chain = end.chain,
+                                      .bytes = atomic_load(&clone->bytes),
+                                      .err = err};
+    if (err != 0) {
+        reply->damage = clone->damage;
+        snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
+                 msg.text);
+        log_warn("clone", "failed tablet=%lu source=%u last=%lu error=%s reason=%s",
+                 clone->request.tablet, clone->request.source, end.bound, tg_err_name(err),
+                 log_quote(msg.text));
+    } else {
+        if (known != 0)
+            corruption_list_remove(cloner->options.corruption, clone->request.tablet);
+        log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
+                 clone->request.source, end.bound, reply->bytes);
+    }
+    atomic_fetch_add(&cloner->rounds, err == 0);
+    atomic_fetch_add(&cloner->snapshots, clone->took_snapshot);
+    atomic_fetch_add(&cloner->range_repairs, clone->rebuilt_runs);
+    atomic_fetch_add(&cloner->bytes, reply->bytes);
+}
+
+static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
+{
+    memset(clone, 0, sizeof *clone);
+    clone->store = cloner->options.store;
+    clone->tablets = cloner->options.tablets;
+    clone->clock = cloner->options.clock;
+    clone->throttle = &cloner->throttle;
+    clone->calls = &cloner->options.calls;
+    clone->stop = &cloner->stop;
+}
+
+static void run_job(void *data)
+{
+    struct job *job = data;
+    struct cloner *cloner = job->cloner;
+    struct clone_tablet clone;
+    struct msg_clone_reply reply;
+
+    if (atomic_load(&cloner->stop))
+        return;
+    init_clone(cloner, &clone);
+    pthread_mutex_lock(&cloner->lock);
+    TG_CHECK(job->state == JOB_ACTIVE && job->clone == NULL);
+    clone.request = job->request;
+    job->clone = &clone;
+    pthread_mutex_unlock(&cloner->lock);
+    run_round(cloner, &clone, &reply);
+    pthread_mutex_lock(&cloner->lock);
+    job->clone = NULL;
+    job->reply = reply;
+    job->state = JOB_FINISHED;
+    job->sequence = ++cloner->last_sequence;
+    pthread_mutex_unlock(&cloner->lock);
+}
+
+/* Verifies a tablet after a failed read. Returns false if the corruption list is full, in which
+ * case the tablet stays suspect. */
+static bool check_suspect(struct cloner *cloner, tablet_id tablet)
+{
+    struct clone_tablet clone;
+    struct verifier verifier = {cloner->options.store, cloner->options.tablets, clone_progress,
+                                &clone, 0};
+    version_t corrupt;
+
+    init_clone(cloner, &clone);
+    int err = tablet_verify(&verifier, tablet, 0, UINT64_MAX, &corrupt, &clone.damage);
+    if (corrupt != 0) /* a clone may have replaced the data meanwhile */
+        err = tablet_verify(&verifier, tablet, corrupt, UINT64_MAX, &corrupt, &clone.damage);
+    if (err != 0)
+        log_warn("clone", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
+    if (corrupt == 0)
+        return true;
+    log_error("clone", "corruption_found tablet=%lu version=%lu", tablet, corrupt);
+    if (corruption_list_add(cloner->options.corruption, tablet, corrupt))
+        return true;
+    tablet_set_suspect(cloner->options.tablets, tablet);
+    return false;
+}
+
+static uint64_t on_idle(void *data)
+{
+    struct cloner *cloner = data;
+    tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
+
+    expire_unfinished(cloner, clock_monotonic_ms(cloner->options.clock));
+    return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
+}
+
+int cloner_open(const struct cloner_options *options, struct cloner **cloner)
+{
+    struct cloner *c = calloc(1, sizeof *c);
+    const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
+                                                     .threads_max = CLONER_THREADS,
+                                                     .queue_max = CLONER_JOBS_MAX,
+                                                     .on_idle = on_idle,
+                                                     .data = c};
+
+    if (c == NULL)
+        return TG_NOMEM;
+    c->options = *options;
+    throttle_init(&c->throttle, options->clock, options->bytes_per_s);
+    pthread_mutex_init(&c->lock, NULL);
+    if (thread_pool_open(&pool_options, &c->pool) != 0) {
+        cloner_close(c);
+        return TG_NOMEM;
+    }
+    *cloner = c;
+    return 0;
+}
+
+void cloner_close(struct cloner *cloner)
+{
+    if (cloner == NULL)
+        return;
+    atomic_store(&cloner->stop, true);
+    thread_pool_close(cloner->pool);
+    expire_unfinished(cloner, UINT64_MAX);
+    throttle_close(&cloner->throttle);
+    pthread_mutex_destroy(&cloner->lock);
+    free(cloner);
+}
+
+uint64_t cloner_rounds(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->rounds);
+}
+
+uint64_t cloner_bytes(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->bytes);
+}
+
+uint64_t cloner_snapshots(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->snapshots);
+}
+
+uint64_t cloner_range_repairs(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->range_repairs);
+}

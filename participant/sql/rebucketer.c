@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves and pins the latest version, and then starts the load. Any version since the order will do,
+ * because the commit fails if the source has changed. */
+#include "participant/sql/rebucketer.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/proto/msg_archive.h"
+
+enum { RESOLVE_MS = 5000, COPY_MS = 24 * 3600 * 1000 };
+
+struct copy {
+    struct rebucketer *owner;
+    struct rebucket_order order;
+    struct msg_read_point_reply point;
+    struct read_pins_entry pin;
+    struct load_options options;
+    struct load_source no_body;
+    atomic_bool stop;
+    load_add_rows *add;
+    void *load;
+};
+
+static void end_copy(struct copy *copy)
+{
+    copy->owner->busy = false;
+    read_pins_release(&copy->pin);
+    msg_read_point_reply_close(&copy->point);
+    free(copy);
+}
+
+static int on_rows(void *data, const struct vector *columns, const struct vector *versions,
+                   uint32_t rows)
+{
+    struct copy *copy = data;
+
+    (void)versions;
+    return copy->add(copy->load, columns, rows);
+}
+
+/* Key order gives the new tablets segments that do not overlap, and keeps the order of equal keys. */
+static int read_source(void *data, const struct schema *schema, load_add_rows *add, void *load,
+                       struct tg_errmsg *msg)
+{
+    struct copy *copy = data;
+    const struct partition *source = partition_by_id(&copy->point.partitions, copy->order.source);
+    uint32_t columns[READ_TABLET_COLUMNS_MAX];
+    uint32_t tablets[BUCKETS_MAX];
+
+    if (source == NULL || schema->id != copy->point.schema.id)
+        return tg_fail(msg, TG_CONFLICT, "the table was altered; retry");
+    for (uint32_t i = 0; i < schema_stored_count(schema); i++)
+        columns[i] = schema_stored_id(schema, i);
+    for (uint32_t i = 0; i < source->bucket_count; i++)
+        tablets[i] = source->first_tablet + i;
+    /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
+    copy->point.after = 0;
+    const struct table_read read = {.point = &copy->point,
+                                    .column_count = schema_stored_count(schema),
+                                    .columns = columns,
+                                    .include_deleted = schema->has_sequence,
+                                    .in_key_order = true,
+                                    .tablet_count = source->bucket_count,
+                                    .tablets = tablets,
+                                    .stop = &copy->stop};
+
+    copy->add = add;
+    copy->load = load;
+    return table_reader_run(&copy->owner->reader, &read, on_rows, copy, msg);
+}
+
+static void interrupt(void *data)
+{
+    struct copy *copy = data;
+
+    atomic_store(&copy->stop, true);
+}
+
+/* The leader learns the outcome from the transaction. */
+static void on_loaded(void *data, const struct load_result *result)
+{
+    struct copy *copy = data;
+
+    copy->owner->rows += result->loaded_rows;
+    end_copy(copy);
+}
+
+static void on_resolved(void *data, const struct rpc_reply *reply)
+{
+    struct copy *copy = data;
+    int err =
+        reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->header, &copy->point);
+
+    if (err == 0 && !read_pins_acquire(copy->owner->pins, &copy->point, false, &copy->pin))
+        err = TG_STALE;
+    if (err != 0) {
+        log_info("rebucket", "not_started table=%s.%s error=%s", copy->order.db, copy->order.table,
+                 tg_err_name(err));
+        end_copy(copy);
+        return;
+    }
+    copy->options.timeout_ms = COPY_MS;
+    copy->options.intent.staged = copy->order.staged;
+    /* The labels of clients cannot contain a dot. */
+    snprintf(copy->options.label, sizeof copy->options.label, "rebucket.%" PRIu64,
+             copy->order.staged);
+    load_start(copy->owner->loads, &(struct load_request){.db = copy->order.db,
+                                                          .table = copy->order.table,
+                                                          .user = SYSTEM_USER,
+                                                          .options = &copy->options,
+                                                          .source = &copy->no_body,
+                                                          .copy = read_source,
+                                                          .interrupt = interrupt,
+                                                          .done = on_loaded,
+                                                          .data = copy});
+}
+
+void rebucketer_offer(struct rebucketer *rebucketer, const struct rebucket_order *order)
+{
+    if (order->staged == 0 || rebucketer->busy)
+        return;
+    struct copy *copy = tg_must_calloc(1, sizeof *copy);
+    struct msg_read_point message = {.read_epoch = read_pins_epoch(rebucketer->pins)};
+    struct buf header = BUF_INIT;
+
+    rebucketer->busy = true;
+    copy->owner = rebucketer;
+    copy->order = *order;
+    memcpy(message.db, order->db, sizeof message.db);
+    memcpy(message.table, order->table, sizeof message.table);
+    msg_read_point_encode(&message, &header);
+    leader_client_call(rebucketer->leader, MSG_READ_POINT, &header, RESOLVE_MS, 0, on_resolved,
+                       copy);
+}

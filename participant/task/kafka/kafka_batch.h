@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loads one batch of messages. See "Implementation" in docs/guide/routine-load.md. */
+#ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_BATCH_H
+#define TG_PARTICIPANT_TASK_KAFKA_KAFKA_BATCH_H
+
+#include "participant/task/kafka/kafka_client.h"
+#include "participant/task/task.h"
+
+/* Implements task_source.load. */
+int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
+/* Prefixes `msg` with the task's topic and returns err. */
+int kafka_task_error(const struct task *task, int err, struct tg_errmsg *msg);
+
+#endif

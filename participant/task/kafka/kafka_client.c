@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Configures librdkafka, restricts its hosts and classifies its errors. */
+#include "participant/task/kafka/kafka_client.h"
+
+#include <netdb.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "common/source/kafka_settings.h"
+
+static const char *const DEFAULTS[][2] = {
+    {"client.id", "tidegate"},
+    {"isolation.level", "read_committed"},
+    {"auto.offset.reset", "error"},
+    {"auto.commit.enable", "false"},
+    {"enable.auto.offset.store", "false"},
+    {"allow.auto.create.topics", "false"},
+    {"enable.partition.eof", "true"},
+    {"check.crcs", "true"},
+    {"ssl.endpoint.identification.algorithm", "https"},
+    /* Memory: one queue for all partitions, plus one response from each broker. A queued message takes
+     * about 300 bytes besides its text. Brokers exceed fetch.max.bytes for a single larger batch. */
+    {"queued.min.messages", "20000"},
+    {"queued.max.messages.kbytes", "8192"},
+    {"fetch.max.bytes", "1048576"},
+    {"receive.message.max.bytes", "67108864"},
+    {"fetch.wait.max.ms", "100"}, /* an idle fetch delays the next request to its broker */
+    {"reconnect.backoff.max.ms", "2000"},
+    {"socket.keepalive.enable", "true"},
+};
+
+static void record_error(struct kafka_client *client, int err, const char *text)
+{
+    pthread_mutex_lock(&client->lock);
+    if (client->err == 0 || client->err == TG_UNREACHABLE)
+        client->err = tg_fail(&client->error, err, "%s", text);
+    pthread_mutex_unlock(&client->lock);
+}
+
+/* librdkafka has the same codes for a rejected handshake and for a broker that dies during one. */
+static bool is_rejection(int error, const char *reason)
+{
+    if (error == RD_KAFKA_RESP_ERR__AUTHENTICATION)
+        return strstr(reason, "Disconnected") == NULL && strstr(reason, "Local: ") == NULL;
+    return strstr(reason, "certificate verify failed") != NULL ||
+           strstr(reason, "alert bad certificate") != NULL ||
+           strstr(reason, "alert certificate") != NULL ||
+           strstr(reason, "alert unknown ca") != NULL;
+}
+
+static void on_error(rd_kafka_t *handle, int error, const char *reason, void *client)
+{
+    (void)handle;
+    if (error != RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) /* follows a more specific error */
+        record_error(client, is_rejection(error, reason) ? TG_DENIED : TG_UNREACHABLE, reason);
+}
+
+static void on_log(const rd_kafka_t *handle, int level, const char *facility, const char *text)
+{
+    (void)handle;
+    log_debug("kafka", "%s level=%d text=%s", facility, level, log_quote(text));
+}
+
+/* Every address passes through here, also those of advertised brokers and those given as numbers. */
+static int resolve(const char *name, const char *service, const struct addrinfo *hints,
+                   struct addrinfo **list, void *data)
+{
+    struct kafka_client *client = data;
+    struct tg_errmsg refusal = {{0}};
+
+    if (hints == NULL) { /* librdkafka is done with the list */
+        freeaddrinfo(*list);
+        return 0;
+    }
+    int status = getaddrinfo(name, service, hints, list);
+    if (status != 0)
+        return status;
+    for (struct addrinfo **link = list, *entry; (entry = *link) != NULL;) {
+        if (host_policy_check(client->hosts, name, entry->ai_addr, &refusal) == 0) {
+            link = &entry->ai_next;
+        } else {
+            *link = entry->ai_next;
+            entry->ai_next = NULL;
+            freeaddrinfo(entry); /* POSIX allows this for any sublist */
+        }
+    }
+    if (*list != NULL)
+        return 0;
+    record_error(client, TG_REFUSED, refusal.text);
+    return EAI_FAIL;
+}
+
+static int set(rd_kafka_conf_t *conf, const char *name, const char *value, struct tg_errmsg *msg)
+{
+    char reason[TG_ERRMSG_MAX]; /* not reported, since it may quote a secret */
+
+    if (name != NULL &&
+        rd_kafka_conf_set(conf, name, value, reason, sizeof reason) != RD_KAFKA_CONF_OK)
+        return tg_fail(msg, TG_INVALID, "librdkafka rejects the value of %s", name);
+    return 0;
+}
+
+static int configure(struct kafka_client *client, rd_kafka_conf_t *conf, struct tg_errmsg *msg)
+{
+    const struct properties *source = &client->source;
+    int err = kafka_settings_check(source, msg);
+
+    if (err == 0)
+        err = set(conf, "bootstrap.servers", properties_get(source, "kafka_broker_list"), msg);
+    for (size_t i = 0; err == 0 && i < sizeof DEFAULTS / sizeof DEFAULTS[0]; i++)
+        err = set(conf, DEFAULTS[i][0], DEFAULTS[i][1], msg);
+    for (uint32_t i = 0; err == 0 && i < source->count; i++)
+        err =
+            set(conf, kafka_settings_client_name(source->list[i].name), source->list[i].value, msg);
+    client->needs_waking = set(conf, "fetch.queue.backoff.ms", "10", NULL) != 0;
+    rd_kafka_conf_set_opaque(conf, client);
+    rd_kafka_conf_set_error_cb(conf, on_error);
+    rd_kafka_conf_set_log_cb(conf, on_log);
+    rd_kafka_conf_set_resolve_cb(conf, resolve);
+    return err;
+}
+
+int kafka_client_open(struct kafka_client *client, const struct properties *source,
+                      const struct host_policy *hosts, struct tg_errmsg *msg)
+{
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+
+    *client = (struct kafka_client){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
+    record_copy(properties_record, source, &client->source);
+    int err = configure(client, conf, msg);
+    if (err == 0)
+        client->handle = rd_kafka_new(RD_KAFKA_CONSUMER, conf, msg->text, sizeof msg->text);
+    if (client->handle == NULL) {
+        rd_kafka_conf_destroy(conf);
+        return err == 0 && rd_kafka_last_error() == RD_KAFKA_RESP_ERR__CRIT_SYS_RESOURCE
+                   ? TG_NOMEM
+                   : TG_INVALID;
+    }
+    client->topic = rd_kafka_topic_new(client->handle, properties_get(source, "kafka_topic"), NULL);
+    if (client->topic == NULL)
+        return tg_fail(msg, TG_INVALID, "%s", rd_kafka_err2str(rd_kafka_last_error()));
+    return 0;
+}
+
+void kafka_client_close(struct kafka_client *client)
+{
+    if (client->topic != NULL)
+        rd_kafka_topic_destroy(client->topic);
+    if (client->handle != NULL)
+        rd_kafka_destroy(client->handle);
+    record_close(properties_record, &client->source);
+    pthread_mutex_destroy(&client->lock);
+}
+
+int kafka_client_poll(struct kafka_client *client, struct tg_errmsg *msg)
+{
+    rd_kafka_poll(client->handle, 0);
+    pthread_mutex_lock(&client->lock);
+    const int err = client->err;
+    if (err != 0)
+        *msg = client->error;
+    if (err == TG_UNREACHABLE)
+        client->err = 0;
+    pthread_mutex_unlock(&client->lock);
+    return err;
+}
+
+/* Before librdkafka 2.2, a broker's thread sleeps for up to a second once the queue is full, which would
+ * limit a task to one queue of messages per second. Setting the same credentials again wakes it. */
+void kafka_client_wake(struct kafka_client *client)
+{
+    if (!client->needs_waking)
+        return;
+    const char *user = properties_get(&client->source, "property.sasl.username");
+    const char *password = properties_get(&client->source, "property.sasl.password");
+    rd_kafka_error_destroy(rd_kafka_sasl_set_credentials(client->handle, user != NULL ? user : "",
+                                                         password != NULL ? password : ""));
+}
+
+int kafka_error_code(rd_kafka_resp_err_t error)
+{
+    switch (error) {
+    case RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED:
+        return TG_DENIED;
+    case RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION:
+        return TG_INVALID;
+    case RD_KAFKA_RESP_ERR__BAD_MSG:
+    case RD_KAFKA_RESP_ERR__BAD_COMPRESSION:
+    case RD_KAFKA_RESP_ERR_INVALID_MSG:
+        return TG_CORRUPT;
+    case RD_KAFKA_RESP_ERR__NOT_IMPLEMENTED:
+    case RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE:
+        return TG_UNSUPPORTED;
+    case RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE:
+        return TG_TOO_LARGE;
+    default:
+        return TG_UNREACHABLE;
+    }
+}

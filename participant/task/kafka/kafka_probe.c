@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* librdkafka's requests cannot be interrupted, so they have short timeouts and are repeated. */
+#include "participant/task/kafka/kafka_probe.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+
+enum {
+    REQUEST_MS = 1000,
+    REQUEST_MS_MAX = 9000,
+    PAUSE_MS = 100,
+    MISSING_MS = 3000, /* a broker may not yet know of a new topic or partition */
+    PROBE_MS = 10000
+};
+
+struct probe {
+    struct kafka_client *client;
+    int request_ms;
+};
+
+static int fail_request(struct probe *p, rd_kafka_resp_err_t error, struct tg_errmsg *msg)
+{
+    /* A slow broker would miss the same timeout every time. */
+    if (error == RD_KAFKA_RESP_ERR__TIMED_OUT && p->request_ms < REQUEST_MS_MAX)
+        p->request_ms *= 3;
+    return tg_fail(msg, kafka_error_code(error), "%s", rd_kafka_err2str(error));
+}
+
+static int count_partitions(struct probe *p, int *count, struct tg_errmsg *msg)
+{
+    const rd_kafka_metadata_t *metadata;
+    rd_kafka_resp_err_t error =
+        rd_kafka_metadata(p->client->handle, 0, p->client->topic, &metadata, p->request_ms);
+
+    if (error != 0)
+        return fail_request(p, error, msg);
+    error = metadata->topic_cnt == 1 ? metadata->topics[0].err : RD_KAFKA_RESP_ERR__PARTIAL;
+    *count = error == 0 ? metadata->topics[0].partition_cnt : 0;
+    rd_kafka_metadata_destroy(metadata);
+    if (error != 0 && error != RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART)
+        return fail_request(p, error, msg);
+    if (*count <= 0)
+        return tg_fail(msg, TG_NOT_FOUND, "the topic does not exist; check kafka_topic");
+    if (*count > JOB_CURSORS_MAX)
+        return tg_fail(msg, TG_TOO_LARGE, "it has %d partitions; the limit is %d", *count,
+                       JOB_CURSORS_MAX);
+    return 0;
+}
+
+/* Replaces each time in the list, or RD_KAFKA_OFFSET_BEGINNING or _END, with an offset. */
+static int list_offsets(struct probe *p, rd_kafka_topic_partition_list_t *list,
+                        struct tg_errmsg *msg)
+{
+    rd_kafka_resp_err_t error = RD_KAFKA_RESP_ERR_NO_ERROR;
+
+    for (int i = 0; i < list->cnt; i++) /* stays if the response omits the partition */
+        list->elems[i].err = RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
+    if (list->cnt > 0)
+        error = rd_kafka_offsets_for_times(p->client->handle, list, p->request_ms);
+    for (int i = 0; error == 0 && i < list->cnt; i++)
+        error = list->elems[i].err;
+    return error != 0 ? fail_request(p, error, msg) : 0;
+}
+
+static const struct job_cursor *cursor_of(const struct msg_task *order, int32_t partition)
+{
+    for (uint32_t i = 0; i < order->cursor_count; i++)
+        if (order->cursors[i].partition == partition)
+            return &order->cursors[i];
+    return &order->start;
+}
+
+static int find_ranges(struct probe *p, const struct msg_task *order, struct job_range *ranges,
+                       int count, struct tg_errmsg *msg)
+{
+    const char *topic = rd_kafka_topic_name(p->client->topic);
+    rd_kafka_topic_partition_list_t *ends = rd_kafka_topic_partition_list_new(count);
+    rd_kafka_topic_partition_list_t *starts = rd_kafka_topic_partition_list_new(count);
+
+    for (int32_t partition = 0; partition < count; partition++) {
+        const struct job_cursor *cursor = cursor_of(order, partition);
+
+        ranges[partition] = (struct job_range){.partition = partition, .from = cursor->offset};
+        if (order->fixed_partitions && cursor == &order->start)
+            continue; /* it may be offline without harm to this job */
+        rd_kafka_topic_partition_list_add(ends, topic, partition)->offset = RD_KAFKA_OFFSET_END;
+        if (cursor->offset == JOB_OFFSET_BEGINNING || cursor->offset == JOB_OFFSET_TIME)
+            rd_kafka_topic_partition_list_add(starts, topic, partition)->offset =
+                cursor->offset == JOB_OFFSET_TIME && cursor->time_ms > 0
+                    ? cursor->time_ms
+                    : RD_KAFKA_OFFSET_BEGINNING;
+    }
+    /* A time after the last message means the end. Asking for that first skips no newer message. */
+    int err = list_offsets(p, ends, msg);
+    if (err == 0)
+        err = list_offsets(p, starts, msg);
+    for (int i = 0; err == 0 && i < starts->cnt; i++)
+        ranges[starts->elems[i].partition].from = starts->elems[i].offset;
+    for (int i = 0; err == 0 && i < ends->cnt; i++) {
+        struct job_range *range = &ranges[ends->elems[i].partition];
+
+        range->to = ends->elems[i].offset;
+        if (range->from < 0)
+            range->from = range->to;
+    }
+    rd_kafka_topic_partition_list_destroy(starts);
+    rd_kafka_topic_partition_list_destroy(ends);
+    return err;
+}
+
+static int probe_once(struct probe *p, struct task *task, struct tg_errmsg *msg)
+{
+    struct job_batch *batch = &task->reply.batch;
+    int count = 0;
+    int err = count_partitions(p, &count, msg);
+
+    for (uint32_t i = 0; err == 0 && i < task->order.cursor_count; i++)
+        if (task->order.cursors[i].partition >= count)
+            err =
+                tg_fail(msg, TG_NOT_FOUND,
+                        "partition %d does not exist; check kafka_partitions, or create a new job "
+                        "if the topic was recreated",
+                        task->order.cursors[i].partition);
+    if (err != 0)
+        return err;
+    batch->ranges = tg_must_realloc(batch->ranges, (size_t)count * sizeof *batch->ranges);
+    batch->range_count = (uint32_t)count;
+    return find_ranges(p, &task->order, batch->ranges, count, msg);
+}
+
+int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
+{
+    const uint64_t began = clock_monotonic_ms(clock_system());
+    struct probe p = {.client = client, .request_ms = REQUEST_MS};
+    struct tg_errmsg cause = {{0}};
+    int err;
+
+    while ((err = probe_once(&p, task, msg)) == TG_UNREACHABLE || err == TG_NOT_FOUND) {
+        const int status = kafka_client_poll(client, &cause);
+        const bool rejected = status != 0 && status != TG_UNREACHABLE;
+
+        if (rejected || (err == TG_UNREACHABLE && cause.text[0] != '\0'))
+            *msg = cause;
+        if (rejected)
+            return status;
+        if (atomic_load(&task->stop))
+            return TG_CANCELED;
+        if (clock_monotonic_ms(clock_system()) - began >=
+            (err == TG_NOT_FOUND ? MISSING_MS : PROBE_MS))
+            break;
+        rd_kafka_poll(client->handle, PAUSE_MS);
+    }
+    return err;
+}

@@ -1,0 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the partitions of a topic and their offsets. */
+#ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_PROBE_H
+#define TG_PARTICIPANT_TASK_KAFKA_KAFKA_PROBE_H
+
+#include "participant/task/kafka/kafka_client.h"
+#include "participant/task/task.h"
+
+/* Implements task_source.probe. */
+int kafka_probe(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A cache of idle clients. They hold no messages or positions, so any task of their job can use them. */
+#include "participant/task/kafka/kafka_source.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/thread_pool.h"
+#include "participant/task/kafka/kafka_batch.h"
+#include "participant/task/kafka/kafka_probe.h"
+
+enum { IDLE_MAX = 64, IDLE_MS = 30000 };
+
+struct cached_client {
+    struct kafka_client client;
+    uint64_t job;
+    uint64_t generation;
+    uint64_t expires_ms;
+    struct thread_pool_job closing;
+};
+
+struct kafka_source {
+    const struct host_policy *hosts;
+    struct thread_pool *closer; /* closing a client can block, such as on a name lookup */
+    pthread_mutex_t lock;       /* guards `idle` */
+    struct cached_client *idle[IDLE_MAX];
+};
+
+static void close_client(void *data)
+{
+    struct cached_client *cached = data;
+
+    if (cached != NULL)
+        kafka_client_close(&cached->client);
+    free(cached);
+}
+
+static int acquire(struct kafka_source *source, const struct msg_task *order,
+                   struct cached_client **cached, struct tg_errmsg *msg)
+{
+    struct tg_errmsg earlier;
+
+    *cached = NULL;
+    pthread_mutex_lock(&source->lock);
+    for (size_t i = 0; i < IDLE_MAX && *cached == NULL; i++) {
+        struct cached_client *idle = source->idle[i];
+
+        if (idle != NULL && idle->job == order->job && idle->generation == order->generation) {
+            *cached = idle;
+            source->idle[i] = NULL;
+        }
+    }
+    pthread_mutex_unlock(&source->lock);
+    if (*cached != NULL) {
+        (void)kafka_client_poll(&(*cached)->client, &earlier); /* drops queued connection errors */
+        return 0;
+    }
+    *cached = tg_must_calloc(1, sizeof **cached);
+    (*cached)->job = order->job;
+    (*cached)->generation = order->generation;
+    (*cached)->closing = (struct thread_pool_job){.run = close_client, .data = *cached};
+    return kafka_client_open(&(*cached)->client, &order->source, source->hosts, msg);
+}
+
+/* After an error, the next task starts again from kafka_broker_list. Returns err. */
+static int release(struct kafka_source *source, struct cached_client *cached, int err)
+{
+    cached->expires_ms = clock_monotonic_ms(clock_system()) + IDLE_MS;
+    pthread_mutex_lock(&source->lock);
+    for (size_t i = 0; err == 0 && i < IDLE_MAX && cached != NULL; i++) {
+        if (source->idle[i] == NULL) {
+            source->idle[i] = cached;
+            cached = NULL;
+        }
+    }
+    pthread_mutex_unlock(&source->lock);
+    if (cached != NULL && thread_pool_submit(source->closer, &cached->closing) != 0)
+        close_client(cached);
+    return err;
+}
+
+static int probe(void *source, struct task *task, struct tg_errmsg *msg)
+{
+    struct cached_client *cached;
+    int err = acquire(source, &task->order, &cached, msg);
+
+    if (err == 0)
+        err = kafka_probe(&cached->client, task, msg);
+    return release(source, cached, kafka_task_error(task, err, msg));
+}
+
+static int load(void *source, struct task *task, struct tg_errmsg *msg)
+{
+    struct cached_client *cached;
+    int err = kafka_task_error(task, acquire(source, &task->order, &cached, msg), msg);
+
+    if (err == 0)
+        err = kafka_batch_load(&cached->client, task, msg);
+    return release(source, cached, err);
+}
+
+static void expire_clients(void *ctx)
+{
+    struct kafka_source *source = ctx;
+    const uint64_t now = clock_monotonic_ms(clock_system());
+
+    pthread_mutex_lock(&source->lock);
+    for (size_t i = 0; i < IDLE_MAX; i++)
+        if (source->idle[i] != NULL && now >= source->idle[i]->expires_ms &&
+            thread_pool_submit(source->closer, &source->idle[i]->closing) == 0)
+            source->idle[i] = NULL;
+    pthread_mutex_unlock(&source->lock);
+}
+
+int kafka_source_open(const struct host_policy *hosts, struct task_source *source)
+{
+    const struct thread_pool_options closer = {.threads_max = IDLE_MAX};
+    struct kafka_source *kafka = malloc(sizeof *kafka);
+
+    if (kafka == NULL)
+        return TG_NOMEM;
+    *kafka = (struct kafka_source){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
+    if (thread_pool_open(&closer, &kafka->closer) != 0) {
+        free(kafka);
+        return TG_NOMEM;
+    }
+    *source =
+        (struct task_source){.probe = probe, .load = load, .tick = expire_clients, .ctx = kafka};
+    return 0;
+}
+
+void kafka_source_close(struct task_source *source)
+{
+    struct kafka_source *kafka = source->ctx;
+
+    if (kafka == NULL)
+        return;
+    thread_pool_close(kafka->closer);
+    for (size_t i = 0; i < IDLE_MAX; i++)
+        close_client(kafka->idle[i]);
+    pthread_mutex_destroy(&kafka->lock);
+    free(kafka);
+}

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The source of Routine Loads. It keeps their connections open between tasks. */
+#ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_SOURCE_H
+#define TG_PARTICIPANT_TASK_KAFKA_KAFKA_SOURCE_H
+
+#include "common/source/host_policy.h"
+#include "participant/task/task.h"
+
+/* Borrows `hosts`. Returns 0 or TG_NOMEM. */
+int kafka_source_open(const struct host_policy *hosts, struct task_source *source);
+/* Blocks. Call after the last task and tick. Accepts a zeroed source. */
+void kafka_source_close(struct task_source *source);
+
+#endif

@@ -1,0 +1,212 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs on the task's thread, except for the callbacks of a load. */
+#include "participant/task/task.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/completion.h"
+
+enum { BATCH_GRACE_SECONDS = 300 }; /* to write and commit a batch after its interval */
+
+struct task_call {
+    struct task *task;
+    struct load_request request;
+    struct load_result result;
+    bool is_counted;
+    struct completion done;
+};
+
+static void set_error_url(struct task *task, const char *file)
+{
+    struct job_batch *batch = &task->reply.batch;
+
+    batch->error_url = tg_must_realloc(batch->error_url, JOB_ERROR_URL_BYTES);
+    snprintf(batch->error_url, JOB_ERROR_URL_BYTES, "%s%s", task->error_url_prefix, file);
+}
+
+static void count_rows(struct task_call *call, const struct load_result *result)
+{
+    struct job_batch *batch = &call->task->reply.batch;
+    /* job_counts is a replicated record, so an older leader would refuse the field, not skip it. */
+    const uint64_t changed = result->feature_level >= 2 ? result->conversions.total : 0;
+
+    call->is_counted = true;
+    job_counts_add(&batch->counts,
+                   &(struct job_counts){.loaded = result->total_rows - result->filtered_rows -
+                                                  result->unselected_rows,
+                                        .filtered = result->filtered_rows,
+                                        .unselected = result->unselected_rows,
+                                        .bytes = result->bytes,
+                                        .changed = changed});
+    if (result->error_file[0] != '\0')
+        set_error_url(call->task, result->error_file);
+}
+
+static int attach(void *data, const struct load_result *result, struct job_batch *batch,
+                  struct tg_errmsg *msg)
+{
+    struct task_call *call = data;
+
+    count_rows(call, result);
+    if (call->task->reply.batch.counts.loaded == 0) { /* a commit would create a version */
+        snprintf(call->task->reply.error, sizeof call->task->reply.error, "%s",
+                 result->first_error);
+        return tg_fail(msg, TG_CANCELED, "the batch has %s",
+                       result->filtered_rows > 0 ? "bad rows, and no others to load"
+                                                 : "no rows to load");
+    }
+    call->task->has_rows = true;
+    record_copy(job_batch_record, &call->task->reply.batch, batch);
+    return 0;
+}
+
+static void interrupt(void *data)
+{
+    atomic_store(&((struct task_call *)data)->task->stop, true);
+}
+
+static void on_loaded(void *data, const struct load_result *result)
+{
+    struct task_call *call = data;
+
+    call->result = *result;
+    completion_signal(&call->done, 0);
+}
+
+static void start_load(struct loop_call *post)
+{
+    struct task_call *call = post->data;
+
+    load_start(call->task->loads, &call->request);
+}
+
+int task_load(struct task *task, struct load_request request, struct tg_errmsg *msg)
+{
+    struct task_call call = {.task = task, .done = COMPLETION_INIT};
+    struct loop_call post = {.run = start_load, .data = &call};
+    const struct load_result *result = &call.result;
+
+    request.db = task->order.db;
+    request.table = task->order.target.name;
+    request.user = task->order.owner;
+    request.options = &task->options;
+    request.expected_table = task->order.target.table;
+    request.expected_schema = task->order.schema;
+    request.attach = task->order.kind == ROUTINE_LOAD ? attach : NULL;
+    request.interrupt = interrupt;
+    request.done = on_loaded;
+    request.data = &call;
+    call.request = request;
+    loop_post(task->loads->loop, &post);
+    completion_wait(&call.done);
+    if (!call.is_counted)
+        count_rows(&call, result);
+    else if (!task->has_rows && result->input_err != TG_ALTERED)
+        return 0;
+    if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT) {
+        task->reply.loads++;
+        return 0;
+    }
+    if (result->input_err == TG_DATA_QUALITY && result->first_error[0] != '\0')
+        return tg_fail(msg, TG_DATA_QUALITY, "%s; first error: %s", result->message,
+                       result->first_error);
+    /* Back-pressure acts before the input is read. This is a limit that the rows themselves exceed. */
+    if (result->input_err == TG_LIMIT)
+        return tg_fail(msg, TG_TOO_LARGE, "%s", result->message);
+    return tg_fail(msg, result->input_err != 0 ? result->input_err : TG_TXN_ABORTED, "%s",
+                   result->message);
+}
+
+static const char *header(void *headers, const char *name)
+{
+    const char *value = properties_get(headers, name);
+
+    /* A job that has recorded no zone must not follow the cluster's. */
+    return value == NULL && strcmp(name, "timezone") == 0 ? TIME_ZONE_LEGACY : value;
+}
+
+static int prepare(struct task *task, struct tg_errmsg *msg)
+{
+    struct msg_task *order = &task->order;
+    struct load_options *options = &task->options;
+    struct job_batch *batch = &task->reply.batch;
+    int err = load_options_parse(header, &order->target.headers, "", options, msg);
+
+    /* The error limits span tasks, so the commit applies them. */
+    options->max_filter_ratio = order->limits.error_ratio > 0 ? 1 : 0;
+    batch->job = order->job;
+    batch->generation = order->generation;
+    if (order->kind == BROKER_LOAD) {
+        options->join = order->txn;
+        options->two_phase_commit = true;
+        options->timeout_ms = order->limits.timeout_seconds * 1000;
+    } else if (order->action == TASK_LOAD) {
+        /* The labels of clients cannot contain a dot. */
+        snprintf(options->label, sizeof options->label, "%.64s.%" PRIu64 ".%016" PRIx64,
+                 order->name, order->job, order->id);
+        options->timeout_ms = (order->limits.batch_seconds + BATCH_GRACE_SECONDS) * 1000;
+        batch->range_count = order->cursor_count;
+        batch->ranges = tg_must_calloc(order->cursor_count, sizeof *batch->ranges);
+        for (uint32_t i = 0; i < order->cursor_count; i++) {
+            const struct job_cursor *cursor = &order->cursors[i];
+            batch->ranges[i] =
+                (struct job_range){cursor->partition, cursor->offset, cursor->offset, cursor->last};
+        }
+    }
+    return err == TG_LIMIT ? TG_INVALID : err;
+}
+
+static bool is_permanent(int err)
+{
+    static const int errors[] = {TG_INVALID, TG_SYNTAX,     TG_UNSUPPORTED, TG_NOT_FOUND,
+                                 TG_DENIED,  TG_REFUSED,    TG_EXPIRED,     TG_CONFLICT,
+                                 TG_CORRUPT, TG_INCOMPLETE, TG_TOO_LARGE,   TG_DATA_QUALITY};
+
+    for (size_t i = 0; i < sizeof errors / sizeof errors[0]; i++)
+        if (errors[i] == err)
+            return true;
+    return false;
+}
+
+static void log_failure(struct task *task)
+{
+    struct error_log log;
+
+    error_log_init(&log, task->loads->errors);
+    error_log_add(&log, task->reply.error, slice_str(""));
+    const char *file = error_log_finish(&log);
+    if (file != NULL)
+        set_error_url(task, file);
+    error_log_close(&log);
+}
+
+void task_run(struct task *task, const struct task_source *source)
+{
+    const bool is_probe = task->order.action == TASK_PROBE;
+    struct tg_errmsg msg = {{0}};
+    int err = prepare(task, &msg);
+
+    if (err == 0 && source->load == NULL)
+        err = tg_fail(&msg, TG_UNSUPPORTED, "this participant cannot read the job's source");
+    else if (err == 0 && atomic_load(&task->stop)) /* while it waited for a thread */
+        err = TG_CANCELED;
+    else if (err == 0)
+        err = (is_probe ? source->probe : source->load)(source->ctx, task, &msg);
+    load_options_close(&task->options);
+    if (err != 0) {
+        task->reply.outcome = is_permanent(err) ? TASK_FAILED : TASK_RETRY;
+        snprintf(task->reply.error, sizeof task->reply.error, "%s",
+                 msg.text[0] != '\0' ? msg.text : tg_strerror(err));
+        /* The ErrorURL of a paused job explains the pause. Filtered rows already have a log. */
+        if (task->order.kind == ROUTINE_LOAD && is_permanent(err) && err != TG_DATA_QUALITY)
+            log_failure(task);
+    } else if (task->order.kind == ROUTINE_LOAD && !is_probe && !task->has_rows) {
+        task->reply.outcome = TASK_NO_ROWS;
+    } else {
+        task->reply.outcome = TASK_DONE;
+    }
+}

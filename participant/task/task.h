@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A task of a load job, and the interface of the sources that tasks read. See docs/guide/jobs.md. */
+#ifndef TG_PARTICIPANT_TASK_TASK_H
+#define TG_PARTICIPANT_TASK_TASK_H
+
+#include "common/proto/msg_task.h"
+#include "participant/ingest/load.h"
+
+struct task {
+    struct msg_task order;
+    struct load_options options; /* from order.target.headers; the source may adjust them */
+    struct msg_task_reply reply; /* owns what the source allocates in it */
+    atomic_bool stop;            /* set from any thread; the source must return within seconds */
+    atomic_bool others_wait;     /* for a thread; a source that can end early should */
+    atomic_ullong bytes;         /* the source adds what it downloads, for SHOW LOAD */
+
+    /* Not for sources. */
+    struct load_context *loads;
+    bool has_rows; /* for a Routine Load: it has tried to commit */
+    char error_url_prefix[JOB_ERROR_URL_BYTES - ERROR_LOG_NAME_BYTES];
+};
+
+/* Each task has a thread, on which it calls either probe or load. Both may block.
+ *
+ * These errors pause a Routine Load and cancel a Broker Load: TG_INVALID, TG_SYNTAX, TG_UNSUPPORTED,
+ * TG_NOT_FOUND, TG_DENIED, TG_REFUSED, TG_EXPIRED, TG_CONFLICT, TG_CORRUPT, TG_INCOMPLETE, TG_TOO_LARGE and
+ * TG_DATA_QUALITY. All others are retried. Messages are shown and logged, so must hold no secret. */
+struct task_source {
+    /* Routine Load: allocates reply.batch.ranges, with one for every partition of the topic. `from` is
+     * the resolved offset of its cursor in the order, or else of order.start. `to` is its end.
+     * With order.fixed_partitions, both are unspecified for a partition without a cursor.
+     *
+     * Broker Load: allocates reply.objects, with those that match order.target.paths. */
+    int (*probe)(void *ctx, struct task *task, struct tg_errmsg *msg);
+    /* Routine Load: reply.batch.ranges[i] starts empty at order.cursors[i], and the source raises `to`
+     * as it delivers or skips messages, up to the end of the input. It calls task_load() once, at the
+     * first message, or returns 0 if none arrives within limits.batch_seconds.
+     *
+     * Broker Load: loads all of order.objects, with one or a few calls of task_load(). */
+    int (*load)(void *ctx, struct task *task, struct tg_errmsg *msg);
+    /* Optional; called on the loop twice a second, to expire cached connections. Must not block. */
+    void (*tick)(void *ctx);
+    void *ctx;
+};
+
+/* Runs a load and waits for it. The caller sets only what describes the input, such as `source`, which
+ * another thread reads meanwhile. The caller must return any error, which may be that of the source. */
+int task_load(struct task *task, struct load_request request, struct tg_errmsg *msg);
+
+/* Runs task->order and completes task->reply. */
+void task_run(struct task *task, const struct task_source *source);
+
+#endif

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serves MSG_TASK. Use it on the loop thread, except where noted. */
+#ifndef TG_PARTICIPANT_TASK_TASK_SERVICE_H
+#define TG_PARTICIPANT_TASK_TASK_SERVICE_H
+
+#include "common/rpc/rpc.h"
+#include "participant/task/task.h"
+
+struct task_service;
+
+/* Copies the sources, which are indexed by enum load_job_kind. Tasks beyond `running_max` wait in order
+ * of arrival. Returns 0 or TG_NOMEM. */
+int task_service_open(struct load_context *loads, const struct task_source sources[2],
+                      unsigned running_max, struct task_service **service);
+/* Sets the "host:port" of error URLs. */
+void task_service_set_address(struct task_service *service, const char *address, bool https);
+void task_service_handle(struct task_service *service, struct rpc_request *request);
+/* Stops all tasks. No request may follow. */
+void task_service_stop(struct task_service *service);
+/* Then waits for them. Call from another thread while the loop runs, before closing the loads. */
+void task_service_close(struct task_service *service);
+
+#endif

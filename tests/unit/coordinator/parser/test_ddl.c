@@ -1,0 +1,297 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests statement parsing and error positions. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/parser/ddl.h"
+
+static int parse(const char *text, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    memset(msg, 0, sizeof *msg);
+    return ddl_parse(text, strlen(text), ddl, msg);
+}
+
+static void test_create_table(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(
+        parse("CREATE TABLE IF NOT EXISTS `shop`.orders (\n"
+              "  id BIGINT NOT NULL COMMENT 'the key',\n"
+              "  day DATE NULL DEFAULT '2020-01-01', -- a comment\n"
+              "  name VARCHAR(20) DEFAULT NULL,\n"
+              "  price DECIMAL(15, 2) NOT NULL DEFAULT -1.5,\n"
+              "  at DATETIME(3) DEFAULT CURRENT_TIMESTAMP(3),\n"
+              "  seen DATETIME DEFAULT CURRENT_TIMESTAMP\n"
+              ") ENGINE=OLAP UNIQUE KEY(id, day) COMMENT \"it's\"\n"
+              "DISTRIBUTED BY HASH(id) BUCKETS 4\n"
+              "PROPERTIES (\"replication_num\" = \"3\", 'write_quorum'='all', "
+              "\"storage_medium\"=\"SSD\", 'time_series_compaction_level_threshold'='1');",
+              &ddl, &msg),
+        0);
+    assert_int_equal(ddl.kind, DDL_CREATE_TABLE);
+    assert_true(ddl.if_exists);
+    assert_string_equal(ddl.db, "shop");
+    assert_string_equal(ddl.table, "orders");
+    assert_int_equal(ddl.schema.column_count, 6);
+    assert_int_equal(ddl.schema.key_model, KEY_UNIQUE);
+    assert_int_equal(ddl.schema.key_count, 2);
+    assert_true(ddl.schema.columns[1].is_key);
+    assert_false(ddl.schema.columns[2].is_key);
+    assert_false(ddl.schema.columns[0].nullable);
+    assert_true(ddl.schema.columns[1].nullable);
+    assert_string_equal(ddl.schema.columns[1].default_text, "2020-01-01");
+    assert_string_equal(ddl.schema.columns[3].default_text, "-1.5");
+    assert_int_equal(ddl.schema.columns[2].default_kind, DEFAULT_NULL);
+    assert_int_equal(ddl.schema.columns[4].default_kind, DEFAULT_NOW);
+    assert_int_equal(ddl.schema.columns[5].default_kind, DEFAULT_NOW);
+    assert_int_equal(ddl.schema.columns[4].type.scale, 3);
+    assert_int_equal(ddl.schema.columns[3].type.precision, 15);
+    assert_string_equal(ddl.schema.columns[0].comment, "the key");
+    assert_string_equal(ddl.comment, "it's");
+    assert_int_equal(ddl.bucket_count, 4);
+    assert_int_equal(ddl.distribution_count, 1);
+    assert_int_equal(ddl.replication, 3);
+    assert_true(ddl.write_all);
+    ddl_close(&ddl);
+}
+
+static void test_default_key(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(
+        parse("create table t (a int, b double, c int) distributed by hash(c)", &ddl, &msg), 0);
+    assert_int_equal(ddl.schema.key_model, KEY_DUPLICATE);
+    assert_int_equal(ddl.schema.key_count, 1);
+    assert_int_equal(ddl.bucket_count, DDL_BUCKETS_DEFAULT);
+    assert_int_equal(ddl.replication, 0);
+    ddl_close(&ddl);
+}
+
+static void test_other_statements(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(parse("create database if not exists d", &ddl, &msg), 0);
+    assert_int_equal(ddl.kind, DDL_CREATE_DATABASE);
+    assert_int_equal(parse("DROP DATABASE IF EXISTS d FORCE;", &ddl, &msg), 0);
+    assert_true(ddl.force && ddl.if_exists && ddl.kind == DDL_DROP_DATABASE);
+    assert_int_equal(parse("drop table d.t", &ddl, &msg), 0);
+    assert_string_equal(ddl.db, "d");
+    assert_int_equal(parse("truncate table t", &ddl, &msg), 0);
+    assert_int_equal(ddl.kind, DDL_TRUNCATE_TABLE);
+    assert_int_equal(parse("show databases like 'a%'", &ddl, &msg), 0);
+    assert_int_equal(ddl.filter, DDL_FILTER_LIKE);
+    assert_int_equal(parse("SHOW FULL TABLES FROM d", &ddl, &msg), 0);
+    assert_string_equal(ddl.db, "d");
+    assert_int_equal(parse("SHOW CREATE TABLE d.t", &ddl, &msg), 0);
+    assert_int_equal(parse("SHOW TRANSACTION FROM d WHERE label LIKE 'x%'", &ddl, &msg), 0);
+    assert_int_equal(ddl.filter, DDL_FILTER_LIKE);
+    assert_string_equal(ddl.pattern, "x%");
+    assert_int_equal(parse("SHOW TRANSACTION WHERE id = 12", &ddl, &msg), 0);
+    assert_int_equal(ddl.filter_id, 12);
+    assert_int_equal(parse("SHOW TRANSACTION WHERE status='visible'", &ddl, &msg), 0);
+    assert_int_equal(ddl.filter, DDL_FILTER_STATUS);
+    assert_int_equal(parse("DESC t", &ddl, &msg), 0);
+    assert_int_equal(ddl.kind, DDL_DESCRIBE);
+}
+
+static void test_error_positions(void **state)
+{
+    static const struct {
+        const char *text;
+        int err;
+        const char *message;
+    } cases[] = {
+        {"", TG_SYNTAX,
+         "line 1, column 1: expected a statement such as SELECT, CREATE or SHOW, "
+         "found the end of the statement"},
+        {"MERGE 1", TG_SYNTAX,
+         "line 1, column 1: expected a statement such as SELECT, CREATE or SHOW, found "
+         "'MERGE'"},
+        {"CREATE TABLE t (a INT,\n b WRONG) DISTRIBUTED BY HASH(a)", TG_SYNTAX,
+         "line 2, column 4: expected a column type, found 'WRONG'"},
+        {"CREATE TABLE t (a INT,\n b HLL) DISTRIBUTED BY HASH(a)", TG_UNSUPPORTED,
+         "line 2, column 4: the type HLL is not supported"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(b)", TG_INVALID,
+         "line 1, column 44: unknown column 'b'"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) BUCKETS 0", TG_INVALID,
+         "line 1, column 56: a table needs at least one bucket"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) BUCKETS 99999999999999999999999",
+         TG_INVALID, "line 1, column 55: the number of buckets is larger than 1024"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) PROPERTIES ('in_memory'='false',\n"
+         "'replication_nun'='1')",
+         TG_INVALID, "line 2, column 1: unknown property 'replication_nun'"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) PROPERTIES ('replication_num'='4')",
+         TG_INVALID, "line 1, column 59: replication_num must be 1 to 3"},
+        {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) PROPERTIES "
+         "('dynamic_partition.enabel'='true')",
+         TG_INVALID, "line 1, column 59: unknown property 'dynamic_partition.enabel'"},
+        {"SHOW TRANSACTION WHERE status = 'visble'", TG_INVALID,
+         "line 1, column 33: status must be prepare, precommitted, committed, visible or aborted"},
+        {"DROP TABLE 'x'", TG_SYNTAX, "line 1, column 12: expected a table name, found ''x''"},
+        {"DROP TABLE `x", TG_SYNTAX, "line 1, column 12: unterminated quoted text"},
+        {"DROP TABLE a b", TG_SYNTAX,
+         "line 1, column 14: expected the end of the statement, found 'b'"},
+        {"CREATE DATABASE aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffggggg",
+         TG_INVALID,
+         "line 1, column 17: the name 'aaaaaaaaaabbbbbbbbbbccccccccccdddddddddd…' is longer than "
+         "64 "
+         "bytes"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct ddl ddl;
+        struct tg_errmsg msg;
+
+        assert_int_equal(parse(cases[i].text, &ddl, &msg), cases[i].err);
+        assert_string_equal(msg.text, cases[i].message);
+    }
+}
+
+static void test_truncated_statements(void **state)
+{
+    static const char text[] =
+        "CREATE TABLE IF NOT EXISTS `d`.t (a INT NOT NULL DEFAULT '7' COMMENT 'x', b "
+        "DECIMAL(9,2)) UNIQUE KEY(a) DISTRIBUTED BY HASH(a) BUCKETS 3";
+
+    (void)state;
+    for (size_t len = 0; len < sizeof text - 1; len++) {
+        struct ddl ddl;
+        struct tg_errmsg msg;
+
+        if (ddl_parse(text, len, &ddl, &msg) == 0)
+            ddl_close(&ddl); /* valid without BUCKETS */
+    }
+}
+
+static void test_like(void **state)
+{
+    (void)state;
+    assert_true(ddl_like("%", ""));
+    assert_true(ddl_like("a%c", "abbc"));
+    assert_true(ddl_like("a%c", "acbc"));
+    assert_false(ddl_like("a%c", "abb"));
+    assert_true(ddl_like("_b_", "abc"));
+    assert_false(ddl_like("_b_", "ab"));
+    assert_true(ddl_like("a\\_c", "a_c"));
+    assert_false(ddl_like("a\\_c", "abc"));
+    assert_true(ddl_like("%x%y%", "1x2y3"));
+    assert_false(ddl_like("", "a"));
+}
+
+static void test_key_attribute(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(
+        parse("CREATE TABLE d.1t (a INT KEY, 7d INT,) DISTRIBUTED BY HASH(a)", &ddl, &msg), 0);
+    assert_int_equal(ddl.schema.key_count, 1);
+    assert_string_equal(ddl.schema.columns[1].name, "7d");
+    ddl_close(&ddl);
+}
+
+static void test_rejected_definitions(void **state)
+{
+    static const char *const cases[][2] = {
+        {"v INT SUM, w INT)", "'w' needs SUM"},
+        {"v INT SUM) UNIQUE KEY(k)", "SUM is only for value columns"},
+        {"v INT) AGGREGATE KEY(k)", "needs SUM"},
+        {"v DATE SUM) AGGREGATE KEY(k)", "numeric"},
+        {"v JSON MAX) AGGREGATE KEY(k)", "MIN and MAX require"},
+        {"v INT) PROPERTIES ('function_column.sequence_col'='v')", "requires a UNIQUE"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col'='w')", "unknown"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col'='k')", "outside the key"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='float')", "integer"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='int x')", "unknown"},
+        {"v INT AUTO_INCREMENT)", "requires BIGINT NOT NULL"},
+        {"v BIGINT AUTO_INCREMENT NULL)", "requires BIGINT NOT NULL"},
+        {"v BIGINT AUTO_INCREMENT, w BIGINT AUTO_INCREMENT)", "one column"},
+        {"v ARRAY<BITMAP>)", "BITMAP is not supported"},
+        {"v ARRAY<JSON>)", "cannot be element types"},
+        {"v ARRAY<DECIMAL(50)>)", "precision"},
+        {"v ARRAY<INT> DEFAULT '[x]')", "is not valid"},
+        {"v ARRAY<INT>) UNIQUE KEY(k, v)", "ARRAY cannot be a key"},
+        {"v ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<ARRAY<INT", "9 deep"},
+        {"v MAP<INT>)", "number of element types"},
+        {"v MAP<ARRAY<INT>,INT>)", "key of a MAP"},
+        {"v STRUCT<a:INT,A:INT>)", "more than once"},
+        {"v DATETIME ON UPDATE CURRENT_TIMESTAMP)", "ON UPDATE is not supported"},
+        {"v INT GENERATED ALWAYS AS (k))", "GENERATED ALWAYS AS is not supported"},
+        {"v INT AS (k))", "generated column"},
+        {"v INT UNSIGNED)", "UNSIGNED is not supported"},
+        {"v AGG_STATE<sum(int)>)", "AGG_STATE is not supported"},
+        {"v INT) ENGINE=mysql", "ENGINE=mysql is not supported"},
+        {"v INT) UNIQUE KEY(k) CLUSTER BY (w)", "unknown column 'w'"},
+        {"v INT) UNIQUE KEY(k) DUPLICATE KEY(k)", "conflicts"},
+        {"v INT KEY) UNIQUE KEY(k)", "'v' is marked KEY"},
+        {"v INT) /* UNIQUE KEY(k)", "unterminated comment"},
+        {"v INT NOT NULL NULL)", "found 'NULL'"},
+        {"v INT DEFAULT 1 DEFAULT 2)", "found 'DEFAULT'"},
+        {"v INT DEFAULT 1.5)", "more precise"},
+        {"v INT DEFAULT PI)", "found 'PI'"},
+        {"v STRING DEFAULT -'a')", "expected a number"},
+        {"v STRING DEFAULT '\\\\N')", "NULL marker"},
+        {"v DATETIME DEFAULT CURRENT_DATE)", "requires the type DATE"},
+        {"v DATETIME(3) DEFAULT CURRENT_TIMESTAMP(4))", "larger than 3"},
+        {"v DECIMAL(99, 60) DEFAULT 1)", "precision"},
+        {"__doris_sequence_col__ INT)", "reserved"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char text[256];
+        struct ddl ddl;
+        struct tg_errmsg msg;
+
+        snprintf(text, sizeof text, "CREATE TABLE t (k INT, %s DISTRIBUTED BY HASH(k)",
+                 cases[i][0]);
+        if (parse(text, &ddl, &msg) == 0 || strstr(msg.text, cases[i][1]) == NULL)
+            fail_msg("%s: %s", text, msg.text);
+    }
+}
+
+static void test_current_time_is_no_default_of_an_added_decimal(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(
+        parse("ALTER TABLE t ADD COLUMN c DECIMAL(20,10) DEFAULT CURRENT_TIMESTAMP(7)", &ddl, &msg),
+        TG_INVALID);
+    assert_non_null(strstr(msg.text, "column 'c': the current time can only be the default of"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_create_table),
+        cmocka_unit_test(test_default_key),
+        cmocka_unit_test(test_other_statements),
+        cmocka_unit_test(test_error_positions),
+        cmocka_unit_test(test_truncated_statements),
+        cmocka_unit_test(test_like),
+        cmocka_unit_test(test_key_attribute),
+        cmocka_unit_test(test_rejected_definitions),
+        cmocka_unit_test(test_current_time_is_no_default_of_an_added_decimal),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,965 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Repairs compacted and cleaned replicas, and compares every retained version with the loaded rows. */
+#define REPLICAS 3
+
+#include "participant/compact/compaction.h"
+#include "participant/repair/clone_tablet.h"
+#include "participant/repair/range_repair.h"
+#include "participant/repair/tablet_verify.h"
+#include "participant/store/rowset_patch.h"
+#include "tests/lib/rowset_maker.h"
+#include "tests/lib/test_dir.h"
+#include "tests/unit/participant/compact/replica_world.h"
+#include "tests/unit/participant/repair/source_call.h"
+
+static struct replica *const second = &world.replicas[1];
+static struct replica *const third = &world.replicas[2];
+
+static struct clone_source *sources[REPLICAS]; /* open during a round */
+static int (*before_call)(uint16_t type);      /* may fail the request */
+static unsigned calls;
+static struct throttle unlimited;
+static struct clone_tablet cloning;
+static struct clone_result result;
+
+static int call(void *ctx, node_id node, const char *address, uint16_t type, struct buf *header,
+                const atomic_bool *canceled, struct buf *response, struct buf *payload,
+                struct tg_errmsg *msg)
+{
+    const struct compactor_options *o = &world.replicas[node - 1].options;
+    int err = before_call != NULL ? before_call(type) : 0;
+
+    (void)ctx, (void)address, (void)canceled, (void)msg;
+    calls++;
+    if (sources[node - 1] == NULL)
+        assert_int_equal(clone_source_open(o->store, o->tablets, o->clock, &sources[node - 1]), 0);
+    if (err == 0)
+        err = source_call(sources[node - 1], node, type, header, response, payload);
+    buf_close(header);
+    return err;
+}
+
+static void close_sources(void)
+{
+    for (int i = 0; i < REPLICAS; i++) {
+        clone_source_close(sources[i]);
+        sources[i] = NULL;
+    }
+    before_call = NULL;
+}
+
+static node_id node_of(const struct replica *r)
+{
+    return (node_id)(r - first + 1);
+}
+
+static void prepare(struct replica *r, const struct replica *source, bool trusted)
+{
+    static const struct clone_calls transport = {.call = call};
+
+    cloning = (struct clone_tablet){
+        .store = r->options.store,
+        .tablets = r->options.tablets,
+        .clock = clock_system(),
+        .throttle = &unlimited,
+        .calls = &transport,
+        .stop = &stop,
+        .unfinished = cloning.unfinished,
+        .request = {.node = node_of(r),
+                    .tablet = TABLET,
+                    .table = 1,
+                    .check_from = 1,
+                    .source = node_of(source),
+                    .trusted = trusted,
+                    .last = tablet_set_last(second->options.tablets, TABLET)}};
+    calls = 0;
+}
+
+static int run_round(void)
+{
+    int err = clone_tablet_run(&cloning, &result, &(struct tg_errmsg){{0}});
+
+    close_sources();
+    tablet_set_note_visible(cloning.tablets, TABLET, world.version);
+    return err;
+}
+
+static int repair(struct replica *r, const struct replica *source, bool trusted)
+{
+    prepare(r, source, trusted);
+    return run_round();
+}
+
+static int repair_from_both(void)
+{
+    prepare(first, second, false);
+    cloning.request.peers[cloning.request.peer_count++].node = node_of(third);
+    return run_round();
+}
+
+static version_t first_corrupt(const struct replica *r)
+{
+    struct clone_tablet clone = {.throttle = &unlimited, .stop = &stop};
+    struct verifier verifier = {r->options.store, r->options.tablets, clone_progress, &clone, 0};
+    version_t corrupt;
+
+    assert_int_equal(tablet_verify(&verifier, TABLET, 0, UINT64_MAX, &corrupt, &clone.damage), 0);
+    return corrupt;
+}
+
+static void check_first(void)
+{
+    for (int restarted = 0; restarted < 2; restarted++) {
+        assert_int_equal(first_corrupt(first), 0);
+        check_local_scans();
+        check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
+                                            .after = world.retention.horizon,
+                                            .version = world.version},
+                   0, INT32_MAX, false);
+        if (!restarted)
+            restart(first);
+    }
+}
+
+static void pack(struct replica *r)
+{
+    assert_int_equal(flush(r), 0);
+    struct compaction job = begin_job(r);
+    assert_int_equal(changelog_pack(r->options.tablets, &job.state, &(struct pack_stats){0}), 0);
+    tablet_state_close(&job.state);
+}
+
+/* Flushes, adopts the newest record and deletes what it can. */
+static void settle(struct replica *r)
+{
+    assert_int_equal(flush(r), 0);
+    assert_int_equal(adopt(r, &world.retention), 0);
+    int err = changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0});
+    assert_true(err == 0 || err == TG_BUSY);
+    assert_int_equal(tablet_set_collect_garbage(r->options.tablets), 0);
+}
+
+static void expire_all(version_t horizon, version_t savepoint)
+{
+    expire(horizon, savepoint);
+    for (struct replica *r = first; r < first + REPLICAS; r++)
+        if (!r->down)
+            settle(r);
+}
+
+/* ---- corruption ---- */
+
+struct rot {
+    MDB_dbi database;
+    struct store_key key;
+    size_t from_end;
+};
+
+static int apply_rot(void *data, struct lmdb_txn *txn)
+{
+    const struct rot *rot = data;
+    struct buf copy = BUF_INIT;
+    struct slice bytes;
+
+    if (!lmdb_txn_get(txn, rot->database, store_key_slice(&rot->key), &bytes))
+        return TG_NOT_FOUND;
+    buf_append(&copy, bytes.data, bytes.len);
+    copy.data[copy.len - rot->from_end]++;
+    lmdb_txn_put_buf(txn, rot->database, store_key_slice(&rot->key), &copy);
+    return txn->err;
+}
+
+static void rot_record(struct store *store, struct rot rot)
+{
+    assert_int_equal(store_writer_run(store->meta_writer, true, 100, apply_rot, &rot), 0);
+}
+
+static void rot_block(const struct replica *r, rowset_id id, uint32_t index)
+{
+    struct store *store = r->options.store;
+    struct rowset_reader reader;
+
+    assert_int_equal(rowset_reader_open_uncached(store, TABLET, id, &reader), 0);
+    uint64_t offset = reader.meta->blocks[index % reader.meta->block_count].offset;
+    assert_int_equal(rowset_patch(store, reader.meta, offset, slice_str("rot")), 0);
+    rowset_reader_close(&reader);
+}
+
+static void rot_run(struct replica *r, uint32_t run, uint32_t block)
+{
+    struct compaction job = begin_job(r);
+
+    rot_block(r, job.state.manifest->runs[run].newest.id, block);
+    tablet_state_close(&job.state);
+}
+
+static void rot_pack(const struct replica *r, version_t last)
+{
+    struct rot rot = {r->options.store->db_pack, .from_end = 9};
+
+    store_key_pack(&rot.key, TABLET, 0, last, 0);
+    rot_record(r->options.store, rot);
+}
+
+/* Scans the first replica and returns the number of rows, or an error. */
+static int count_rows(version_t version)
+{
+    const struct msg_read_tablet read = {
+        .tablet = TABLET, .version = version, .required_version = version, .schema = world.schema};
+    struct tablet_cursor *cursor = NULL;
+    uint32_t rows = 1, total = 0;
+    int err = tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL);
+
+    for (; err == 0 && rows > 0; total += rows)
+        err = tablet_cursor_next(cursor, 1000, NULL, NULL, &rows, NULL);
+    tablet_cursor_close(cursor);
+    return err != 0 ? err : (int)total;
+}
+
+/* Version 1 is a savepoint, and 4 is the tail. The one run has blocks of 3, 4 and 5 rows, by replica. */
+static void open_cleaned_world(bool unique)
+{
+    open_world(unique, false, 1);
+    second->options.block_rows = 4;
+    third->options.block_rows = 5;
+    load_keys(60);
+    load_one(59, unique);
+    load_one(58, false);
+    expire_all(3, 1);
+    load_one(70, false);
+}
+
+/* ---- snapshots ---- */
+
+static void random_steps(unsigned count, bool restores)
+{
+    while (count-- > 0) {
+        load_random(false);
+        if (restores && below(4) == 0)
+            restore_at_random();
+        if (below(4) == 0)
+            expire_at_random();
+        for (struct replica *r = first; r < first + REPLICAS; r++)
+            if (!r->down)
+                maintain_at_random(r);
+    }
+}
+
+static void rot_at_random(void)
+{
+    for (uint32_t i = 0; i < manifest()->run_count; i++) {
+        const struct run *run = &manifest()->runs[i];
+        rowset_id part = below(3) == 0 ? run->history.id : run->newest.id;
+
+        for (uint32_t blocks = below(3); part != 0 && blocks > 0; blocks--)
+            rot_block(first, part, below(1000));
+    }
+}
+
+static void test_random_histories(void **state)
+{
+    unsigned snapshots = 0, rebuilds = 0;
+
+    for (unsigned seed = 0; seed < 13; seed++) {
+        open_world(seed % 3 != 0 || seed == 6, seed % 2 == 1, seed);
+        if (seed >= 6 && seed < 9)
+            use_rules(seed > 6);
+        for (int phase = 0; phase < 6; phase++) {
+            first->down = phase % 3 == 0;
+            load_keys(1);
+            if (world.schema.key_model == KEY_DUPLICATE && phase == 3)
+                load_random(true);
+            random_steps(7, seed >= 9);
+            if (!first->down) {
+                assert_int_equal(adopt(first, &world.retention), 0);
+                tablet_set_note_visible(local->tablets, TABLET, world.version);
+                while (manifest()->flushed < tablet_set_last(local->tablets, TABLET))
+                    assert_int_equal(flush(first), 0);
+                rot_at_random();
+            }
+            assert_int_equal(repair(first, second, below(4) == 0), 0);
+            snapshots += cloning.took_snapshot;
+            rebuilds += cloning.rebuilt_runs;
+            check_first();
+            check_all_modes(world.version);
+            /* An untrimmed replica discards corrupt runs instead, which lasts once it flushes. */
+            if (tablet_set_run_stats(local->tablets).discards > 0) {
+                assert_int_equal(flush(first), 0);
+                restart(first);
+            }
+        }
+        close_world(state);
+    }
+    assert_true(snapshots > 0 && rebuilds > 0);
+}
+
+/* The other replica has copied the restore and deleted its parent, which is corrupt here. */
+static void test_range_repair_copies_expired_restore(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_cleaned_world(unique);
+        restore(3);
+        release_savepoint(0);
+        for (int flushes = 0; flushes < 2; flushes++)
+            expire_all(world.version, 0);
+        while (merge_by(second, (struct merge_policy){.thorough = true}, false).count > 0)
+            settle(second);
+        rot_run(first, 0, 2);
+        assert_int_equal(repair(first, second, false), 0);
+        assert_true(cloning.rebuilt_runs && manifest()->run_count == 1);
+        check_first();
+        close_world(state);
+    }
+}
+
+static void test_flush_finds_corrupt_previous_image(void **state)
+{
+    open_world(true, false, 1);
+    use_rules(false);
+    load_keys(10);
+    assert_int_equal(flush(first), 0);
+    rot_run(first, 0, 0);
+    world.rule = RULE_KEEP;
+    load_keys(10);
+    assert_int_equal(flush(first), TG_CORRUPT);
+    assert_int_equal(flush(first), 0);
+    check_first();
+    close_world(state);
+}
+
+static int load_and_clean(uint16_t type)
+{
+    if (type != MSG_CLONE_READ || calls < 4) {
+        load_keys(10);
+        expire_all(world.version, 0);
+        merge(second, true, false);
+    }
+    return 0;
+}
+
+static void test_snapshot_converges_while_source_cleans(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    first->down = true;
+    load_keys(10);
+    before_call = load_and_clean;
+    assert_int_equal(repair(first, second, true), 0);
+    assert_true(cloning.took_snapshot);
+    assert_true(result.bound > manifest()->flushed);
+    check_first();
+}
+
+static unsigned failing_call;
+
+static int fail_one_call(uint16_t type)
+{
+    (void)type;
+    return calls == failing_call ? TG_UNREACHABLE : 0;
+}
+
+static void test_interrupted_snapshot_changes_nothing_and_resumes(void **state)
+{
+    uint64_t bytes = 0;
+
+    (void)state;
+    open_cleaned_world(false);
+    first->down = true;
+    for (int i = 0; i < 4; i++) {
+        load_keys(i == 3 ? BULK_ROWS : 4000);
+        expire_all(world.version, 0);
+    }
+    for (uint32_t i = world.row_count - BULK_ROWS; i < world.row_count; i++)
+        world.rows[i].bulk = true;
+    struct compaction source = begin_job(second);
+    uint64_t stored =
+        manifest_bytes(source.state.manifest) + changelog_bytes(&source.state, UINT64_MAX);
+    tablet_state_close(&source.state);
+    cloning.took_snapshot = false;
+    for (failing_call = 0; !cloning.took_snapshot; failing_call++) {
+        assert_int_equal(count_rows(4), 63);
+        assert_int_equal(rowset_drop_txn(local->store, world.rowset), 0);
+        assert_int_equal(tablet_set_collect_garbage(local->tablets), 0);
+        before_call = fail_one_call;
+        assert_true(repair(first, second, true) == TG_UNREACHABLE || cloning.took_snapshot);
+        bytes += cloning.bytes;
+    }
+    assert_in_range(bytes, stored * 9 / 10, stored * 11 / 10);
+    assert_no_garbage();
+    check_first();
+}
+
+static unsigned packs_left;
+
+static int fail_after_packs(uint16_t type)
+{
+    return type == MSG_CLONE_PACK && packs_left-- == 0 ? TG_STALE : 0;
+}
+
+/* The source has copied version 1 into a run, and is then cloned from a replica that has not. */
+static void test_resumed_snapshot_has_all_bulk_versions(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    first->down = true;
+    third->flush_memory = 1;
+    load_keys(10);
+    expire_all(1, 0);
+    packs_left = 1;
+    before_call = fail_after_packs;
+    assert_int_equal(repair(first, second, true), TG_STALE);
+    struct snapshot_copy *unfinished = cloning.unfinished;
+    cloning.unfinished = NULL;
+    prepare(second, third, true);
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
+    cloning.unfinished = unfinished;
+    assert_int_equal(repair(first, second, true), 0);
+    assert_int_equal(count_rows(1), 10);
+    check_first();
+}
+
+static void test_snapshot_frees_runs_of_delayed_trim(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    struct compaction reader = begin_job(first);
+    expire_all(4, 0);
+    tablet_state_close(&reader.state);
+    rot_run(first, 0, 2);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_no_garbage();
+}
+
+static void test_replacement_covers_the_tail(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    second->down = third->down = true;
+    load_one(71, false);
+    world.version--;
+    world.row_count--;
+    first->down = true;
+    second->down = false;
+    load_one(72, false);
+    prepare(first, second, true);
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
+    check_first();
+}
+
+/* They may count in a quorum that the source is not part of. */
+static void test_snapshot_keeps_later_and_staged_rowsets(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    second->down = true;
+    load_one(71, false);
+    add_row(72, false);
+    stage(1, 1);
+    rot_run(first, 0, 2);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_true(cloning.took_snapshot);
+    assert_int_equal(result.bound, 5);
+    publish(false, true);
+    check_first();
+}
+
+static void test_corrupt_snapshot_is_not_installed(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    rot_run(second, 0, 2);
+    prepare(first, second, true);
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), TG_DIGEST);
+    assert_int_equal(tablet_set_take_suspect(second->options.tablets), TABLET);
+    assert_no_garbage();
+    check_first();
+}
+
+static void test_long_changelog_is_copied_as_snapshot(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    first->down = third->down = true;
+    while (world.version < 300)
+        load_keys(1);
+    pack(second);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_true(calls < 20);
+    check_first();
+}
+
+/* ---- replicas that are all corrupt ---- */
+
+static void test_corrupt_runs_heal_each_other(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_cleaned_world(unique);
+        /* Keys 0, 20 and 40 are each intact on one replica only. */
+        rot_run(first, 0, 0);
+        rot_run(second, 0, 0);
+        rot_run(first, 0, 20 / 3);
+        rot_run(third, 0, 20 / 5);
+        rot_run(second, 0, 40 / 4);
+        rot_run(third, 0, 40 / 5);
+        assert_int_equal(count_rows(4), TG_CORRUPT);
+        assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
+        assert_int_equal(repair(first, second, false), TG_CORRUPT);
+        assert_int_equal(repair_from_both(), 0);
+        check_first();
+        assert_int_equal(repair(second, first, false), 0);
+        assert_int_equal(repair(third, first, true), 0);
+        check_all_modes(1);
+        check_all_modes(4);
+        close_world(state);
+    }
+}
+
+/* The corrupt run surrounds a bulk version, which a copied restore inherits. */
+static void test_clustered_peer_heals_an_unclustered_run(void **state)
+{
+    open_world(false, false, 1);
+    load_keys(9);
+    load_bulk();
+    load_keys(9);
+    restore(2);
+    expire(4, 3);
+    clean();
+    settle(first);
+    world.clustered = 4;
+    assert_int_equal(flush(second), 0);
+    adopt_mark(second);
+    assert_true(merge(second, false, false).clusters);
+    rot_run(first, 0, 1);
+    assert_int_not_equal(repair(first, second, false), 0);
+    adopt_mark(first);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_true(cloning.rebuilt_runs);
+    check_first();
+    close_world(state);
+}
+
+static void test_runs_heal_before_the_horizon_is_flushed(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_cleaned_world(unique);
+        expire(4, 0);
+        assert_int_equal(adopt(first, &world.retention), 0);
+        assert_int_equal(adopt(second, &world.retention), 0);
+        rot_run(first, 0, 0);
+        rot_run(second, 0, 10);
+        assert_int_equal(repair(first, second, false), 0);
+        check_first();
+        close_world(state);
+    }
+}
+
+static void test_lost_keys_are_reported_and_omitted(void **state)
+{
+    struct buf key = BUF_INIT;
+
+    (void)state;
+    open_cleaned_world(true);
+    rot_run(first, 0, 1);
+    rot_run(first, 0, 9);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    assert_int_equal(result.corrupt, 1);
+    assert_true(cloning.damage.has_keys);
+    encode_key(3, &key);
+    assert_memory_equal(cloning.damage.keys.from, key.data, key.len);
+    buf_clear(&key);
+    encode_key(29, &key);
+    assert_memory_equal(cloning.damage.keys.to, key.data, key.len);
+    buf_close(&key);
+    const struct clone_damage declared = cloning.damage;
+    /* A replica that does not respond may have the keys. */
+    prepare(first, second, false);
+    failing_call = 0;
+    before_call = fail_one_call;
+    assert_int_equal(range_repair(&cloning, UINT64_MAX, true, NULL), TG_UNREACHABLE);
+    close_sources();
+    prepare(first, first, false);
+    cloning.request.discard = declared;
+    assert_int_equal(range_repair(&cloning, UINT64_MAX, true, NULL), 0);
+    assert_int_equal(count_rows(4), 60 - 6);
+    check_read((struct msg_read_tablet){.version = 1}, 6, 27, false);
+}
+
+static void test_versions_are_cut_inside_a_run(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_world(unique, false, 1);
+        for (uint32_t keys = 8; keys > 3; keys--)
+            load_keys(keys);
+        pack(first);
+        expire_all(3, 1);
+        prepare(first, first, false);
+        assert_int_equal(range_repair(&cloning, 2, false, NULL), TG_EXPIRED);
+        assert_int_equal(range_repair(&cloning, 4, false, NULL), 0);
+        world.row_count -= 4; /* version 5 no longer touches the tablet */
+        check_first();
+        close_world(state);
+    }
+}
+
+static void test_peer_with_other_versions_is_not_used(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(10);
+    second->down = true;
+    load_keys(10);
+    expire_all(2, 0);
+    rot_run(first, 0, 1);
+    assert_int_equal(repair_from_both(), 0);
+    check_first();
+}
+
+static void test_single_replica_rebuilds_recent_runs(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    pack(first);
+    rot_run(first, 1, 0);
+    assert_int_equal(repair(first, first, false), 0);
+    check_first();
+    assert_int_equal(flush(first), 0);
+    check_first();
+}
+
+static void test_corrupt_packs_heal_each_other(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int v = 1; v <= 12; v++) {
+        load_keys(5);
+        if (v % 4 == 0)
+            pack(first);
+        if (v % 3 == 0)
+            pack(second);
+    }
+    rot_pack(first, 8);
+    rot_pack(second, 3);
+    rot_pack(second, 12);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    assert_int_equal(cloning.damage.changes, 8);
+    assert_int_equal(cloning.damage.last, 8);
+    assert_int_equal(repair(second, first, false), 0);
+    assert_int_equal(first_corrupt(second), 0);
+    assert_int_equal(repair(first, second, false), 0);
+    check_first();
+}
+
+static void test_corrupt_bulk_rowsets_heal_each_other(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    load_keys(5 * BULK_ROWS);
+    expire_all(1, 0);
+    rot_block(first, 1, 2);
+    rot_block(first, 1, 7);
+    rot_block(second, 1, 7);
+    rot_block(third, 1, 20);
+    assert_int_equal(repair(first, second, false), TG_CORRUPT);
+    assert_int_equal(cloning.damage.bulk, 1);
+    assert_int_equal(repair(first, third, false), 0);
+    check_first();
+}
+
+/* Neither copy is intact, so this works only without dropping the local one. */
+static void test_inline_and_incomplete_rowsets_heal_in_place(void **state)
+{
+    for (int large = 0; large < 2; large++) {
+        open_world(true, false, 1);
+        load_keys(large ? 100000 : 60);
+        if (large)
+            assert_int_equal(rowset_drop_extents(local->store, TABLET, 1, 1), 0);
+        else
+            rot_block(first, 1, 9);
+        assert_int_equal(first_corrupt(first), 1);
+        rot_block(second, 1, 0);
+        assert_int_equal(repair(first, second, false), 0);
+        assert_int_equal(count_rows(1), world.row_count);
+        restart(first);
+        assert_int_equal(first_corrupt(first), 0);
+        close_world(state);
+    }
+}
+
+/* ---- corrupt records ---- */
+
+/* As after a downgrade. The runs are the only copy of their rows. */
+static void test_manifest_of_newer_format_is_not_discarded(void **state)
+{
+    struct buf record = BUF_INIT;
+    struct tablet_set *set;
+
+    (void)state;
+    open_cleaned_world(true);
+    manifest_encode(manifest(), &record);
+    record.data[1]++; /* the format version */
+    assert_int_equal(
+        run_store_set_manifest(local->store, TABLET, slice_of(record.data, record.len)), 0);
+    buf_close(&record);
+    for (int attempt = 0; attempt < 2; attempt++)
+        assert_int_equal(tablet_set_open(local->store, &set), TG_UNSUPPORTED);
+}
+
+static void test_corrupt_records_never_yield_an_empty_tablet(void **state)
+{
+    for (int i = 0; i < 6; i++) {
+        bool restarted = i >= 3;
+
+        open_cleaned_world(true);
+        assert_int_equal(flush(first), 0);
+        const MDB_dbi databases[] = {local->store->db_manifest, local->store->db_checkpoint,
+                                     local->store->db_version};
+        struct rot rot = {databases[i % 3], .from_end = 1};
+        store_key_tablet(&rot.key, TABLET);
+        if (i % 3 == 2)
+            store_key_version(&rot.key, TABLET, 4);
+        rot_record(local->store, rot);
+        if (restarted) {
+            restart(first);
+            assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
+            assert_true(count_rows(4) < 0);
+            assert_true(i == 5 ? count_rows(1) == 60 : count_rows(1) < 0);
+        }
+        /* While the process runs, records are rewritten from memory. */
+        assert_int_equal(repair(first, first, false), restarted ? TG_CORRUPT : 0);
+        if (restarted)
+            assert_int_equal(repair(first, second, false), 0);
+        check_first();
+        close_world(state);
+    }
+}
+
+static void test_missing_part_keeps_other_runs(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(run_store_drop(local->store, &manifest()->runs[1].newest.pin->key, 1), 0);
+    restart(first);
+    assert_int_equal(repair(first, first, false), 0);
+    check_first();
+}
+
+/* ---- data that was declared lost ---- */
+
+/* The rounds that the leader requests of a single replica after declare-lost. */
+static int continue_without(struct clone_damage damage)
+{
+    prepare(first, first, false);
+    cloning.request.last = damage.intact;
+    cloning.request.discard = damage;
+    int err = run_round();
+    if (err != 0)
+        return err;
+    prepare(first, first, false);
+    cloning.request.catching_up = true;
+    cloning.request.last = cloning.request.missed = damage.intact;
+    cloning.request.verify_to = world.version;
+    assert_int_equal(run_round(), 0);
+    assert_int_equal(result.bound, damage.intact);
+    restart(first);
+    assert_int_equal(first_corrupt(first), 0);
+    return 0;
+}
+
+static void test_lost_pack_costs_no_rows(void **state)
+{
+    for (version_t lost = 4; lost <= 12; lost += 4) {
+        open_world(true, false, 1);
+        for (uint32_t v = 1; v <= 13; v++) {
+            load_keys(v);
+            if (v % 4 == 0)
+                pack(first);
+        }
+        expire_all(2, 0);
+        rot_pack(first, lost);
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.changes, lost);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        check_local_scans();
+        struct msg_read_tablet feed = {
+            .tablet = TABLET, .mode = READ_TABLET_CHANGES, .after = lost, .version = 13};
+        check_read(feed, 0, INT32_MAX, false);
+        feed.after--;
+        struct tablet_cursor *cursor;
+        assert_int_equal(tablet_cursor_open(local->store, local->tablets, &feed, &cursor, NULL),
+                         TG_EXPIRED);
+        prepare(second, first, true);
+        cloning.request.replace = true;
+        assert_int_equal(run_round(), 0);
+        check_all_modes(3);
+        close_world(state);
+    }
+}
+
+static void test_only_declared_keys_are_discarded(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    rot_run(first, 0, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    rot_run(first, 0, 9);
+    assert_int_equal(continue_without(cloning.damage), TG_CORRUPT);
+    assert_int_equal(continue_without(cloning.damage), 0);
+    assert_int_equal(count_rows(4), 60 - 6);
+}
+
+static void test_only_declared_bulk_versions_are_discarded(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    for (int i = 0; i < 4; i++)
+        load_keys(BULK_ROWS);
+    expire_all(4, 0);
+    rot_block(first, 2, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    rot_block(first, 1, 1);
+    rot_block(first, 3, 1);
+    assert_int_equal(continue_without(cloning.damage), TG_CORRUPT);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_int_equal(count_rows(4), 3 * BULK_ROWS);
+}
+
+static void load_and_flush(uint32_t keys, bool bulk)
+{
+    first->flush_memory = bulk ? 1 : UINT64_MAX;
+    load_keys(keys);
+    assert_int_equal(flush(first), 0);
+}
+
+/* Versions 1 and 10 are bulk, and keys 700 to 1399 of the latter are lost. */
+static void test_lost_block_of_keyed_bulk_version(void **state)
+{
+    for (int cleaned = 0; cleaned < 2; cleaned++) {
+        open_world(true, false, 1);
+        third->down = true;
+        load_and_flush(2500, true);
+        while (world.version < 9)
+            load_one((int32_t)world.version, true);
+        first->flush_memory = UINT64_MAX;
+        assert_int_equal(flush(first), 0);
+        load_and_flush(2000, true);
+        load_and_flush(701, false);
+        if (cleaned)
+            expire_all(10, 9);
+        rot_block(first, 10, 1);
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.bulk, 10);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        /* Earlier versions are not copied, and their rows do not replace the lost ones. */
+        assert_int_equal(manifest()->run_count, 3);
+        check_read((struct msg_read_tablet){.version = 9}, 0, INT32_MAX, false);
+        assert_int_equal(count_rows(10), 2500 - 700);
+        check_read((struct msg_read_tablet){.version = 11}, 0, 701, false);
+        check_read((struct msg_read_tablet){.version = 11}, 1400, INT32_MAX, false);
+        world.retention.kept_count = 0;
+        expire_all(11, 0);
+        assert_int_equal(manifest()->span_count, 0);
+        assert_int_equal(clean(), 2500 - 699);
+        close_world(state);
+    }
+}
+
+static void test_lost_keys_do_not_revert_to_older_rows(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(30);
+    expire_all(1, 0);
+    load_keys(9);
+    expire_all(2, 0);
+    rot_run(first, 1, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    assert_int_equal(continue_without(cloning.damage), 0);
+    assert_int_equal(count_rows(2), 30 - 3);
+}
+
+/* Version 6 is corrupt in the tail, or its record is corrupt and its rows are in a run. */
+static void test_lost_versions_of_cleaned_tablet(void **state)
+{
+    for (int flushed = 0; flushed < 2; flushed++) {
+        open_cleaned_world(true);
+        publish(false, true);
+        load_one(71, false);
+        load_one(72, false);
+        if (flushed) {
+            struct rot rot = {local->store->db_version, .from_end = 1};
+            assert_int_equal(flush(first), 0);
+            store_key_version(&rot.key, TABLET, 6);
+            rot_record(local->store, rot);
+            restart(first);
+        } else {
+            rot_block(first, world.rowset - 1, 0);
+        }
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.intact, 4);
+        assert_int_equal(result.expired, 3);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        assert_true(manifest()->flushed <= 4);
+        check_all_modes(1);
+        check_all_modes(4);
+        close_world(state);
+    }
+}
+
+static void test_read_from_before_loss_fails(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    prepare(first, second, true);
+    cloning.request.loss_generation = 1;
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
+    assert_int_equal(flush(first), 0);
+    restart(first);
+    assert_int_equal(count_rows(4), TG_STALE);
+    check_read((struct msg_read_tablet){.version = 4, .loss_generation = 1}, 0, INT32_MAX, false);
+}
+
+int main(void)
+{
+#define TEST(f) cmocka_unit_test_teardown(f, close_world)
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_random_histories),
+        cmocka_unit_test(test_flush_finds_corrupt_previous_image),
+        TEST(test_snapshot_converges_while_source_cleans),
+        TEST(test_interrupted_snapshot_changes_nothing_and_resumes),
+        TEST(test_resumed_snapshot_has_all_bulk_versions),
+        TEST(test_snapshot_frees_runs_of_delayed_trim),
+        TEST(test_replacement_covers_the_tail),
+        TEST(test_snapshot_keeps_later_and_staged_rowsets),
+        TEST(test_corrupt_snapshot_is_not_installed),
+        TEST(test_long_changelog_is_copied_as_snapshot),
+        cmocka_unit_test(test_corrupt_runs_heal_each_other),
+        cmocka_unit_test(test_clustered_peer_heals_an_unclustered_run),
+        cmocka_unit_test(test_runs_heal_before_the_horizon_is_flushed),
+        TEST(test_lost_keys_are_reported_and_omitted),
+        cmocka_unit_test(test_versions_are_cut_inside_a_run),
+        TEST(test_peer_with_other_versions_is_not_used),
+        TEST(test_single_replica_rebuilds_recent_runs),
+        TEST(test_corrupt_packs_heal_each_other),
+        TEST(test_corrupt_bulk_rowsets_heal_each_other),
+        cmocka_unit_test(test_inline_and_incomplete_rowsets_heal_in_place),
+        TEST(test_manifest_of_newer_format_is_not_discarded),
+        cmocka_unit_test(test_corrupt_records_never_yield_an_empty_tablet),
+        TEST(test_missing_part_keeps_other_runs),
+        cmocka_unit_test(test_lost_pack_costs_no_rows),
+        TEST(test_only_declared_keys_are_discarded),
+        TEST(test_only_declared_bulk_versions_are_discarded),
+        cmocka_unit_test(test_lost_block_of_keyed_bulk_version),
+        TEST(test_lost_keys_do_not_revert_to_older_rows),
+        cmocka_unit_test(test_lost_versions_of_cleaned_tablet),
+        cmocka_unit_test(test_range_repair_copies_expired_restore),
+        TEST(test_read_from_before_loss_fails),
+    };
+
+    throttle_init(&unlimited, clock_system(), 0);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

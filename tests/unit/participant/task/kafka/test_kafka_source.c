@@ -1,0 +1,149 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tasks on librdkafka's mock broker. The messages are null, so that no load starts. */
+#include "participant/task/kafka/kafka_source.h"
+
+#include <librdkafka/rdkafka.h>
+#include <librdkafka/rdkafka_mock.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { FETCH_REQUEST = 1, MESSAGES = 3 };
+
+static rd_kafka_t *producer;
+static rd_kafka_mock_cluster_t *mock;
+static struct host_policy hosts;
+static struct task_source source;
+static struct task task;
+
+static void create_topic(const char *topic, int64_t time_ms)
+{
+    assert_int_equal(rd_kafka_mock_topic_create(mock, topic, 1, 1), 0);
+    for (int i = 0; i < MESSAGES; i++) {
+        const rd_kafka_vu_t fields[] = {{.vtype = RD_KAFKA_VTYPE_TOPIC, .u.cstr = topic},
+                                        {.vtype = RD_KAFKA_VTYPE_TIMESTAMP, .u.i64 = time_ms}};
+
+        assert_null(rd_kafka_produceva(producer, fields, 2));
+        assert_int_equal(rd_kafka_flush(producer, -1), 0);
+    }
+    properties_set(&task.order.source, "kafka_topic", topic);
+    task.order.generation++;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    static struct load_context loads;
+    rd_kafka_conf_t *conf = rd_kafka_conf_new();
+    char error[256];
+
+    assert_int_equal(rd_kafka_conf_set(conf, "test.mock.num.brokers", "1", error, sizeof error), 0);
+    producer = rd_kafka_new(RD_KAFKA_PRODUCER, conf, error, sizeof error);
+    mock = rd_kafka_handle_mock_cluster(producer);
+    hosts.allowed[0] = '\0';
+    memset(&task, 0, sizeof task);
+    task.loads = &loads;
+    task.order.limits = (struct job_limits){.batch_seconds = 1, .batch_rows = 1, .batch_bytes = 1};
+    properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
+    create_topic("t", 1000);
+    return kafka_source_open(&hosts, &source);
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    kafka_source_close(&source);
+    rd_kafka_destroy(producer);
+    msg_task_close(&task.order);
+    return 0;
+}
+
+/* Runs a task that must fail for good with `error`, or succeed if that is NULL. Returns its end. */
+static struct job_cursor run(enum task_action action, struct job_cursor cursor, const char *error)
+{
+    task.order.action = action;
+    task.order.cursors = &cursor;
+    task.order.cursor_count = 1;
+    task.reply = (struct msg_task_reply){0};
+    task_run(&task, &source);
+    task.order.cursors = NULL;
+    task.order.cursor_count = 0;
+    if (error != NULL) {
+        assert_int_equal(task.reply.outcome, TASK_FAILED);
+        assert_non_null(strstr(task.reply.error, error));
+    } else {
+        assert_string_equal(task.reply.error, "");
+        cursor.offset = task.reply.batch.ranges[0].to;
+        cursor.last = task.reply.batch.ranges[0].last;
+    }
+    msg_task_reply_close(&task.reply);
+    return cursor;
+}
+
+static struct job_cursor at(int64_t offset)
+{
+    return (struct job_cursor){.offset = offset};
+}
+
+static void test_reused_client_starts_at_the_given_offset(void **state)
+{
+    (void)state;
+    assert_int_equal(run(TASK_PROBE, at(0), NULL).offset, MESSAGES);
+    for (int i = 0; i < 2 * MESSAGES; i++)
+        assert_int_equal(run(TASK_LOAD, at(i / 2), NULL).offset, i / 2 + 1);
+}
+
+static void test_errors_skip_nothing(void **state)
+{
+    (void)state;
+    rd_kafka_mock_push_request_errors(mock, FETCH_REQUEST, 1, RD_KAFKA_RESP_ERR_INVALID_MSG);
+    run(TASK_LOAD, at(0), "Invalid message");
+    run(TASK_LOAD, at(99), "offset 99 of partition 0 is out of range");
+}
+
+static void test_another_log_is_detected(void **state)
+{
+    (void)state;
+    const struct job_cursor cursor = run(TASK_LOAD, at(0), NULL);
+
+    run(TASK_LOAD, cursor, NULL);
+    create_topic("other", 2000);
+    run(TASK_LOAD, cursor, "offset 0 of partition 0 has changed");
+}
+
+static void test_advertised_brokers_are_restricted(void **state)
+{
+    (void)state;
+    char address[32];
+
+    snprintf(hosts.allowed, sizeof hosts.allowed, "localhost");
+    snprintf(address, sizeof address, "localhost%s",
+             strchr(rd_kafka_mock_cluster_bootstraps(mock), ':'));
+    properties_set(&task.order.source, "kafka_broker_list", address);
+    run(TASK_LOAD, at(0), "may not connect to 127.0.0.1");
+}
+
+/* The delay makes a response arrive after its fetch has ended. */
+static void test_client_of_a_deleted_topic_closes(void **state)
+{
+    (void)state;
+    rd_kafka_mock_broker_set_rtt(mock, 1, 50);
+    run(TASK_LOAD, at(0), NULL);
+    rd_kafka_mock_topic_set_error(mock, "t", RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART);
+    run(TASK_PROBE, at(0), "the topic does not exist");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_reused_client_starts_at_the_given_offset, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_another_log_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_advertised_brokers_are_restricted, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_client_of_a_deleted_topic_closes, setup, teardown)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
