@@ -14,8 +14,8 @@ static uint64_t count_offline(const struct coordinator *c, const struct state *s
     uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
     uint64_t offline = 0;
 
-    for (uint32_t i = 0; leads && i < state->members.count; i++)
-        offline += !health_is_online(&c->health, state->members.list[i].node, now_ms);
+    for (uint32_t i = 0; leads && i < state->participants.count; i++)
+        offline += !health_is_online(&c->health, state->participants.list[i].node, now_ms);
     return offline;
 }
 
@@ -204,7 +204,8 @@ void coordinator_metrics_refresh(void *data)
     set_duration("tidegate_transaction_oldest_seconds", "age of the oldest open transaction",
                  oldest_open_age_us(state, wall));
     set_health_metrics(c, state, raft.is_leader);
-    metrics_set_gauge("tidegate_participants", "registered participants", state->members.count);
+    metrics_set_gauge("tidegate_participants", "registered participants",
+                      state->participants.count);
     metrics_set_gauge("tidegate_http_connections", "open HTTP connections",
                       http_server_connections(c->http));
     metrics_set_counter("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",

@@ -206,7 +206,7 @@ static void log_leader(struct coordinator *c)
 /* Logs changes in participant liveness. Leader only. */
 static void log_participants(struct coordinator *c)
 {
-    const struct members *members = &consensus_state(c->dispatch.consensus)->members;
+    const struct participants *members = &consensus_state(c->dispatch.consensus)->participants;
     uint64_t now = clock_monotonic_ms(c->dispatch.clock);
 
     for (uint32_t i = 0; i < members->count; i++) {
@@ -273,7 +273,7 @@ void coordinator_watch_sweep(void *data)
         return;
     sweep_daemon_run(c->sweeper);
     log_participants(c);
-    rpc_participants_probe(c->participants, &consensus_state(c->dispatch.consensus)->members);
+    rpc_participants_probe(c->participants, &consensus_state(c->dispatch.consensus)->participants);
     form_cluster(c);
     measure_state(c);
     set_limits(c);

@@ -29,7 +29,7 @@
 #include "participant/index/indexer.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/live_requests.h"
-#include "participant/link/membership.h"
+#include "participant/link/registration.h"
 #include "participant/repair/gc.h"
 #include "participant/repair/scrubber.h"
 #include "participant/sql/key_scan.h"
@@ -54,7 +54,7 @@ struct participant {
     struct leader_client *coordinators;
     struct known_coordinators known; /* no lock: membership hooks never run concurrently */
     struct peer_clients *peers;
-    struct membership *membership;
+    struct registration *registration;
     struct gc *gc;
     struct corruption_list corruption;
     struct cloner *cloner;
@@ -93,7 +93,7 @@ struct participant {
 
 /* ---- membership hooks ---- */
 
-static int save_identity(void *data, const struct membership_record *record)
+static int save_identity(void *data, const struct registration_record *record)
 {
     struct participant *p = data;
     struct store_identity identity = {
@@ -625,19 +625,19 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
                     : open_thrift(p, limits.mysql, msg);
 }
 
-static int open_membership(struct participant *p, struct tg_errmsg *msg)
+static int open_registration(struct participant *p, struct tg_errmsg *msg)
 {
     const char *host = p->options->advertise_host;
-    struct membership_options options = {.wanted = (node_id)p->options->participant_id,
-                                         .heartbeat_ms = p->options->heartbeat_ms,
-                                         .rejoin = p->options->rejoin};
-    struct membership_hooks hooks = {.save = save_identity,
-                                     .joined = joined,
-                                     .fill = fill_heartbeat,
-                                     .on_heartbeat_reply = on_heartbeat_response,
-                                     .fenced = fenced,
-                                     .data = p};
-    struct membership_record record = {0};
+    struct registration_options options = {.wanted = (node_id)p->options->participant_id,
+                                           .heartbeat_ms = p->options->heartbeat_ms,
+                                           .rejoin = p->options->rejoin};
+    struct registration_hooks hooks = {.save = save_identity,
+                                       .joined = joined,
+                                       .fill = fill_heartbeat,
+                                       .on_heartbeat_reply = on_heartbeat_response,
+                                       .fenced = fenced,
+                                       .data = p};
+    struct registration_record record = {0};
     struct store_identity identity;
     int err = store_identity_load(p->store, &identity);
 
@@ -661,8 +661,8 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     record.nonce = identity.nonce;
     record.pending_nonce = identity.pending_nonce;
     record.epoch = identity.epoch;
-    return membership_open(p->loop, p->coordinators, &options, &record, &hooks, random_system(),
-                           &p->identity, &p->membership);
+    return registration_open(p->loop, p->coordinators, &options, &record, &hooks, random_system(),
+                             &p->identity, &p->registration);
 }
 
 /* ---- shutdown ---- */
@@ -671,7 +671,7 @@ static void left_cluster(void *data)
 {
     struct participant *p = data;
 
-    p->membership = NULL;
+    p->registration = NULL;
     loop_stop(p->loop);
 }
 
@@ -680,7 +680,7 @@ static void rpc_closed(void *data)
     struct participant *p = data;
 
     p->rpc = NULL;
-    membership_close(p->membership, left_cluster, p);
+    registration_close(p->registration, left_cluster, p);
     leader_client_close(p->coordinators); /* cancels membership's pending call */
     p->coordinators = NULL;
 }
@@ -796,7 +796,7 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = open_servers(&p, &msg);
     if (err == 0)
-        err = open_membership(&p, &msg);
+        err = open_registration(&p, &msg);
     if (err == 0)
         err = loop_on_stop_signal(p.loop, stop, &p);
     if (err != 0) {
@@ -807,7 +807,7 @@ int participant_run(const struct participant_options *options)
     p.clock_timer = loop_timer_open(p.loop, check_clock, &p);
     if (p.clock_timer != NULL)
         loop_timer_start(p.clock_timer, CLOCK_CHECK_MS, CLOCK_CHECK_MS);
-    membership_start(p.membership);
+    registration_start(p.registration);
     loop_run(p.loop);
     close_rest(&p);
     log_info("participant", "stopped");

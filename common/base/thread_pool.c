@@ -15,10 +15,10 @@ struct worker {
     pthread_t thread;
 };
 
-/* Exists while the user has jobs. */
+/* Exists while the user has work items. */
 struct thread_pool_user {
     uint64_t id;
-    unsigned jobs; /* queued or running */
+    unsigned items; /* queued or running */
     unsigned running;
     struct thread_pool_user *next;
 };
@@ -26,11 +26,11 @@ struct thread_pool_user {
 struct thread_pool {
     struct thread_pool_options options;
     pthread_mutex_t lock; /* protects everything below */
-    pthread_cond_t work;  /* a job was queued, or the pool is closing */
+    pthread_cond_t work;  /* a work item was queued, or the pool is closing */
     pthread_cond_t exited;
-    struct thread_pool_job *head;
-    struct thread_pool_job **tail;
-    unsigned jobs; /* queued or running */
+    struct thread_pool_item *head;
+    struct thread_pool_item **tail;
+    unsigned items; /* queued or running */
     unsigned running;
     struct thread_pool_user *users; /* those other than user 0 */
     struct thread_pool_user nobody;
@@ -67,28 +67,28 @@ static struct thread_pool_user *open_account(struct thread_pool *pool, uint64_t 
 
 static void close_account_if_idle(struct thread_pool *pool, struct thread_pool_user *user)
 {
-    if (user == &pool->nobody || user->jobs > 0)
+    if (user == &pool->nobody || user->items > 0)
         return;
     LL_DELETE(pool->users, user);
     free(user);
 }
 
-static void forget_job(struct thread_pool *pool, struct thread_pool_user *user)
+static void forget_item(struct thread_pool *pool, struct thread_pool_user *user)
 {
-    pool->jobs--;
-    user->jobs--;
+    pool->items--;
+    user->items--;
     close_account_if_idle(pool, user);
 }
 
-/* Returns the link to the job that is to run next, or NULL if none may start now. */
-static struct thread_pool_job **next_job(struct thread_pool *pool)
+/* Returns the link to the work item that is to run next, or NULL if none may start now. */
+static struct thread_pool_item **next_item(struct thread_pool *pool)
 {
-    struct thread_pool_job **best = &pool->head;
+    struct thread_pool_item **best = &pool->head;
 
     if (*best == NULL)
         return NULL;
-    if ((*best)->account->jobs < pool->jobs)
-        for (struct thread_pool_job **link = best; *link != NULL && (*best)->account->running > 0;
+    if ((*best)->account->items < pool->items)
+        for (struct thread_pool_item **link = best; *link != NULL && (*best)->account->running > 0;
              link = &(*link)->next)
             if ((*link)->account->running < (*best)->account->running)
                 best = link;
@@ -97,14 +97,15 @@ static struct thread_pool_job **next_job(struct thread_pool *pool)
                : NULL;
 }
 
-static struct thread_pool_job *unlink_job(struct thread_pool *pool, struct thread_pool_job **link)
+static struct thread_pool_item *unlink_item(struct thread_pool *pool,
+                                            struct thread_pool_item **link)
 {
-    struct thread_pool_job *job = *link;
+    struct thread_pool_item *item = *link;
 
-    *link = job->next;
+    *link = item->next;
     if (*link == NULL)
         pool->tail = link;
-    return job;
+    return item;
 }
 
 static void join_worker(struct worker *worker)
@@ -115,7 +116,7 @@ static void join_worker(struct worker *worker)
 }
 
 /* Returns false on timeout. Called with the lock held. */
-static bool wait_for_job(struct thread_pool *pool)
+static bool wait_for_item(struct thread_pool *pool)
 {
     uint64_t timeout_ms = THREAD_POOL_IDLE_MS;
     int rc = 0;
@@ -134,20 +135,20 @@ static bool wait_for_job(struct thread_pool *pool)
 static int grow(struct thread_pool *pool, unsigned wanted);
 
 /* Releases the lock meanwhile. */
-static void run_job(struct thread_pool *pool, struct thread_pool_job *job)
+static void run_item(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    struct thread_pool_user *user = job->account;
+    struct thread_pool_user *user = item->account;
 
     pool->running++;
     user->running++;
     if (pool->users != NULL)
-        (void)grow(pool, 0); /* the next job may be entitled to the reserve */
+        (void)grow(pool, 0); /* the next work item may be entitled to the reserve */
     pthread_mutex_unlock(&pool->lock);
-    job->run(job->data);
+    item->run(item->data);
     pthread_mutex_lock(&pool->lock);
     pool->running--;
     user->running--;
-    forget_job(pool, user);
+    forget_item(pool, user);
 }
 
 static void *worker_main(void *data)
@@ -157,12 +158,12 @@ static void *worker_main(void *data)
 
     pthread_mutex_lock(&pool->lock);
     for (;;) {
-        struct thread_pool_job **link = next_job(pool);
+        struct thread_pool_item **link = next_item(pool);
 
         if (link != NULL)
-            run_job(pool, unlink_job(pool, link));
+            run_item(pool, unlink_item(pool, link));
         else if (pool->threads > thread_limit(pool) || pool->closing ||
-                 (!wait_for_job(pool) && pool->threads > pool->options.threads_min))
+                 (!wait_for_item(pool) && pool->threads > pool->options.threads_min))
             break;
     }
     struct worker *previous = pool->last_exited;
@@ -176,12 +177,12 @@ static void *worker_main(void *data)
     return NULL;
 }
 
-/* Starts threads until there are `wanted`, or as many as allowed, and then one for a job that may use
+/* Starts threads until there are `wanted`, or as many as allowed, and then one for a work item that may use
  * the reserve. Called with the lock held. */
 static int grow(struct thread_pool *pool, unsigned wanted)
 {
     while ((pool->threads < wanted && pool->threads < thread_limit(pool)) ||
-           (pool->threads == pool->running && next_job(pool) != NULL)) {
+           (pool->threads == pool->running && next_item(pool) != NULL)) {
         struct worker *worker = malloc(sizeof *worker);
         pthread_attr_t attr;
 
@@ -239,7 +240,7 @@ void thread_pool_close(struct thread_pool *pool)
     pthread_cond_broadcast(&pool->work);
     while (pool->threads > 0)
         pthread_cond_wait(&pool->exited, &pool->lock);
-    TG_CHECK(pool->jobs == 0 && pool->blocked == 0);
+    TG_CHECK(pool->items == 0 && pool->blocked == 0);
     pthread_mutex_unlock(&pool->lock);
     join_worker(pool->last_exited);
     pthread_cond_destroy(&pool->exited);
@@ -253,16 +254,16 @@ static bool can_queue(const struct thread_pool *pool, const struct thread_pool_u
 {
     const uint64_t limit = (uint64_t)thread_limit(pool) + queue_max;
 
-    return queue_max == 0 ? pool->jobs < limit
-                          : fair_share_available(limit, pool->jobs, user->jobs) > 0;
+    return queue_max == 0 ? pool->items < limit
+                          : fair_share_available(limit, pool->items, user->items) > 0;
 }
 
-static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsigned queue_max)
+static int enqueue(struct thread_pool *pool, struct thread_pool_item *item, unsigned queue_max)
 {
     int err = 0;
 
     pthread_mutex_lock(&pool->lock);
-    struct thread_pool_user *user = open_account(pool, job->user);
+    struct thread_pool_user *user = open_account(pool, item->user);
     if (user == NULL) {
         pthread_mutex_unlock(&pool->lock);
         return TG_NOMEM;
@@ -271,15 +272,15 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsign
         err = TG_CLOSED;
     else if (!can_queue(pool, user, queue_max))
         err = TG_BUSY;
-    else if (grow(pool, pool->jobs + 1) != 0 && (queue_max == 0 || pool->threads == 0))
-        err = TG_NOMEM; /* otherwise the job can wait for an existing thread */
+    else if (grow(pool, pool->items + 1) != 0 && (queue_max == 0 || pool->threads == 0))
+        err = TG_NOMEM; /* otherwise the work item can wait for an existing thread */
     if (err == 0) {
-        job->account = user;
-        job->next = NULL;
-        *pool->tail = job;
-        pool->tail = &job->next;
-        pool->jobs++;
-        if (++user->jobs < pool->jobs)
+        item->account = user;
+        item->next = NULL;
+        *pool->tail = item;
+        pool->tail = &item->next;
+        pool->items++;
+        if (++user->items < pool->items)
             (void)grow(pool, 0); /* it may be entitled to the reserve */
         pthread_cond_signal(&pool->work);
     } else {
@@ -289,40 +290,41 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_job *job, unsign
     return err;
 }
 
-int thread_pool_submit(struct thread_pool *pool, struct thread_pool_job *job)
+int thread_pool_submit(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    return enqueue(pool, job, pool->options.queue_max);
+    return enqueue(pool, item, pool->options.queue_max);
 }
 
-int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job)
+int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    return enqueue(pool, job, 0);
+    return enqueue(pool, item, 0);
 }
 
-/* Removes the first queued job that is `wanted` or has this `run` function. */
-static struct thread_pool_job *
-remove_job(struct thread_pool *pool, const struct thread_pool_job *wanted, void (*run)(void *data))
+/* Removes the first queued work item that is `wanted` or has this `run` function. */
+static struct thread_pool_item *remove_item(struct thread_pool *pool,
+                                            const struct thread_pool_item *wanted,
+                                            void (*run)(void *data))
 {
-    struct thread_pool_job **link = &pool->head;
+    struct thread_pool_item **link = &pool->head;
 
     pthread_mutex_lock(&pool->lock);
     while (*link != NULL && *link != wanted && (*link)->run != run)
         link = &(*link)->next;
-    struct thread_pool_job *job = *link;
-    if (job != NULL)
-        forget_job(pool, unlink_job(pool, link)->account);
+    struct thread_pool_item *item = *link;
+    if (item != NULL)
+        forget_item(pool, unlink_item(pool, link)->account);
     pthread_mutex_unlock(&pool->lock);
-    return job;
+    return item;
 }
 
-struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
+struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
 {
-    return remove_job(pool, NULL, run);
+    return remove_item(pool, NULL, run);
 }
 
-bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_job *job)
+bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    return remove_job(pool, job, NULL) != NULL;
+    return remove_item(pool, item, NULL) != NULL;
 }
 
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)
@@ -330,7 +332,7 @@ void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)
     pthread_mutex_lock(&pool->lock);
     TG_CHECK(blocked ? pool->blocked < pool->threads : pool->blocked > 0);
     pool->blocked = blocked ? pool->blocked + 1 : pool->blocked - 1;
-    (void)grow(pool, pool->jobs); /* without a spare, queued jobs only wait longer */
+    (void)grow(pool, pool->items); /* without a spare, queued work items only wait longer */
     pthread_mutex_unlock(&pool->lock);
 }
 
@@ -345,8 +347,8 @@ unsigned thread_pool_threads(struct thread_pool *pool)
 bool thread_pool_is_exhausted(struct thread_pool *pool)
 {
     pthread_mutex_lock(&pool->lock);
-    /* Waiting jobs with fewer threads than allowed mean that the system refused to start one. */
-    bool exhausted = pool->jobs > pool->threads &&
+    /* Waiting work items with fewer threads than allowed mean that the system refused to start one. */
+    bool exhausted = pool->items > pool->threads &&
                      (pool->threads < thread_limit(pool) ||
                       pool->threads >= pool->options.threads_max + pool->options.spares_max);
     pthread_mutex_unlock(&pool->lock);

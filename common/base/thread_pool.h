@@ -2,7 +2,7 @@
 /* A bounded pool of worker threads with a FIFO queue. Threads start on demand and exit when idle.
  * Each kind of work has its own instance, so that one kind cannot starve another.
  *
- * If jobs name their users, the next to run is the oldest job of the user who runs the fewest, and both
+ * If work items name their users, the next to run is the oldest work item of the user who runs the fewest, and both
  * the threads and the queue have the reserve of fair_share.h.
  *
  * All functions are thread-safe, and only thread_pool_close blocks. */
@@ -17,12 +17,12 @@ enum { THREAD_POOL_IDLE_MS = 10000 };
 
 struct thread_pool_options {
     unsigned threads_min; /* started by thread_pool_open and kept until close */
-    unsigned threads_max; /* jobs that run at once; at least 1 */
+    unsigned threads_max; /* work items that run at once; at least 1 */
     unsigned spares_max;  /* extra threads that replace blocked ones (thread_pool_set_blocked) */
-    unsigned queue_max;   /* jobs that may wait for a thread; 0: run at once or reject */
+    unsigned queue_max;   /* work items that may wait for a thread; 0: run at once or reject */
     size_t stack_bytes;   /* 0: the system default */
     /* Optional background work, called by each worker that finds the queue empty, possibly by
-     * several at once. Returns how many milliseconds to wait for a job (without on_idle,
+     * several at once. Returns how many milliseconds to wait for a work item (without on_idle,
      * THREAD_POOL_IDLE_MS); the worker then exits if above threads_min, or calls on_idle again. */
     uint64_t (*on_idle)(void *data);
     void *data;
@@ -30,13 +30,13 @@ struct thread_pool_options {
 
 /* Embedded in the caller's own struct. The pool does not touch it once run(data) has been called,
  * so `run` may free or resubmit it. */
-struct thread_pool_job {
+struct thread_pool_item {
     void (*run)(void *data);
     void *data;
     uint64_t user; /* from fair_share_user(), or 0 */
     /* Private. */
     struct thread_pool_user *account;
-    struct thread_pool_job *next;
+    struct thread_pool_item *next;
 };
 
 struct thread_pool;
@@ -46,29 +46,29 @@ unsigned thread_pool_cpus(void);
 
 /* Returns 0 or TG_NOMEM. */
 int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool);
-/* Runs the jobs still queued, joins all threads and frees the pool. To cancel jobs, first set a flag
- * that they check. Only the pool's own jobs may still use it meanwhile. Accepts NULL. */
+/* Runs the work items still queued, joins all threads and frees the pool. To cancel work items, first set a flag
+ * that they check. Only the pool's own work items may still use it meanwhile. Accepts NULL. */
 void thread_pool_close(struct thread_pool *pool);
 
-/* On success the job runs exactly once. Errors: TG_BUSY (the queue is full), TG_NOMEM (no thread
+/* On success the work item runs exactly once. Errors: TG_BUSY (the queue is full), TG_NOMEM (no thread
  * could be started), TG_CLOSED. */
-int thread_pool_submit(struct thread_pool *pool, struct thread_pool_job *job);
-/* Like thread_pool_submit, but returns TG_BUSY unless the job can start at once. */
-int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job);
-/* Removes and returns the oldest queued job with this `run` function, or NULL. The pool will not run
+int thread_pool_submit(struct thread_pool *pool, struct thread_pool_item *item);
+/* Like thread_pool_submit, but returns TG_BUSY unless the work item can start at once. */
+int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_item *item);
+/* Removes and returns the oldest queued work item with this `run` function, or NULL. The pool will not run
  * it. Takes time linear in the length of the queue. */
-struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data));
+struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data));
 
-/* Removes the job from the queue, so that the pool will not run it. Returns false if it has started. Also
+/* Removes the work item from the queue, so that the pool will not run it. Returns false if it has started. Also
  * linear. */
-bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_job *job);
+bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_item *item);
 
-/* A running job calls this with true before a long wait, such as for a slow client, and with false
+/* A running work item calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked);
 /* The threads that exist now, running or idle. */
 unsigned thread_pool_threads(struct thread_pool *pool);
-/* True if jobs are waiting although every thread, including all spares, is in use. */
+/* True if work items are waiting although every thread, including all spares, is in use. */
 bool thread_pool_is_exhausted(struct thread_pool *pool);
 
 #endif

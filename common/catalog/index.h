@@ -30,7 +30,7 @@ const char *index_method_name(enum index_method method);
     F(TEXT(INDEX_TEXT_MAX), terms)                                               \
     F(LIST(UINT(uint32_t), column_count, COLUMNS_MAX), columns) /* those ids */  \
     F(TEXT(INDEX_TEXT_MAX), comment)                                             \
-    F(UINT(uint64_t), job) /* that builds it; 0 if it was created with the table */
+    F(UINT(uint64_t), action) /* that builds it; 0 if it was created with the table */
 RECORD_DECLARE(index_def, INDEX_DEF_FIELDS);
 
 /* All zero is empty. Close it with record_close. */

@@ -7,11 +7,11 @@
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_coordinator.h"
 #include "common/proto/msg_load_history.h"
-#include "common/proto/msg_member.h"
 #include "common/proto/msg_process.h"
 #include "common/proto/msg_publish.h"
 #include "common/proto/msg_query.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_register.h"
 #include "common/proto/msg_replicate.h"
 #include "common/proto/msg_sql.h"
 #include "common/proto/msg_status.h"
@@ -116,7 +116,7 @@ PART_DEFINE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 MESSAGE_DEFINE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS,
                .validate = validate_coordinator_reply);
 
-/* ---- msg_member.h ---- */
+/* ---- msg_register.h ---- */
 
 MESSAGE_DEFINE(msg_register, MSG_REGISTER_FIELDS);
 MESSAGE_DEFINE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);

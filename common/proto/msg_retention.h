@@ -22,7 +22,7 @@ RECORD_DECLARE(read_pin, READ_PIN_FIELDS);
 
 /* Work done on a replica since the participant started. */
 #define WORK_TOTALS_FIELDS(F)                                 \
-    F(UINT(uint64_t), jobs)                                   \
+    F(UINT(uint64_t), items)                                  \
     F(UINT(uint64_t), bytes_in)  /* rewritten or discarded */ \
     F(UINT(uint64_t), bytes_out) /* written */
 RECORD_DECLARE(work_totals, WORK_TOTALS_FIELDS);
@@ -41,8 +41,8 @@ enum { REPORT_SPANS_MAX = 16 };
     F(UINT(tablet_id), tablet)                                                                      \
     F(UINT(uint64_t), retention_seq) /* of the adopted record */                                    \
     /* The last orders of each kind that it finished; 0 after a restart. */                         \
-    F(UINT(uint64_t), compact_job)                                                                  \
-    F(UINT(uint64_t), clean_job)                                                                    \
+    F(UINT(uint64_t), compact_action)                                                               \
+    F(UINT(uint64_t), clean_action)                                                                 \
     F(UINT(uint64_t), live_bytes)        /* needed by a retained version; includes the spans */     \
     F(UINT(uint64_t), reclaimable_bytes) /* needed by none, but still stored */                     \
     F(LIST(RECORD(history_span), span_count, REPORT_SPANS_MAX), spans) /* may overlap */            \
@@ -50,7 +50,7 @@ enum { REPORT_SPANS_MAX = 16 };
     F(RECORD(work_totals), logcompaction)                                                           \
     F(RECORD(work_totals), clean)                                                                   \
     /* indexes.changed_us and schema.id of the last index_plan that it finished. */                 \
-    F(ADDED(UINT(uint64_t)), index_job) /* UINT64_MAX if it is empty */                             \
+    F(ADDED(UINT(uint64_t)), index_action) /* UINT64_MAX if it is empty */                          \
     F(ADDED(UINT(uint32_t)), index_schema)                                                          \
     /* The adopted clustering mark, and how far it may rise next: not at all while work remains. */ \
     F(ADDED(UINT(version_t)), clustered)                                                            \
@@ -67,14 +67,14 @@ RECORD_DECLARE(index_plan, INDEX_PLAN_FIELDS);
 
 enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
 
-/* Job numbers increase; 0 is no job. */
+/* Action numbers increase; 0 is no action. */
 #define REPLICA_ORDER_FIELDS(F)                                                                   \
     F(UINT(tablet_id), tablet)                                                                    \
     F(RECORD(retention), retention)                                                               \
     /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */  \
-    F(UINT(uint64_t), compact_job)                                                                \
+    F(UINT(uint64_t), compact_action)                                                             \
     /* Adopt the record and remove all garbage, however little. */                                \
-    F(UINT(uint64_t), clean_job)                                                                  \
+    F(UINT(uint64_t), clean_action)                                                               \
     F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */            \
     /* The record omits the parents of expired restores. A replica that has bound this version */ \
     /* knows all of those restores; any other must not adopt the record yet. */                   \

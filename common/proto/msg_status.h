@@ -3,7 +3,7 @@
 #ifndef TG_COMMON_PROTO_MSG_STATUS_H
 #define TG_COMMON_PROTO_MSG_STATUS_H
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "common/types/ids.h"
 
 /* Startup phase. All but STATUS_SERVING imply an empty data directory. */

@@ -179,13 +179,14 @@ void api_forward_error_log(void *ctx, struct http_exchange *exchange,
     struct api_request *request = api_request_open(ctx, exchange);
     const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
     uint64_t node = http_query_parse_uint(&request->query, "id", params->value[0], 1, NODE_ID_MAX);
-    const struct member *member = members_find(&state->members, (node_id)node);
+    const struct participant_info *participant =
+        participants_find(&state->participants, (node_id)node);
     struct http_relay_options options = {.server_count = 1};
 
-    if (member == NULL) {
+    if (participant == NULL) {
         api_respond_status(request, 404, "no such participant");
         return;
     }
-    memcpy(options.servers[0], member->http, ADDRESS_BYTES);
+    memcpy(options.servers[0], participant->http, ADDRESS_BYTES);
     relay(request, &options);
 }

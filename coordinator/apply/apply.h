@@ -18,7 +18,7 @@ struct apply_result {
     enum txn_state txn_state;
     rowset_id rowset; /* TXN_BEGIN, LOAD_START */
     table_id table;   /* TXN_BEGIN, LOAD_START, CREATE_TABLE */
-    node_id node;     /* MEMBER_REGISTER */
+    node_id node;     /* PARTICIPANT_REGISTER */
     uint64_t epoch;
     uint64_t time_us;
     uint64_t expired; /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */

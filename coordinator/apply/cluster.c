@@ -58,11 +58,11 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
         return 0;
     if (command->coordinator_changes != state->coordinators.changes)
         return tg_fail(&result->msg, TG_STALE, "the list of coordinators has changed");
-    for (uint32_t i = 0; i < state->members.count; i++)
-        if (state->members.list[i].feature_level < command->level)
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        if (state->participants.list[i].feature_level < command->level)
             return tg_fail(&result->msg, TG_STALE,
                            "participant %u does not support feature level %u",
-                           state->members.list[i].node, command->level);
+                           state->participants.list[i].node, command->level);
     state->feature_level = command->level;
     return 0;
 }
@@ -101,9 +101,10 @@ int apply_user_change(struct state *state, const struct command_user_change *com
 int apply_recover(struct state *state, const struct command_recover *command,
                   struct apply_result *result)
 {
-    uint64_t *counters[] = {&state->next_db,     &state->next_table,        &state->next_partition,
-                            &state->next_tablet, &state->next_txn,          &state->next_rowset,
-                            &state->read_epoch,  &state->members.next_epoch};
+    uint64_t *counters[] = {&state->next_db,        &state->next_table,
+                            &state->next_partition, &state->next_tablet,
+                            &state->next_txn,       &state->next_rowset,
+                            &state->read_epoch,     &state->participants.next_epoch};
 
     (void)result;
     for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)

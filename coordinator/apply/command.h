@@ -16,7 +16,7 @@
 #include "common/catalog/schema_change.h"
 #include "common/catalog/txn.h"
 #include "common/codec/record.h"
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/instant.h"
@@ -57,9 +57,9 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
  * lacks. It skips the ids that those can have used, and has every replica verified. */
 #define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
 
-/* MEMBER_REGISTER starts a new epoch of a participant. MEMBER_REJOIN does so for one whose data
+/* PARTICIPANT_REGISTER starts a new epoch of a participant. PARTICIPANT_REJOIN does so for one whose data
  * directory is lost or outdated; its replicas lag until they are verified. */
-#define COMMAND_MEMBER_FIELDS(F)                         \
+#define COMMAND_PARTICIPANT_FIELDS(F)                    \
     F(INLINE_AS(msg_register, logged_register), message) \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http)          \
     F(ADDED(BOOL), public_https)                         \
@@ -176,7 +176,7 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 /* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */
 #define COMMAND_CLEAN_BEGIN_FIELDS(F) \
     F(UINT(table_id), table)          \
-    F(UINT(uint64_t), job) /* 0 for an automatic clean */
+    F(UINT(uint64_t), action) /* 0 for an automatic clean */
 
 enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTERS };
 
@@ -193,22 +193,22 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(UINT(table_id), table)        \
     F(RECORD(retention), record)
 
-#define COMMAND_JOB_REQUEST_FIELDS(F)                                                         \
+#define COMMAND_ACTION_REQUEST_FIELDS(F)                                                      \
     F(UINT(table_id), table)                                                                  \
-    F(RANGE(enum job_kind, 0, JOB_REBUCKET), kind)                                            \
+    F(RANGE(enum action_kind, 0, ACTION_REBUCKET), kind)                                      \
     F(UINT(uint64_t), keep) /* versions that a clean keeps; 0 for what the properties keep */ \
     F(INLINE(request_key), key)                                                               \
     /* Clustering. */                                                                         \
     F(ADDED(CHARS(NAME_BYTES)), partition) /* "" for all */                                   \
     F(ADDED(BOOL), automatic)                                                                 \
-    F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets) /* JOB_REBUCKET */
+    F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets) /* ACTION_REBUCKET */
 
-#define COMMAND_JOB_FIELDS(F) \
-    F(UINT(table_id), table)  \
-    F(UINT(uint64_t), id)     \
-    F(RECORD(instant_stats), stats) /* JOB_END: the work of the replicas */
+#define COMMAND_ACTION_FIELDS(F) \
+    F(UINT(table_id), table)     \
+    F(UINT(uint64_t), id)        \
+    F(RECORD(instant_stats), stats) /* ACTION_END: the work of the replicas */
 
-/* Stages the next partition of the table's rebucketing, or ends the job. */
+/* Stages the next partition of the table's rebucketing, or ends the action. */
 #define COMMAND_REBUCKET_FIELDS(F) \
     F(UINT(table_id), table)       \
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
@@ -399,9 +399,9 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(RECOVER, 71, recover, apply_recover, 1)                                                  \
     BODY(feature_level, COMMAND_FEATURE_LEVEL_FIELDS, )                                            \
         X(RAISE_FEATURE_LEVEL, 79, feature_level, apply_raise_feature_level, 1)                    \
-    BODY(member, COMMAND_MEMBER_FIELDS, )                                                          \
-        X(MEMBER_REGISTER, 2, member, apply_member_register, 1)                                    \
-        X(MEMBER_REJOIN, 61, member, apply_member_rejoin, 1)                                       \
+    BODY(participant, COMMAND_PARTICIPANT_FIELDS, )                                                          \
+        X(PARTICIPANT_REGISTER, 2, participant, apply_participant_register, 1)                                    \
+        X(PARTICIPANT_REJOIN, 61, participant, apply_participant_rejoin, 1)                                       \
     BODY(node, COMMAND_NODE_FIELDS, )                                                              \
         X(NODE_DRAIN, 50, node, apply_node_drain, 1)                                               \
         X(NODE_DROP, 51, node, apply_node_drop, 1)                                                 \
@@ -451,15 +451,15 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(INDEX_CHANGE, 130, index, apply_index_change, 1, STATEMENT(index))                       \
     BODY(clean_end, COMMAND_CLEAN_END_FIELDS, )                                                    \
         X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
-    BODY(job_request, COMMAND_JOB_REQUEST_FIELDS, )                                                \
-        X(JOB_REQUEST, 87, job_request, apply_job_request, 1, STATEMENT(job_request))              \
+    BODY(action_request, COMMAND_ACTION_REQUEST_FIELDS, )                                                \
+        X(ACTION_REQUEST, 87, action_request, apply_action_request, 1, STATEMENT(action_request))              \
     BODY(clustering_mark, COMMAND_CLUSTERING_MARK_FIELDS, )                                              \
         X(CLUSTERING_MARK, 125, clustering_mark, apply_clustering_mark, 1)                                  \
     BODY(rebucket, COMMAND_REBUCKET_FIELDS, )                                                      \
         X(REBUCKET_STEP, 126, rebucket, apply_rebucket_step, 1)                                    \
-    BODY(job, COMMAND_JOB_FIELDS, )                                                                \
-        X(JOB_START, 88, job, apply_job_start, 1)                                                  \
-        X(JOB_END, 89, job, apply_job_end, 1)                                                      \
+    BODY(action, COMMAND_ACTION_FIELDS, )                                                                \
+        X(ACTION_START, 88, action, apply_action_start, 1)                                                  \
+        X(ACTION_END, 89, action, apply_action_end, 1)                                                      \
     BODY(load_job, COMMAND_LOAD_JOB_FIELDS, )                                                      \
         X(LOAD_JOB_CREATE, 150, load_job, apply_load_job_create, 1, STATEMENT(load_job), NEW_WORK) \
         X(LOAD_JOB_ALTER, 151, load_job, apply_load_job_alter, 1, STATEMENT(load_job))             \

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Changes a table's indexes. Each change is an instant. Replicas delete dropped indexes on their own;
- * other changes are jobs, which complete once the replicas have indexed their data. */
+ * other changes are actions, which complete once the replicas have indexed their data. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -53,26 +53,27 @@ static int build_list(const struct table *table, const struct command_index *com
 static int check_capacity(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg)
 {
-    if (table_job_count(&table->retention, JOB_INDEX) >= JOBS_PER_KIND_MAX)
+    if (table_action_count(&table->retention, ACTION_INDEX) >= ACTIONS_PER_KIND_MAX)
         return tg_fail(msg, TG_LIMIT,
                        "table %s has %d unfinished index builds; retry when one has completed",
-                       table->name, JOBS_PER_KIND_MAX);
+                       table->name, ACTIONS_PER_KIND_MAX);
     return txn_check_state_size(state, msg);
 }
 
-static void add_job(struct state *state, struct table *table, const struct command_index *command)
+static void add_action(struct state *state, struct table *table,
+                       const struct command_index *command)
 {
     struct table_retention *retention = &table->retention;
     struct index_list *indexes = &table->indexes;
 
-    retention->jobs =
-        state_realloc(retention->jobs, retention->job_count + 1, sizeof *retention->jobs);
-    retention->jobs[retention->job_count++] = (struct table_job){
-        .id = indexes->changed_us, .kind = JOB_INDEX, .requested_ms = state->elapsed_ms};
+    retention->actions =
+        state_realloc(retention->actions, retention->action_count + 1, sizeof *retention->actions);
+    retention->actions[retention->action_count++] = (struct table_action){
+        .id = indexes->changed_us, .kind = ACTION_INDEX, .requested_ms = state->elapsed_ms};
     for (uint32_t i = 0; i < indexes->count; i++)
         if (i + command->added.count >= indexes->count ||
             strcasecmp(indexes->list[i].name, command->name) == 0)
-            indexes->list[i].job = indexes->changed_us;
+            indexes->list[i].action = indexes->changed_us;
 }
 
 int apply_index_change(struct state *state, const struct command_index *command,
@@ -102,7 +103,7 @@ int apply_index_change(struct state *state, const struct command_index *command,
         snprintf(instant->reason, sizeof instant->reason, "dropped");
         instant_complete(state, instant);
     } else {
-        add_job(state, table, command);
+        add_action(state, table, command);
     }
     return 0;
 }

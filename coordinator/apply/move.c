@@ -90,10 +90,11 @@ int apply_replica_add(struct state *state, const struct command_move *command,
         err = check_epoch(tablet, command, msg);
     if (err != 0)
         return err;
-    const struct member *member = members_find(&state->members, command->node);
-    if (member == NULL || member->draining)
+    const struct participant_info *participant =
+        participants_find(&state->participants, command->node);
+    if (participant == NULL || participant->draining)
         return tg_fail(msg, TG_REFUSED, "participant %u %s", command->node,
-                       member == NULL ? "is not registered" : "is draining");
+                       participant == NULL ? "is not registered" : "is draining");
     if (tablet_slot(tablet, command->node) >= 0)
         return tg_fail(msg, TG_EXISTS, "participant %u already has a replica of tablet %" PRIu64,
                        command->node, tablet->id);
@@ -165,11 +166,11 @@ int apply_replica_remove(struct state *state, const struct command_move *command
 
 /* ---- nodes ---- */
 
-static int find_member(struct state *state, node_id node, struct member **member,
-                       struct tg_errmsg *msg)
+static int find_participant(struct state *state, node_id node,
+                            struct participant_info **participant, struct tg_errmsg *msg)
 {
-    *member = (struct member *)members_find(&state->members, node);
-    if (*member == NULL)
+    *participant = (struct participant_info *)participants_find(&state->participants, node);
+    if (*participant == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "participant %u does not exist", node);
     return 0;
 }
@@ -177,29 +178,30 @@ static int find_member(struct state *state, node_id node, struct member **member
 int apply_node_drain(struct state *state, const struct command_node *command,
                      struct apply_result *result)
 {
-    struct member *member;
-    int err = find_member(state, command->node, &member, &result->msg);
+    struct participant_info *participant;
+    int err = find_participant(state, command->node, &participant, &result->msg);
     if (err != 0)
         return err;
-    result->node = member->node;
-    result->repeated = member->draining == command->drain;
+    result->node = participant->node;
+    result->repeated = participant->draining == command->drain;
     if (result->repeated)
         return 0;
     if (command->drain)
-        err = move_check_drain(state, member->node, members_active(&state->members, member->node),
+        err = move_check_drain(state, participant->node,
+                               participants_active(&state->participants, participant->node),
                                &result->msg);
     if (err != 0)
         return err;
-    member->draining = command->drain;
+    participant->draining = command->drain;
     return 0;
 }
 
 int apply_node_drop(struct state *state, const struct command_node *command,
                     struct apply_result *result)
 {
-    struct member *member;
-    int err = find_member(state, command->node, &member, &result->msg);
-    if (err == 0 && member->epoch != command->epoch)
+    struct participant_info *participant;
+    int err = find_participant(state, command->node, &participant, &result->msg);
+    if (err == 0 && participant->epoch != command->epoch)
         err = tg_fail(&result->msg, TG_STALE,
                       "participant %u has registered again since the drop was requested",
                       command->node);
@@ -214,7 +216,7 @@ int apply_node_drop(struct state *state, const struct command_node *command,
             remove_replica(state, tablet, (unsigned)slot);
     }
     txn_table_drop_fences(&state->txns, command->node, UINT64_MAX);
-    members_remove(&state->members, command->node);
+    participants_remove(&state->participants, command->node);
     txn_finish_all_complete(state);
     return 0;
 }

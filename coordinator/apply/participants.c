@@ -9,41 +9,41 @@
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/replica.h"
 
-static struct member *find_uuid(struct members *members, const char *uuid)
+static struct participant_info *find_uuid(struct participants *participants, const char *uuid)
 {
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (strcmp(members->list[i].uuid, uuid) == 0)
-            return &members->list[i];
+    for (uint32_t i = 0; i < participants->count; i++) {
+        if (strcmp(participants->list[i].uuid, uuid) == 0)
+            return &participants->list[i];
     }
     return NULL;
 }
 
 /* Returns the smallest id that was never used. */
-static node_id next_free_id(const struct members *members)
+static node_id next_free_id(const struct participants *participants)
 {
-    node_id node = members->dropped_high + 1;
-    for (uint32_t i = 0; i < members->count; i++)
-        node += members->list[i].node == node;
+    node_id node = participants->dropped_high + 1;
+    for (uint32_t i = 0; i < participants->count; i++)
+        node += participants->list[i].node == node;
     return node;
 }
 
-static struct member *insert(struct members *members, node_id node)
+static struct participant_info *insert(struct participants *participants, node_id node)
 {
-    TG_CHECK(members->count < NODES_MAX && members_find(members, node) == NULL);
-    uint32_t at = members->count;
-    while (at > 0 && members->list[at - 1].node > node)
+    TG_CHECK(participants->count < NODES_MAX && participants_find(participants, node) == NULL);
+    uint32_t at = participants->count;
+    while (at > 0 && participants->list[at - 1].node > node)
         at--;
-    memmove(&members->list[at + 1], &members->list[at],
-            (members->count - at) * sizeof members->list[0]);
-    members->count++;
-    members->list[at] = (struct member){.node = node};
-    return &members->list[at];
+    memmove(&participants->list[at + 1], &participants->list[at],
+            (participants->count - at) * sizeof participants->list[0]);
+    participants->count++;
+    participants->list[at] = (struct participant_info){.node = node};
+    return &participants->list[at];
 }
 
-static bool was_dropped(const struct members *members, const char *uuid)
+static bool was_dropped(const struct participants *participants, const char *uuid)
 {
-    for (uint32_t i = 0; i < members->dropped_count; i++) {
-        if (strcmp(members->dropped_uuids[i], uuid) == 0)
+    for (uint32_t i = 0; i < participants->dropped_count; i++) {
+        if (strcmp(participants->dropped_uuids[i], uuid) == 0)
             return true;
     }
     return false;
@@ -52,7 +52,7 @@ static bool was_dropped(const struct members *members, const char *uuid)
 static int check_new(const struct state *state, const struct msg_register *message,
                      struct tg_errmsg *msg)
 {
-    if (was_dropped(&state->members, message->node_uuid))
+    if (was_dropped(&state->participants, message->node_uuid))
         return tg_fail(msg, TG_REFUSED,
                        "node %s was dropped from this cluster: start it with an empty directory",
                        message->node_uuid);
@@ -61,7 +61,8 @@ static int check_new(const struct state *state, const struct msg_register *messa
                        "node %s is not registered, although its data directory belongs to this "
                        "cluster; start it with an empty directory",
                        message->node_uuid);
-    if (message->requested_id != 0 && members_find(&state->members, message->requested_id) != NULL)
+    if (message->requested_id != 0 &&
+        participants_find(&state->participants, message->requested_id) != NULL)
         return tg_fail(msg, TG_REFUSED,
                        "participant id %u belongs to another data directory; if that directory is "
                        "lost, start with --rejoin to fetch its data from the other participants",
@@ -69,52 +70,52 @@ static int check_new(const struct state *state, const struct msg_register *messa
     if (message->requested_id > NODE_ID_MAX)
         return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d",
                        message->requested_id, NODE_ID_MAX);
-    if (state->members.count == NODES_MAX)
+    if (state->participants.count == NODES_MAX)
         return tg_fail(msg, TG_LIMIT, "too many participants (limit %d)", NODES_MAX);
     return 0;
 }
 
 /* Only the latest copy of a data directory holds the registered nonce. A second process on the same
  * directory, or a restored backup, presents an older one. */
-static int check_known(const struct member *member, const struct msg_register *message,
-                       struct tg_errmsg *msg)
+static int check_known(const struct participant_info *participant,
+                       const struct msg_register *message, struct tg_errmsg *msg)
 {
-    if (message->requested_id != 0 && message->requested_id != member->node)
+    if (message->requested_id != 0 && message->requested_id != participant->node)
         return tg_fail(msg, TG_REFUSED, "this data directory belongs to participant %u, not to %u",
-                       member->node, message->requested_id);
-    if (message->previous_nonce != member->nonce && message->new_nonce != member->nonce)
+                       participant->node, message->requested_id);
+    if (message->previous_nonce != participant->nonce && message->new_nonce != participant->nonce)
         return tg_fail(msg, TG_FENCED,
                        "another process registered as participant %u with this data directory, or "
                        "the directory is an old copy; if the current one is lost, start with "
                        "--rejoin to fetch the missing data from the other participants",
-                       member->node);
+                       participant->node);
     return 0;
 }
 
 /* Detects a delayed registration from a process that has since been restarted or replaced. With
  * --rejoin it would otherwise displace the running process. */
-static bool is_old_nonce(const struct member *member, uint64_t nonce)
+static bool is_old_nonce(const struct participant_info *participant, uint64_t nonce)
 {
-    for (uint32_t i = 0; i < member->old_nonce_count; i++)
-        if (member->old_nonces[i] == nonce)
+    for (uint32_t i = 0; i < participant->old_nonce_count; i++)
+        if (participant->old_nonces[i] == nonce)
             return true;
     return false;
 }
 
-static void remember_nonce(struct member *member)
+static void remember_nonce(struct participant_info *participant)
 {
-    if (member->nonce == 0)
+    if (participant->nonce == 0)
         return;
-    memmove(member->old_nonces + 1, member->old_nonces,
-            sizeof member->old_nonces - sizeof member->old_nonces[0]);
-    member->old_nonces[0] = member->nonce;
-    member->old_nonce_count += member->old_nonce_count < MEMBER_STARTS_KEPT;
+    memmove(participant->old_nonces + 1, participant->old_nonces,
+            sizeof participant->old_nonces - sizeof participant->old_nonces[0]);
+    participant->old_nonces[0] = participant->nonce;
+    participant->old_nonce_count += participant->old_nonce_count < PARTICIPANT_STARTS_KEPT;
 }
 
-/* Finds the member that a rejoining participant replaces; *old is NULL if it registers as a new
+/* Finds the participant that a rejoining participant replaces; *old is NULL if it registers as a new
  * one. */
-static int check_rejoin(const struct state *state, const struct member *by_uuid,
-                        const struct msg_register *message, const struct member **old,
+static int check_rejoin(const struct state *state, const struct participant_info *by_uuid,
+                        const struct msg_register *message, const struct participant_info **old,
                         struct tg_errmsg *msg)
 {
     *old = by_uuid;
@@ -128,10 +129,10 @@ static int check_rejoin(const struct state *state, const struct member *by_uuid,
         return tg_fail(msg, TG_REFUSED,
                        "this data directory is not registered; set participant_id to the "
                        "participant that it replaces");
-    *old = members_find(&state->members, message->requested_id);
+    *old = participants_find(&state->participants, message->requested_id);
     if (*old != NULL && is_old_nonce(*old, message->new_nonce))
         return check_known(*old, message, msg);
-    if (*old == NULL && message->requested_id <= state->members.dropped_high)
+    if (*old == NULL && message->requested_id <= state->participants.dropped_high)
         return tg_fail(msg, TG_REFUSED,
                        "participant %u was dropped and cannot rejoin; start it with an empty "
                        "directory, without --rejoin",
@@ -182,11 +183,11 @@ static void invalidate_replicas(struct state *state, node_id node)
     txn_finish_all_complete(state);
 }
 
-static int register_member(struct state *state, const struct command_member *command, bool rejoin,
-                           struct apply_result *result)
+static int register_participant(struct state *state, const struct command_participant *command,
+                                bool rejoin, struct apply_result *result)
 {
     const struct msg_register *message = &command->message;
-    struct members *members = &state->members;
+    struct participants *participants = &state->participants;
     if (state->cluster_uuid[0] == '\0')
         return tg_fail(&result->msg, TG_REFUSED, "%s", REGISTER_NOT_FORMED);
     if (message->cluster_uuid[0] != '\0' && strcmp(message->cluster_uuid, state->cluster_uuid) != 0)
@@ -198,55 +199,55 @@ static int register_member(struct state *state, const struct command_member *com
     if (state_check_node_level(state, command->feature_level, &result->msg) != 0)
         return TG_REFUSED;
 
-    struct member *member = find_uuid(members, message->node_uuid);
-    bool repeated = member != NULL && message->new_nonce == member->nonce;
-    const struct member *old = member;
-    int err = rejoin && !repeated ? check_rejoin(state, member, message, &old, &result->msg)
-              : member == NULL    ? check_new(state, message, &result->msg)
-                                  : check_known(member, message, &result->msg);
+    struct participant_info *participant = find_uuid(participants, message->node_uuid);
+    bool repeated = participant != NULL && message->new_nonce == participant->nonce;
+    const struct participant_info *old = participant;
+    int err = rejoin && !repeated   ? check_rejoin(state, participant, message, &old, &result->msg)
+              : participant == NULL ? check_new(state, message, &result->msg)
+                                    : check_known(participant, message, &result->msg);
     if (err != 0)
         return err;
 
     if (repeated) {
         result->repeated = true;
-        result->node = member->node;
-        result->epoch = member->epoch;
+        result->node = participant->node;
+        result->epoch = participant->epoch;
         return 0;
     }
     if (old == NULL)
-        old = insert(members,
-                     message->requested_id != 0 ? message->requested_id : next_free_id(members));
-    member = &members->list[old - members->list];
-    memcpy(member->uuid, message->node_uuid, sizeof member->uuid);
+        old = insert(participants, message->requested_id != 0 ? message->requested_id
+                                                              : next_free_id(participants));
+    participant = &participants->list[old - participants->list];
+    memcpy(participant->uuid, message->node_uuid, sizeof participant->uuid);
     if (rejoin) {
-        member->lost_below = state->next_rowset;
-        invalidate_replicas(state, member->node);
+        participant->lost_below = state->next_rowset;
+        invalidate_replicas(state, participant->node);
     }
-    member->epoch = members->next_epoch++;
-    remember_nonce(member);
-    member->nonce = message->new_nonce;
-    memcpy(member->http, message->http, sizeof member->http);
-    memcpy(member->public_http, command->public_http, sizeof member->public_http);
-    member->public_https = command->public_https;
-    memcpy(member->thrift, command->thrift, ADDRESS_BYTES);
-    memcpy(member->rpc, message->rpc, sizeof member->rpc);
-    memcpy(member->zone, command->zone, sizeof member->zone);
-    member->feature_level = command->feature_level;
-    member->registered_us = result->time_us = state_take_time(state);
-    txn_table_drop_fences(&state->txns, member->node, member->epoch);
-    result->node = member->node;
-    result->epoch = member->epoch;
+    participant->epoch = participants->next_epoch++;
+    remember_nonce(participant);
+    participant->nonce = message->new_nonce;
+    memcpy(participant->http, message->http, sizeof participant->http);
+    memcpy(participant->public_http, command->public_http, sizeof participant->public_http);
+    participant->public_https = command->public_https;
+    memcpy(participant->thrift, command->thrift, ADDRESS_BYTES);
+    memcpy(participant->rpc, message->rpc, sizeof participant->rpc);
+    memcpy(participant->zone, command->zone, sizeof participant->zone);
+    participant->feature_level = command->feature_level;
+    participant->registered_us = result->time_us = state_take_time(state);
+    txn_table_drop_fences(&state->txns, participant->node, participant->epoch);
+    result->node = participant->node;
+    result->epoch = participant->epoch;
     return 0;
 }
 
-int apply_member_register(struct state *state, const struct command_member *command,
-                          struct apply_result *result)
+int apply_participant_register(struct state *state, const struct command_participant *command,
+                               struct apply_result *result)
 {
-    return register_member(state, command, false, result);
+    return register_participant(state, command, false, result);
 }
 
-int apply_member_rejoin(struct state *state, const struct command_member *command,
-                        struct apply_result *result)
+int apply_participant_rejoin(struct state *state, const struct command_participant *command,
+                             struct apply_result *result)
 {
-    return register_member(state, command, true, result);
+    return register_participant(state, command, true, result);
 }

@@ -43,12 +43,13 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
                    struct placement *placement)
 {
     for (uint32_t i = 0; i < count; i++) {
-        const struct member *member = members_find(&state->members, nodes[i]);
-        bool is_new = member != NULL && !member->draining;
+        const struct participant_info *participant =
+            participants_find(&state->participants, nodes[i]);
+        bool is_new = participant != NULL && !participant->draining;
         for (uint32_t j = 0; j < placement->count; j++)
             is_new = is_new && placement->nodes[j] != nodes[i];
         if (is_new)
-            insert_node(placement, nodes[i], members_zone(&state->members, member));
+            insert_node(placement, nodes[i], participants_zone(&state->participants, participant));
     }
 }
 
@@ -303,7 +304,7 @@ void partition_create(struct state *state, struct table *table, const struct par
         tablet->partition = partition->id;
         tablet->bucket = i;
         tablet->chain_known = true;
-        place_replicas(&state->members.placement_cursor, placement, placed, tablet);
+        place_replicas(&state->participants.placement_cursor, placement, placed, tablet);
         table->tablets[table->tablet_count++] = tablet;
         catalog_add_tablet(&state->catalog, tablet);
     }
@@ -336,8 +337,8 @@ int apply_partition_add(struct state *state, const struct command_partitions *co
         return err;
     placement_add(state, command->candidates, command->candidate_count, &placement);
     /* Loads must go on while a participant is down. Its replicas lag once they miss a write. */
-    for (uint32_t i = 0; i < state->members.count && placement.count < table->replication; i++)
-        placement_add(state, &state->members.list[i].node, 1, &placement);
+    for (uint32_t i = 0; i < state->participants.count && placement.count < table->replication; i++)
+        placement_add(state, &state->participants.list[i].node, 1, &placement);
     err = partitions_stage(state, table, command, &staged, &result->msg);
     if (err == 0 && staged.count > 0)
         err = placement_check(&placement, table->replication, &result->msg);

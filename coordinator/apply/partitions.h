@@ -9,7 +9,7 @@
 struct placement {
     uint32_t count;
     node_id nodes[NODES_MAX];
-    uint8_t zones[NODES_MAX]; /* see members_zone */
+    uint8_t zones[NODES_MAX]; /* see participants_zone */
 };
 
 /* Adds those of the nodes that are registered, not draining and not yet listed. */

@@ -13,32 +13,32 @@
 int rebucket_check_load(const struct state *state, const struct table *table, partition_id staged,
                         txn_id txn, struct tg_errmsg *msg)
 {
-    const struct table_job *job = rebucket_job(table);
+    const struct table_action *action = rebucket_action(table);
 
-    if (job == NULL || job->copy.staged != staged || job->copy.txn != txn ||
+    if (action == NULL || action->copy.staged != staged || action->copy.txn != txn ||
         partition_by_id(&table->partitions, staged) == NULL)
         return tg_fail(msg, TG_REFUSED,
                        "the rebucketing of table %s has ended or runs on another participant",
                        table->name);
-    return rebucket_check_swap(state, table, &job->copy, msg);
+    return rebucket_check_swap(state, table, &action->copy, msg);
 }
 
 void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
 {
-    struct table_job *job = rebucket_job(table);
-    struct partition *source = partition_by_id(&table->partitions, job->copy.source);
-    struct partition *staged = partition_by_id(&table->partitions, job->copy.staged);
-    struct instant *instant = timeline_pending(&state->timeline, table->id, job->id);
+    struct table_action *action = rebucket_action(table);
+    struct partition *source = partition_by_id(&table->partitions, action->copy.source);
+    struct partition *staged = partition_by_id(&table->partitions, action->copy.staged);
+    struct instant *instant = timeline_pending(&state->timeline, table->id, action->id);
 
     txn->tables[0].truncate = true;
-    job->version = source->dropped = staged->created = table->committed;
+    action->version = source->dropped = staged->created = table->committed;
     staged->dropped = 0;
     staged->changed = source->changed; /* its rows are the same */
-    job->copy = (struct rebucket){0};
+    action->copy = (struct rebucket){0};
     if (instant == NULL)
         return;
     instant->tables[0].version = table->committed;
-    instant->stats.jobs++;
+    instant->stats.items++;
     for (uint32_t i = 0; i < txn->loads[0].tablet_count; i++) {
         const struct txn_load_tablet *part = &txn->loads[0].tablets[i];
 
@@ -46,19 +46,20 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
     }
 }
 
-static const struct partition *next_source(const struct table *table, const struct table_job *job)
+static const struct partition *next_source(const struct table *table,
+                                           const struct table_action *action)
 {
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
-        if (partition->dropped == 0 && partition->bucket_count != job->buckets &&
-            table_job_covers(job, partition->id))
+        if (partition->dropped == 0 && partition->bucket_count != action->buckets &&
+            table_action_covers(action, partition->id))
             return partition;
     }
     return NULL;
 }
 
-static int stage(struct state *state, struct table *table, struct table_job *job,
+static int stage(struct state *state, struct table *table, struct table_action *action,
                  const struct partition *source, const struct command_rebucket *command,
                  struct tg_errmsg *msg)
 {
@@ -66,7 +67,7 @@ static int stage(struct state *state, struct table *table, struct table_job *job
     struct partition like = *source;
     struct placement placement = {0};
 
-    like.bucket_count = job->buckets;
+    like.bucket_count = action->buckets;
     like.first_tablet = 0;
     placement_add(state, command->candidates, command->candidate_count, &placement);
     int err = placement_check(&placement, table->replication, msg);
@@ -80,8 +81,8 @@ static int stage(struct state *state, struct table *table, struct table_job *job
     staged->created = staged->dropped = PARTITION_STAGED;
     staged->rebucketed = true;
     copy.staged = staged->id;
-    job->copy = copy;
-    job->version = table->committed; /* the copy must read this one or a later one */
+    action->copy = copy;
+    action->version = table->committed; /* the copy must read this one or a later one */
     return 0;
 }
 
@@ -106,27 +107,28 @@ int apply_rebucket_step(struct state *state, const struct command_rebucket *comm
                         struct apply_result *result)
 {
     struct table *table = catalog_table_by_id(&state->catalog, command->table);
-    struct table_job *job = table != NULL ? rebucket_job(table) : NULL;
+    struct table_action *action = table != NULL ? rebucket_action(table) : NULL;
     struct instant *instant =
-        job != NULL ? timeline_pending(&state->timeline, table->id, job->id) : NULL;
+        action != NULL ? timeline_pending(&state->timeline, table->id, action->id) : NULL;
     struct tg_errmsg reason = {{0}};
-    int err = instant != NULL ? rebucket_status(state, table, job, state->elapsed_ms, &reason)
+    int err = instant != NULL ? rebucket_status(state, table, action, state->elapsed_ms, &reason)
                               : TG_NOT_YET;
 
     if (err == TG_NOT_YET)
         return tg_fail(&result->msg, TG_STALE, "no step of a rebucketing is due");
-    const struct command_job step = {.table = table->id, .id = job->id, .stats = instant->stats};
-    const struct partition *source = next_source(table, job);
+    const struct command_action step = {
+        .table = table->id, .id = action->id, .stats = instant->stats};
+    const struct partition *source = next_source(table, action);
     if (err == 0 && source != NULL &&
-        (err = stage(state, table, job, source, command, &reason)) == 0)
-        return apply_job_start(state, &step, result);
+        (err = stage(state, table, action, source, command, &reason)) == 0)
+        return apply_action_start(state, &step, result);
     if (err != 0) {
-        discard_copy(state, table, &job->copy, &reason);
+        discard_copy(state, table, &action->copy, &reason);
         tg_wrap(&reason, err, "could not rebucket table %s", table->name);
         memcpy(instant->reason, reason.text, sizeof instant->reason);
         instant->action = INSTANT_ROLLBACK;
-    } else if (job->partition == 0 || table->partitions.kind == PARTITION_NONE) {
-        table->default_buckets = job->buckets;
+    } else if (action->partition == 0 || table->partitions.kind == PARTITION_NONE) {
+        table->default_buckets = action->buckets;
     }
-    return apply_job_end(state, &step, result);
+    return apply_action_end(state, &step, result);
 }

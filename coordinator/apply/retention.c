@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Savepoints, holds, clean and requested jobs. The log orders them, and each is checked against the
+/* Savepoints, holds, clean and requested actions. The log orders them, and each is checked against the
  * others here, so an expired version never becomes readable again. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -211,21 +211,21 @@ static void raise_horizon(struct state *state, struct table *table, version_t wa
     raise_read_epoch(state, table);
 }
 
-struct pending_job {
+struct pending_action {
     struct table *table;
-    struct table_job *job;
+    struct table_action *action;
     struct instant *instant;
 };
 
-static bool find_job(const struct state *state, table_id table, uint64_t id,
-                     struct pending_job *found, struct apply_result *result)
+static bool find_action(const struct state *state, table_id table, uint64_t id,
+                        struct pending_action *found, struct apply_result *result)
 {
     found->table = find_table(state, table, result);
     if (found->table == NULL)
         return false;
-    found->job = table_job_find(&found->table->retention, id);
+    found->action = table_action_find(&found->table->retention, id);
     found->instant = timeline_pending(&state->timeline, table, id);
-    if (found->job != NULL && found->instant != NULL)
+    if (found->action != NULL && found->instant != NULL)
         return true;
     tg_fail(&result->msg, TG_NOT_FOUND, "job %" PRIu64 " has already completed", id);
     return false;
@@ -235,19 +235,19 @@ static bool find_job(const struct state *state, table_id table, uint64_t id,
 int apply_clean_begin(struct state *state, const struct command_clean_begin *command,
                       struct apply_result *result)
 {
-    struct pending_job pending;
+    struct pending_action pending;
     struct table *table = find_table(state, command->table, result);
     if (table == NULL)
         return TG_NOT_FOUND;
     version_t before = table->retention.horizon;
-    if (command->job == 0)
+    if (command->action == 0)
         raise_horizon(state, table, horizon_wanted(state, table, 0, state->elapsed_ms), NULL);
-    else if (find_job(state, table->id, command->job, &pending, result))
-        raise_horizon(state, table, pending.job->horizon, pending.instant);
+    else if (find_action(state, table->id, command->action, &pending, result))
+        raise_horizon(state, table, pending.action->horizon, pending.instant);
     else
         return TG_NOT_FOUND;
     result->table = table->id;
-    result->expired = command->job == 0 ? table->retention.horizon - before : 0;
+    result->expired = command->action == 0 ? table->retention.horizon - before : 0;
     return 0;
 }
 
@@ -302,84 +302,85 @@ int apply_clustering_mark(struct state *state, const struct command_clustering_m
 }
 
 static void request_clustering(struct table *table, const struct partition *only,
-                               struct table_job *job, struct instant *instant)
+                               struct table_action *action, struct instant *instant)
 {
     if (only != NULL) {
-        job->partition = only->id;
+        action->partition = only->id;
         snprintf(instant->label, sizeof instant->label, "%s", only->name);
     }
-    job->version = table->visible;
-    job->bulk_only = instant->automatic && table->retention.clustering_loads == CLUSTERING_AUTO;
+    action->version = table->visible;
+    action->bulk_only = instant->automatic && table->retention.clustering_loads == CLUSTERING_AUTO;
     for (uint32_t i = 0; i < table->partitions.count; i++)
-        if (table_job_covers(job, table->partitions.list[i].id))
+        if (table_action_covers(action, table->partitions.list[i].id))
             table->partitions.list[i].clustering.loads = 0;
 }
 
-/* ---- Requested jobs ---- */
+/* ---- Requested actions ---- */
 
-int apply_job_request(struct state *state, const struct command_job_request *command,
-                      struct apply_result *result)
+int apply_action_request(struct state *state, const struct command_action_request *command,
+                         struct apply_result *result)
 {
     struct table *table = find_table(state, command->table, result);
     if (table == NULL)
         return TG_NOT_FOUND;
-    enum instant_action action = command->kind == JOB_CLEAN     ? INSTANT_CLEAN
-                                 : command->kind == JOB_COMPACT ? INSTANT_COMPACTION
-                                                                : INSTANT_CLUSTERING;
+    enum instant_action instant_action = command->kind == ACTION_CLEAN     ? INSTANT_CLEAN
+                                         : command->kind == ACTION_COMPACT ? INSTANT_COMPACTION
+                                                                           : INSTANT_CLUSTERING;
     const struct partition *partition = partition_by_name(&table->partitions, command->partition);
     if (partition == NULL && command->partition[0] != '\0')
         return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
                        command->partition, table->name);
-    if ((command->kind == JOB_REBUCKET) != (command->buckets > 0))
+    if ((command->kind == ACTION_REBUCKET) != (command->buckets > 0))
         return tg_fail(&result->msg, TG_INVALID, "a rebucketing, and no other job, needs buckets");
-    if (command->kind == JOB_REBUCKET && table_job_count(&table->retention, JOB_REBUCKET) > 0)
+    if (command->kind == ACTION_REBUCKET &&
+        table_action_count(&table->retention, ACTION_REBUCKET) > 0)
         return tg_fail(&result->msg, TG_CONFLICT,
                        "table %s is already being rebucketed; retry when that has completed",
                        table->name);
-    if (table_job_count(&table->retention, command->kind) >= JOBS_PER_KIND_MAX)
+    if (table_action_count(&table->retention, command->kind) >= ACTIONS_PER_KIND_MAX)
         return tg_fail(&result->msg, TG_LIMIT,
                        "table %s has %d unfinished %s requests; retry when one has completed",
-                       table->name, JOBS_PER_KIND_MAX, instant_action_name(action));
+                       table->name, ACTIONS_PER_KIND_MAX, instant_action_name(instant_action));
 
-    struct instant *instant = instant_request(state, table, action, table->visible);
-    struct table_job job = {
+    struct instant *instant = instant_request(state, table, instant_action, table->visible);
+    struct table_action action = {
         .id = instant->requested_us, .kind = command->kind, .requested_ms = state->elapsed_ms};
-    job.buckets = command->buckets;
+    action.buckets = command->buckets;
     instant->automatic = command->automatic;
-    if (action == INSTANT_CLUSTERING)
-        request_clustering(table, partition, &job, instant);
-    if (job.kind == JOB_CLEAN) {
-        job.horizon = horizon_wanted(state, table, command->keep, state->elapsed_ms);
-        raise_horizon(state, table, job.horizon, instant);
+    if (instant_action == INSTANT_CLUSTERING)
+        request_clustering(table, partition, &action, instant);
+    if (action.kind == ACTION_CLEAN) {
+        action.horizon = horizon_wanted(state, table, command->keep, state->elapsed_ms);
+        raise_horizon(state, table, action.horizon, instant);
         /* Even if nothing expired: the pins of reads that have ended must not count. */
         raise_read_epoch(state, table);
     }
-    APPEND(table->retention.jobs, table->retention.job_count, job);
-    result->time_us = job.id;
+    APPEND(table->retention.actions, table->retention.action_count, action);
+    result->time_us = action.id;
     return 0;
 }
 
-int apply_job_start(struct state *state, const struct command_job *command,
-                    struct apply_result *result)
+int apply_action_start(struct state *state, const struct command_action *command,
+                       struct apply_result *result)
 {
-    struct pending_job pending;
-    if (!find_job(state, command->table, command->id, &pending, result))
+    struct pending_action pending;
+    if (!find_action(state, command->table, command->id, &pending, result))
         return TG_NOT_FOUND;
-    pending.job->started = true;
+    pending.action->started = true;
     pending.instant->state = INSTANT_INFLIGHT;
     return 0;
 }
 
-int apply_job_end(struct state *state, const struct command_job *command,
-                  struct apply_result *result)
+int apply_action_end(struct state *state, const struct command_action *command,
+                     struct apply_result *result)
 {
-    struct pending_job pending;
-    if (!find_job(state, command->table, command->id, &pending, result))
+    struct pending_action pending;
+    if (!find_action(state, command->table, command->id, &pending, result))
         return TG_NOT_FOUND;
     uint64_t versions = pending.instant->stats.versions;
     pending.instant->stats = command->stats;
     pending.instant->stats.versions = versions;
     instant_complete(state, pending.instant);
-    REMOVE(pending.table->retention.jobs, pending.table->retention.job_count, pending.job);
+    REMOVE(pending.table->retention.actions, pending.table->retention.action_count, pending.action);
     return 0;
 }

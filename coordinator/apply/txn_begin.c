@@ -148,7 +148,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     if (table != NULL) {
         const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
         if (command->intent.staged != 0)
-            rebucket_job(table)->copy.txn = txn->id;
+            rebucket_action(table)->copy.txn = txn->id;
         result->rowset = load->rowset;
         result->table = load->table;
     }

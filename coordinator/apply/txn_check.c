@@ -121,7 +121,7 @@ int txn_check_state_growth(const struct state *state, struct tg_errmsg *msg)
 
 int txn_check_epoch(const struct state *state, const struct request_key *key, struct tg_errmsg *msg)
 {
-    if (key->node != 0 && !members_is_current(&state->members, key->node, key->epoch))
+    if (key->node != 0 && !participants_is_current(&state->participants, key->node, key->epoch))
         return tg_fail(msg, TG_FENCED,
                        "registration %" PRIu64 " of participant %u is no longer valid", key->epoch,
                        key->node);

@@ -54,8 +54,9 @@ static uint8_t rejoined_slots(const struct state *state, const struct tablet *ta
 {
     uint8_t lost = 0;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        const struct member *member = members_find(&state->members, tablet->replicas[i].node);
-        lost |= (uint8_t)((unsigned)(member != NULL && rowset < member->lost_below) << i);
+        const struct participant_info *participant =
+            participants_find(&state->participants, tablet->replicas[i].node);
+        lost |= (uint8_t)((unsigned)(participant != NULL && rowset < participant->lost_below) << i);
     }
     return lost;
 }
@@ -260,7 +261,7 @@ static int fence(struct state *state, const struct command_load_failed *command,
         return tg_fail(&result->msg, TG_INVALID, "only a participant's request can be fenced");
     result->txn_state = TXN_ABORTED;
     if (txn_table_is_fenced(&state->txns, &command->key) ||
-        !members_is_current(&state->members, command->key.node, command->key.epoch)) {
+        !participants_is_current(&state->participants, command->key.node, command->key.epoch)) {
         result->repeated = true;
         return 0;
     }

@@ -76,19 +76,19 @@ static int preference(const struct operation *op, const struct tablet *tablet, n
     return slot >= 0 && !tablet->replicas[slot].lagging ? 4 : 3;
 }
 
-static const struct member *choose_member(const struct operation *op)
+static const struct participant_info *choose_participant(const struct operation *op)
 {
     const struct state *state = consensus_state(op->archive->consensus);
     const struct tablet *tablet = archive_table(state)->tablets[0];
-    const struct member *chosen = NULL;
+    const struct participant_info *chosen = NULL;
     int best = 0;
 
-    for (uint32_t i = 0; i < state->members.count; i++) {
-        int rank = preference(op, tablet, state->members.list[i].node);
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        int rank = preference(op, tablet, state->participants.list[i].node);
 
         if (rank > best) {
             best = rank;
-            chosen = &state->members.list[i];
+            chosen = &state->participants.list[i];
         }
     }
     return chosen;
@@ -110,21 +110,23 @@ static bool attempt(struct operation *op)
     if (op->archive->shut_down || op->attempts == ATTEMPTS_MAX || current_table(op) == 0)
         return false;
     op->table = current_table(op);
-    const struct member *member = choose_member(op);
+    const struct participant_info *participant = choose_participant(op);
     struct rpc_client *client =
-        member != NULL ? rpc_pool_client(&op->archive->pool, member->node, member->rpc, &op->msg)
-                       : NULL;
+        participant != NULL
+            ? rpc_pool_client(&op->archive->pool, participant->node, participant->rpc, &op->msg)
+            : NULL;
     bool is_put = op->type == MSG_ARCHIVE_PUT;
     struct buf header = BUF_INIT;
 
     if (client == NULL)
         return false;
-    op->tried[op->attempts++] = member->node;
-    op->range.node = member->node;
-    op->range.epoch = member->epoch;
+    op->tried[op->attempts++] = participant->node;
+    op->range.node = participant->node;
+    op->range.epoch = participant->epoch;
     if (is_put)
         msg_archive_put_encode(
-            &(struct msg_archive_put){.node = member->node, .epoch = member->epoch}, &header);
+            &(struct msg_archive_put){.node = participant->node, .epoch = participant->epoch},
+            &header);
     else
         msg_archive_range_encode(&op->range, &header);
     TG_CHECK_MEMORY(header.err == 0);
@@ -184,12 +186,13 @@ static void create_table(struct operation *op)
     uint64_t now_ms = clock_monotonic_ms(clock_system());
 
     for (int pass = 0; pass < 2; pass++)
-        for (uint32_t i = 0; i < state->members.count && create->count < REPLICATION_MAX; i++) {
-            node_id node = state->members.list[i].node;
+        for (uint32_t i = 0; i < state->participants.count && create->count < REPLICATION_MAX;
+             i++) {
+            node_id node = state->participants.list[i].node;
             bool good = health_is_online(health, node, now_ms) &&
                         health_target_error(health, node, now_ms) == NULL;
 
-            if (!state->members.list[i].draining && good == (pass == 0))
+            if (!state->participants.list[i].draining && good == (pass == 0))
                 create->nodes[create->count++] = node;
         }
     op->create = (struct consensus_request){.done = on_created, .data = op};

@@ -45,7 +45,7 @@ enum {
 
 /* A snapshot that waits to be written until a worker has decoded it. */
 struct snapshot_check {
-    struct thread_pool_job job;
+    struct thread_pool_item item;
     struct loop_call checked;
     struct raft_io_snapshot_put *request; /* NULL if there is none */
     const struct raft_snapshot *snapshot;
@@ -156,13 +156,13 @@ static int node_put_snapshot(struct raft_io *io, unsigned trailing,
     if (trailing == 0 || snapshot->bufs[0].len > NODE_CHECKED_SNAPSHOT_BYTES_MAX)
         return node->write_snapshot(io, trailing, request, snapshot, cb);
     node->check =
-        (struct snapshot_check){.job = {.run = node_check_snapshot, .data = node},
+        (struct snapshot_check){.item = {.run = node_check_snapshot, .data = node},
                                 .checked = {.run = node_on_snapshot_checked, .data = node},
                                 .request = request,
                                 .snapshot = snapshot,
                                 .trailing = trailing,
                                 .cb = cb};
-    if (thread_pool_submit(node->checker, &node->check.job) == 0)
+    if (thread_pool_submit(node->checker, &node->check.item) == 0)
         return 0;
     node->check.request = NULL;
     return node->write_snapshot(io, trailing, request, snapshot, cb);

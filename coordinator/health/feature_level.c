@@ -20,8 +20,8 @@ uint32_t feature_level_accepted(const struct state *state, const struct peer_tab
             return 0;
         level = MIN(level, peer_table_find(peers, id)->feature_level);
     }
-    for (uint32_t i = 0; i < state->members.count; i++)
-        level = MIN(level, state->members.list[i].feature_level);
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        level = MIN(level, state->participants.list[i].feature_level);
     return level;
 }
 

@@ -53,12 +53,12 @@ const struct health_node *health_find(const struct health *health, node_id node)
     return NULL;
 }
 
-void health_evict_non_members(struct health *health, const struct members *members)
+void health_evict_unregistered(struct health *health, const struct participants *participants)
 {
     for (uint32_t i = 0; i < health->count;) {
         struct health_node *node = &health->nodes[i];
 
-        if (members_find(members, node->node) != NULL) {
+        if (participants_find(participants, node->node) != NULL) {
             i++;
             continue;
         }
@@ -228,12 +228,12 @@ bool health_is_reachable(const struct health *health, node_id node, uint64_t now
     return health_is_online(health, node, now_ms) && (n == NULL || !n->suspect);
 }
 
-bool health_load_is_lost(const struct health *health, const struct members *members,
+bool health_load_is_lost(const struct health *health, const struct participants *participants,
                          const struct request_key *key, uint64_t now_ms)
 {
     const struct health_node *node = health_find(health, key->node);
 
-    if (!members_is_current(members, key->node, key->epoch) ||
+    if (!participants_is_current(participants, key->node, key->epoch) ||
         !health_is_alive(health, key->node, now_ms))
         return true;
     if (node == NULL || node->epoch != key->epoch || key->request > node->request_high)
@@ -351,18 +351,18 @@ const char *health_target_error(const struct health *health, node_id node, uint6
     return is_disk_low(n) ? DISK_LOW : NULL;
 }
 
-uint32_t health_candidates(const struct health *health, const struct members *members,
+uint32_t health_candidates(const struct health *health, const struct participants *participants,
                            uint64_t now_ms, node_id out[NODES_MAX])
 {
     uint32_t count = 0;
 
     for (int pass = 0; pass < 2; pass++)
-        for (uint32_t i = 0; i < members->count; i++) {
-            node_id node = members->list[i].node;
+        for (uint32_t i = 0; i < participants->count; i++) {
+            node_id node = participants->list[i].node;
             bool avoided = health_target_error(health, node, now_ms) != NULL;
 
             if (avoided == (pass == 1) && health_is_online(health, node, now_ms) &&
-                !members->list[i].draining)
+                !participants->list[i].draining)
                 out[count++] = node;
         }
     return count;

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "coordinator/health/replica_reports.h"
 #include "coordinator/state/state.h"
 
@@ -64,8 +64,8 @@ void health_reset(struct health *health, uint64_t now_ms);
 /* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
  * TG_LIMIT if the table is full. */
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
-/* Evicts nodes that are no longer members. */
-void health_evict_non_members(struct health *health, const struct members *members);
+/* Evicts nodes that are no longer participants. */
+void health_evict_unregistered(struct health *health, const struct participants *participants);
 /* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
 struct corrupt_version *health_take_corrupt(struct health *health, node_id node, uint32_t *count);
 const struct health_node *health_find(const struct health *health, node_id node);
@@ -89,7 +89,7 @@ bool health_is_reachable(const struct health *health, node_id node, uint64_t now
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
 /* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
  * heartbeat sent after the load began does not list it (rule 7 in docs/internals/transactions.md). */
-bool health_load_is_lost(const struct health *health, const struct members *members,
+bool health_load_is_lost(const struct health *health, const struct participants *participants,
                          const struct request_key *key, uint64_t now_ms);
 /* True if the heartbeat lists tablets that no longer have a replica on the node. */
 bool health_has_retired(const struct state *state, const struct msg_heartbeat *message);
@@ -109,7 +109,7 @@ void health_offer_rebucketing(struct health *health, const struct state *state, 
  * disk free), or NULL. The string is valid until `health` changes. */
 const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
 /* Lists the online participants that are not draining, those with a target error last. */
-uint32_t health_candidates(const struct health *health, const struct members *members,
+uint32_t health_candidates(const struct health *health, const struct participants *participants,
                            uint64_t now_ms, node_id out[NODES_MAX]);
 /* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
  * already excluded. A restart of the node lifts the exclusion. */

@@ -86,13 +86,13 @@ void replica_reports_close(struct replica_reports *reports)
 static void add_difference(struct instant_stats *stats, struct work_totals before,
                            struct work_totals now)
 {
-    if (now.jobs < before.jobs || now.bytes_in < before.bytes_in ||
+    if (now.items < before.items || now.bytes_in < before.bytes_in ||
         now.bytes_out < before.bytes_out)
         before = (struct work_totals){0}; /* the replica was replaced */
     uint64_t in = now.bytes_in - before.bytes_in;
     uint64_t out = now.bytes_out - before.bytes_out;
 
-    stats->jobs += now.jobs - before.jobs;
+    stats->items += now.items - before.items;
     stats->bytes_written += out;
     stats->bytes_freed += in > out ? in - out : 0;
 }
@@ -101,10 +101,11 @@ static void add_work(struct replica_reports *reports, const struct table *table,
                      const struct replica_report *before, const struct replica_report *now)
 {
     struct table_work *work = replica_reports_work(reports, table->id);
-    enum job_kind merges =
-        table_job_count(&table->retention, JOB_CLUSTERING) > 0 ? JOB_CLUSTERING : JOB_COMPACT;
-    bool compacts = table_job_count(&table->retention, merges) > 0;
-    bool cleans = table_job_count(&table->retention, JOB_CLEAN) > 0;
+    enum action_kind merges = table_action_count(&table->retention, ACTION_CLUSTERING) > 0
+                                  ? ACTION_CLUSTERING
+                                  : ACTION_COMPACT;
+    bool compacts = table_action_count(&table->retention, merges) > 0;
+    bool cleans = table_action_count(&table->retention, ACTION_CLEAN) > 0;
 
     if (work == NULL) {
         work = state_alloc(1, sizeof *work);
@@ -113,29 +114,31 @@ static void add_work(struct replica_reports *reports, const struct table *table,
     }
     add_difference(compacts ? &work->requested[merges] : &work->compaction, before->compaction,
                    now->compaction);
-    add_difference(cleans ? &work->requested[JOB_CLEAN] : &work->clean, before->clean, now->clean);
+    add_difference(cleans ? &work->requested[ACTION_CLEAN] : &work->clean, before->clean,
+                   now->clean);
     add_difference(&work->logcompaction, before->logcompaction, now->logcompaction);
-    if (table_job_count(&table->retention, JOB_INDEX) > 0)
-        add_difference(&work->requested[JOB_INDEX], before->indexing, now->indexing);
+    if (table_action_count(&table->retention, ACTION_INDEX) > 0)
+        add_difference(&work->requested[ACTION_INDEX], before->indexing, now->indexing);
 }
 
-static void record(struct replica_reports *reports, const struct member *member,
+static void record(struct replica_reports *reports, const struct participant_info *participant,
                    const struct table *table, struct replica_report *report)
 {
-    struct report_entry *entry = find_entry(reports, report->tablet, member->node);
+    struct report_entry *entry = find_entry(reports, report->tablet, participant->node);
 
     /* Totals that began under an earlier leader, which counted them, are only a baseline. */
-    if (entry != NULL && entry->epoch == member->epoch)
+    if (entry != NULL && entry->epoch == participant->epoch)
         add_work(reports, table, &entry->report, report);
-    else if (member->registered_us > reports->since_us || table->created_us > reports->since_us)
+    else if (participant->registered_us > reports->since_us ||
+             table->created_us > reports->since_us)
         add_work(reports, table, &(struct replica_report){0}, report);
     if (entry == NULL) {
         entry = state_alloc(1, sizeof *entry);
-        entry->key = (struct report_key){report->tablet, member->node};
+        entry->key = (struct report_key){report->tablet, participant->node};
         HASH_ADD(hh, reports->entries, key, sizeof entry->key, entry);
     }
     free(entry->report.spans);
-    entry->epoch = member->epoch;
+    entry->epoch = participant->epoch;
     entry->report = *report;
     report->spans = NULL;
     report->span_count = 0;
@@ -144,16 +147,17 @@ static void record(struct replica_reports *reports, const struct member *member,
 void replica_reports_record(struct replica_reports *reports, const struct state *state,
                             struct msg_heartbeat *message, uint64_t now_ms)
 {
-    const struct member *member = members_find(&state->members, message->node);
+    const struct participant_info *participant =
+        participants_find(&state->participants, message->node);
 
-    TG_CHECK(member != NULL);
+    TG_CHECK(participant != NULL);
     if (reports->since_us == 0)
         reports->since_us = state->timestamp_us;
     for (uint32_t i = 0; i < message->report_count; i++) {
         const struct tablet *tablet = find_placed(state, message->reports[i].tablet, message->node);
 
         if (tablet != NULL)
-            record(reports, member, tablet->table, &message->reports[i]);
+            record(reports, participant, tablet->table, &message->reports[i]);
     }
     if (now_ms - reports->pruned_ms >= PRUNE_MS) {
         prune(reports, state);
@@ -163,38 +167,39 @@ void replica_reports_record(struct replica_reports *reports, const struct state 
 
 /* ---- Orders ---- */
 
-bool replica_report_has_done(const struct replica_report *report, const struct table_job *job)
+bool replica_report_has_done(const struct replica_report *report, const struct table_action *action)
 {
-    if (job->kind == JOB_INDEX)
-        return report->index_job >= job->id;
-    return (job->kind == JOB_CLEAN ? report->clean_job : report->compact_job) >= job->id;
+    if (action->kind == ACTION_INDEX)
+        return report->index_action >= action->id;
+    return (action->kind == ACTION_CLEAN ? report->clean_action : report->compact_action) >=
+           action->id;
 }
 
-/* The newest job covers the earlier ones. Clustering ends with a compaction. */
-static uint64_t next_job(const struct tablet *tablet, const struct replica_report *report,
-                         enum job_kind kind)
+/* The newest action covers the earlier ones. Clustering ends with a compaction. */
+static uint64_t next_action(const struct tablet *tablet, const struct replica_report *report,
+                            enum action_kind kind)
 {
     const struct table_retention *retention = &tablet->table->retention;
     uint64_t id = 0;
 
-    for (uint32_t i = 0; i < retention->job_count; i++) {
-        const struct table_job *job = &retention->jobs[i];
+    for (uint32_t i = 0; i < retention->action_count; i++) {
+        const struct table_action *action = &retention->actions[i];
 
-        if ((job->kind == JOB_CLUSTERING ? JOB_COMPACT : job->kind) != kind || job->bulk_only ||
-            !table_job_covers(job, tablet->partition))
+        if ((action->kind == ACTION_CLUSTERING ? ACTION_COMPACT : action->kind) != kind ||
+            action->bulk_only || !table_action_covers(action, tablet->partition))
             continue;
-        if (!job->started)
+        if (!action->started)
             break;
-        if (!replica_report_has_done(report, job))
-            id = job->id;
+        if (!replica_report_has_done(report, action))
+            id = action->id;
     }
     return id;
 }
 
 static bool needs_index_plan(const struct table *table, const struct replica_report *report)
 {
-    return table->indexes.changed_us != 0 && report->index_job != UINT64_MAX &&
-           (report->index_job != table->indexes.changed_us ||
+    return table->indexes.changed_us != 0 && report->index_action != UINT64_MAX &&
+           (report->index_action != table->indexes.changed_us ||
             report->index_schema != table->schema.id);
 }
 
@@ -223,12 +228,13 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
         const struct table_retention *retention = &tablet->table->retention;
         struct replica_order order = {.tablet = tablet->id,
                                       .clustered = tablet_partition(tablet)->clustering.issued,
-                                      .compact_job = next_job(tablet, report, JOB_COMPACT),
-                                      .clean_job = next_job(tablet, report, JOB_CLEAN)};
+                                      .compact_action = next_action(tablet, report, ACTION_COMPACT),
+                                      .clean_action = next_action(tablet, report, ACTION_CLEAN)};
 
         bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
-        if (!indexes && report->retention_seq >= retention->issued.seq && order.compact_job == 0 &&
-            order.clean_job == 0 && report->clustered >= order.clustered)
+        if (!indexes && report->retention_seq >= retention->issued.seq &&
+            order.compact_action == 0 && order.clean_action == 0 &&
+            report->clustered >= order.clustered)
             continue;
         if (reply->orders == NULL)
             reply->orders = calloc(message->report_count - i, sizeof *reply->orders);

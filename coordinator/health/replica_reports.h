@@ -4,7 +4,7 @@
 #ifndef TG_COORDINATOR_HEALTH_REPLICA_REPORTS_H
 #define TG_COORDINATOR_HEALTH_REPLICA_REPORTS_H
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "coordinator/state/state.h"
 
 /* Work that a table's replicas have reported and that no instant records yet. Whoever proposes the
@@ -12,7 +12,7 @@
 struct table_work {
     table_id table;
     struct instant_stats compaction, logcompaction, clean; /* automatic */
-    struct instant_stats requested[JOB_KINDS];             /* done while such a job was pending */
+    struct instant_stats requested[ACTION_KINDS]; /* done while such an action was pending */
     UT_hash_handle hh;
 };
 
@@ -25,7 +25,7 @@ struct replica_reports {
 };
 
 void replica_reports_close(struct replica_reports *reports);
-/* Records the reports of a current member's heartbeat and takes their spans. now_ms is monotonic. */
+/* Records the reports of a current participant's heartbeat and takes their spans. now_ms is monotonic. */
 void replica_reports_record(struct replica_reports *reports, const struct state *state,
                             struct msg_heartbeat *message, uint64_t now_ms);
 /* These return NULL if nothing has been reported to this leader. */
@@ -33,7 +33,8 @@ const struct replica_report *replica_reports_find(const struct replica_reports *
                                                   tablet_id tablet, node_id node);
 struct table_work *replica_reports_work(const struct replica_reports *reports, table_id table);
 
-bool replica_report_has_done(const struct replica_report *report, const struct table_job *job);
+bool replica_report_has_done(const struct replica_report *report,
+                             const struct table_action *action);
 /* Adds an order for each reported replica that has something to do. Returns 0 or TG_NOMEM. */
 int replica_orders_build(const struct state *state, const struct msg_heartbeat *message,
                          struct msg_heartbeat_reply *reply);

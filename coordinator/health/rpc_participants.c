@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements struct participants with RPC. */
+/* Implements struct participant_calls with RPC. */
 #include "coordinator/health/rpc_participants.h"
 
 #include <stdlib.h>
@@ -15,7 +15,7 @@ _Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX,
                "a publish request must fit in a frame");
 
 struct rpc_participants {
-    struct participants base; /* must be first */
+    struct participant_calls base; /* must be first */
     struct rpc_pool pool;
     struct health *health; /* notified of unreachable nodes; may be NULL */
     uint64_t probed_ms;
@@ -121,7 +121,7 @@ static void call(struct rpc_participants *participants, node_id node, const char
     rpc_client_call_take(client, type, header, &payload, timeout_ms, done, pending);
 }
 
-static struct pending *new_pending(struct participants *base, node_id node, void *data)
+static struct pending *new_pending(struct participant_calls *base, node_id node, void *data)
 {
     struct pending *pending = calloc(1, sizeof *pending);
 
@@ -132,7 +132,7 @@ static struct pending *new_pending(struct participants *base, node_id node, void
     return pending;
 }
 
-static void publish(struct participants *base, node_id node, const char *address,
+static void publish(struct participant_calls *base, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data)
 {
@@ -145,7 +145,7 @@ static void publish(struct participants *base, node_id node, const char *address
          on_published, pending);
 }
 
-static void clone_tablet(struct participants *base, node_id node, const char *address,
+static void clone_tablet(struct participant_calls *base, node_id node, const char *address,
                          const struct msg_clone *message, uint64_t timeout_ms,
                          participants_clone_done *done, void *data)
 {
@@ -158,7 +158,7 @@ static void clone_tablet(struct participants *base, node_id node, const char *ad
          pending);
 }
 
-static void read_tablet(struct participants *base, node_id node, const char *address,
+static void read_tablet(struct participant_calls *base, node_id node, const char *address,
                         const struct msg_read_tablet *message, uint64_t timeout_ms,
                         participants_read_done *done, void *data)
 {
@@ -171,7 +171,7 @@ static void read_tablet(struct participants *base, node_id node, const char *add
          on_read, pending);
 }
 
-static void send_task(struct participants *base, node_id node, const char *address,
+static void send_task(struct participant_calls *base, node_id node, const char *address,
                       const struct msg_task *message, uint64_t timeout_ms,
                       participants_task_done *done, void *data)
 {
@@ -204,7 +204,8 @@ static void on_probed(void *data, const struct rpc_reply *reply)
 }
 
 /* The probe is an empty publish, which also verifies the identity of the node that responds. */
-void rpc_participants_probe(struct rpc_participants *participants, const struct members *members)
+void rpc_participants_probe(struct rpc_participants *participants,
+                            const struct participants *registered)
 {
     uint64_t now = clock_monotonic_ms(clock_system());
 
@@ -212,16 +213,17 @@ void rpc_participants_probe(struct rpc_participants *participants, const struct 
     if (now - participants->probed_ms < HEALTH_PROBE_MS)
         return;
     participants->probed_ms = now;
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
-        struct msg_publish message = {.node = member->node, .epoch = member->epoch};
+    for (uint32_t i = 0; i < registered->count; i++) {
+        const struct participant_info *participant = &registered->list[i];
+        struct msg_publish message = {.node = participant->node, .epoch = participant->epoch};
         struct buf header = BUF_INIT;
 
-        if (!health_is_alive(participants->health, member->node, now))
+        if (!health_is_alive(participants->health, participant->node, now))
             continue;
         msg_publish_encode(&message, &header);
-        call(participants, member->node, member->rpc, MSG_PUBLISH, &header, HEALTH_UNREACHABLE_MS,
-             on_probed, new_pending(&participants->base, member->node, NULL));
+        call(participants, participant->node, participant->rpc, MSG_PUBLISH, &header,
+             HEALTH_UNREACHABLE_MS, on_probed,
+             new_pending(&participants->base, participant->node, NULL));
     }
 }
 
@@ -259,7 +261,7 @@ void rpc_participants_watch(struct rpc_participants *participants, struct health
     participants->health = health;
 }
 
-struct participants *rpc_participants_calls(struct rpc_participants *participants)
+struct participant_calls *rpc_participants_calls(struct rpc_participants *participants)
 {
     return &participants->base;
 }

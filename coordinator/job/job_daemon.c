@@ -13,12 +13,12 @@ enum { CALL_MS = TASK_LEASE_MS / 2 };
 
 struct job_daemon {
     struct consensus *consensus;
-    struct participants *participants;
+    struct participant_calls *participants;
     struct clock *clock;
     struct job_view view;
     uint64_t term; /* in which the runs began */
-    struct job_run *runs[LOAD_JOBS_MAX];
-    uint32_t run_count;
+    struct job_planner *planners[LOAD_JOBS_MAX];
+    uint32_t planner_count;
     uint32_t references; /* the owner, and requests in flight */
 };
 
@@ -28,27 +28,30 @@ struct call {
     uint64_t term, job, generation, task;
 };
 
-static struct job_run *find_run(const struct job_daemon *daemon, uint64_t job, uint64_t generation)
+static struct job_planner *find_planner(const struct job_daemon *daemon, uint64_t job,
+                                        uint64_t generation)
 {
-    for (uint32_t i = 0; daemon != NULL && i < daemon->run_count; i++)
-        if (daemon->runs[i]->job == job && daemon->runs[i]->generation == generation)
-            return daemon->runs[i];
+    for (uint32_t i = 0; daemon != NULL && i < daemon->planner_count; i++)
+        if (daemon->planners[i]->job == job && daemon->planners[i]->generation == generation)
+            return daemon->planners[i];
     return NULL;
 }
 
-const struct job_run *job_daemon_find(const struct job_daemon *daemon, const struct load_job *job)
+const struct job_planner *job_daemon_find(const struct job_daemon *daemon,
+                                          const struct load_job *job)
 {
-    static const struct job_run none;
-    const struct job_run *run = find_run(daemon, job->id, job->generation);
-    return run != NULL && !load_job_has_ended(job) ? run : &none;
+    static const struct job_planner none;
+    const struct job_planner *planner = find_planner(daemon, job->id, job->generation);
+    return planner != NULL && !load_job_has_ended(job) ? planner : &none;
 }
 
-static bool is_current(const struct job_daemon *daemon, const struct job_run *run)
+static bool is_current(const struct job_daemon *daemon, const struct job_planner *planner)
 {
     const struct consensus *consensus = daemon->consensus;
-    const struct load_job *job = load_jobs_find(&consensus_state(consensus)->load_jobs, run->job);
-    return job != NULL && job->generation == run->generation && consensus_is_leader(consensus) &&
-           consensus->ops->term(consensus) == daemon->term;
+    const struct load_job *job =
+        load_jobs_find(&consensus_state(consensus)->load_jobs, planner->job);
+    return job != NULL && job->generation == planner->generation &&
+           consensus_is_leader(consensus) && consensus->ops->term(consensus) == daemon->term;
 }
 
 static const struct job_view *view_of(struct job_daemon *daemon)
@@ -70,11 +73,12 @@ static struct call *open_call(struct job_daemon *daemon, uint64_t job, uint64_t 
     return call;
 }
 
-static struct job_run *run_of(const struct call *call)
+static struct job_planner *run_of(const struct call *call)
 {
-    struct job_run *run = find_run(call->daemon, call->job, call->generation);
-    return run != NULL && call->term == call->daemon->term && is_current(call->daemon, run) ? run
-                                                                                            : NULL;
+    struct job_planner *planner = find_planner(call->daemon, call->job, call->generation);
+    return planner != NULL && call->term == call->daemon->term && is_current(call->daemon, planner)
+               ? planner
+               : NULL;
 }
 
 static void close_call(struct call *call)
@@ -87,24 +91,25 @@ static void close_call(struct call *call)
 static void on_replied(void *data, int err, const struct msg_task_reply *reply)
 {
     struct call *call = data;
-    struct job_run *run = run_of(call);
+    struct job_planner *planner = run_of(call);
 
-    if (run != NULL)
-        job_run_replied(view_of(call->daemon), run, call->task, err, reply);
+    if (planner != NULL)
+        job_planner_replied(view_of(call->daemon), planner, call->task, err, reply);
     close_call(call);
 }
 
-static void send_task(void *data, const struct job_run *run, node_id node,
+static void send_task(void *data, const struct job_planner *planner, node_id node,
                       const struct msg_task *task)
 {
     struct job_daemon *daemon = data;
-    const struct member *member = members_find(&daemon->view.state->members, node);
+    const struct participant_info *participant =
+        participants_find(&daemon->view.state->participants, node);
 
-    if (member == NULL)
+    if (participant == NULL)
         return;
-    struct call *call = open_call(daemon, run->job, run->generation);
+    struct call *call = open_call(daemon, planner->job, planner->generation);
     call->task = task->id;
-    daemon->participants->ops->task(daemon->participants, node, member->rpc, task, CALL_MS,
+    daemon->participants->ops->task(daemon->participants, node, participant->rpc, task, CALL_MS,
                                     on_replied, call);
 }
 
@@ -112,10 +117,10 @@ static void on_applied(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
     struct call *call = request->data;
-    struct job_run *run = run_of(call);
+    struct job_planner *planner = run_of(call);
 
-    if (run != NULL)
-        job_run_applied(view_of(call->daemon), run, err == 0 ? result : NULL);
+    if (planner != NULL)
+        job_planner_applied(view_of(call->daemon), planner, err == 0 ? result : NULL);
     close_call(call);
 }
 
@@ -133,7 +138,8 @@ static void propose(void *data, const struct command *command)
 
 /* ---- Lifecycle ---- */
 
-struct job_daemon *job_daemon_open(struct consensus *consensus, struct participants *participants,
+struct job_daemon *job_daemon_open(struct consensus *consensus,
+                                   struct participant_calls *participants,
                                    const struct health *health, struct clock *clock,
                                    struct random_source *random)
 {
@@ -152,14 +158,14 @@ struct job_daemon *job_daemon_open(struct consensus *consensus, struct participa
 
 static void remove_run(struct job_daemon *daemon, uint32_t i, const struct job_view *view)
 {
-    job_run_close(view, daemon->runs[i]);
-    free(daemon->runs[i]);
-    daemon->runs[i] = daemon->runs[--daemon->run_count];
+    job_planner_close(view, daemon->planners[i]);
+    free(daemon->planners[i]);
+    daemon->planners[i] = daemon->planners[--daemon->planner_count];
 }
 
 void job_daemon_close(struct job_daemon *daemon)
 {
-    while (daemon != NULL && daemon->run_count > 0)
+    while (daemon != NULL && daemon->planner_count > 0)
         remove_run(daemon, 0, NULL);
     if (daemon != NULL && --daemon->references == 0)
         free(daemon);
@@ -170,17 +176,18 @@ void job_daemon_run(struct job_daemon *daemon)
     const struct job_view *view = view_of(daemon);
     const struct load_jobs *jobs = &view->state->load_jobs;
 
-    for (uint32_t i = daemon->run_count; i-- > 0;)
-        if (!is_current(daemon, daemon->runs[i]))
+    for (uint32_t i = daemon->planner_count; i-- > 0;)
+        if (!is_current(daemon, daemon->planners[i]))
             remove_run(daemon, i, view);
     daemon->term = daemon->consensus->ops->term(daemon->consensus);
     for (uint32_t i = 0; i < jobs->count && consensus_is_leader(daemon->consensus); i++) {
-        struct job_run *run = find_run(daemon, jobs->list[i].id, jobs->list[i].generation);
-        if (run == NULL) {
-            run = daemon->runs[daemon->run_count++] = tg_must_malloc(sizeof *run);
-            job_run_init(run, &jobs->list[i], view->now_ms);
+        struct job_planner *planner =
+            find_planner(daemon, jobs->list[i].id, jobs->list[i].generation);
+        if (planner == NULL) {
+            planner = daemon->planners[daemon->planner_count++] = tg_must_malloc(sizeof *planner);
+            job_planner_init(planner, &jobs->list[i], view->now_ms);
         }
-        job_run_plan(view, run);
+        job_planner_plan(view, planner);
     }
 }
 
@@ -188,16 +195,17 @@ void job_daemon_run(struct job_daemon *daemon)
 
 enum series { ROWS, ERROR_ROWS, FAILURES, LAG, RETRYING, PAUSED, SERIES_COUNT };
 
-static uint64_t measure(enum series series, const struct load_job *job, const struct job_run *run)
+static uint64_t measure(enum series series, const struct load_job *job,
+                        const struct job_planner *planner)
 {
     uint64_t values[] = {[ROWS] = job->counts.loaded,
                          [ERROR_ROWS] = job->counts.filtered,
-                         [FAILURES] = run->failures,
-                         [RETRYING] = run->error[0] != '\0',
+                         [FAILURES] = planner->failures,
+                         [RETRYING] = planner->error[0] != '\0',
                          [PAUSED] = job->failed};
 
     for (uint32_t i = 0; series == LAG && i < job->cursor_count; i++) {
-        const int64_t lag = job_run_lag(run, &job->cursors[i]);
+        const int64_t lag = job_planner_lag(planner, &job->cursors[i]);
         values[LAG] += (uint64_t)MAX(lag, 0);
     }
     return values[series];

@@ -47,7 +47,7 @@ typedef void query_done(void *data, int err, const char *error, struct slice hea
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data);
 
-/* The "state" that the HTTP API reports for a participant; member is NULL once it is dropped. */
-const char *query_node_state(const struct member *member, uint64_t replicas);
+/* The "state" that the HTTP API reports for a participant; participant is NULL once it is dropped. */
+const char *query_node_state(const struct participant_info *participant, uint64_t replicas);
 
 #endif

@@ -2,38 +2,38 @@
 /* /api/health and the leader's part of /api/cluster. */
 #include "coordinator/ops/query_call.h"
 
-static bool is_alive(const struct query_call *call, const struct member *member)
+static bool is_alive(const struct query_call *call, const struct participant_info *participant)
 {
-    return health_is_online(call->context.health, member->node, query_now_ms(call));
+    return health_is_online(call->context.health, participant->node, query_now_ms(call));
 }
 
 int query_print_health(const struct query_call *call, struct json_writer *out,
                        struct tg_errmsg *msg)
 {
-    const struct members *members = &query_state(call)->members;
+    const struct participants *participants = &query_state(call)->participants;
     uint32_t online = 0;
 
     (void)msg;
-    for (uint32_t i = 0; i < members->count; i++)
-        online += is_alive(call, &members->list[i]);
+    for (uint32_t i = 0; i < participants->count; i++)
+        online += is_alive(call, &participants->list[i]);
     json_writer_object(out);
     json_member_uint(out, "online_backend_num", online);
-    json_member_uint(out, "total_backend_num", members->count);
+    json_member_uint(out, "total_backend_num", participants->count);
     json_writer_object_end(out);
     return 0;
 }
 
-static void print_participant(const struct query_call *call, const struct member *member,
-                              struct json_writer *out)
+static void print_participant(const struct query_call *call,
+                              const struct participant_info *participant, struct json_writer *out)
 {
-    const struct health_node *health = health_find(call->context.health, member->node);
+    const struct health_node *health = health_find(call->context.health, participant->node);
 
     json_writer_object(out);
-    json_member_uint(out, "id", member->node);
-    json_member_str(out, "http", member->http);
-    json_member_str(out, "rpc", member->rpc);
-    json_member_bool(out, "alive", is_alive(call, member));
-    json_member_uint(out, "epoch", member->epoch);
+    json_member_uint(out, "id", participant->node);
+    json_member_str(out, "http", participant->http);
+    json_member_str(out, "rpc", participant->rpc);
+    json_member_bool(out, "alive", is_alive(call, participant));
+    json_member_uint(out, "epoch", participant->epoch);
     json_writer_key(out, "heard_ms_ago");
     if (health != NULL)
         json_writer_uint(out, query_now_ms(call) - health->heartbeat_ms);
@@ -108,8 +108,8 @@ int query_print_cluster(const struct query_call *call, struct json_writer *out,
     json_member_uint(out, "closed_us", state->timestamp_us);
     json_writer_key(out, "participants");
     json_writer_array(out);
-    for (uint32_t i = 0; i < state->members.count; i++)
-        print_participant(call, &state->members.list[i], out);
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        print_participant(call, &state->participants.list[i], out);
     json_writer_array_end(out);
     json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
     json_writer_key(out, "transactions");

@@ -22,7 +22,7 @@ struct tablet_counts {
     txn_id blocker;            /* transaction that delays a move, or 0 */
 };
 
-/* by_node is parallel to the member list. */
+/* by_node is parallel to the participant list. */
 static void count_replicas(const struct state *state, struct node_counts *by_node,
                            struct tablet_counts *counts)
 {
@@ -36,7 +36,7 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
             __builtin_popcount(tablet_healthy(tablet)) < tablet->table->replication;
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
-            int index = members_index(&state->members, replica->node);
+            int index = participants_index(&state->participants, replica->node);
             if (index < 0)
                 continue;
             struct node_counts *node_counts = &by_node[index];
@@ -53,44 +53,45 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
     }
 }
 
-const char *query_node_state(const struct member *member, uint64_t replicas)
+const char *query_node_state(const struct participant_info *participant, uint64_t replicas)
 {
-    if (member == NULL)
+    if (participant == NULL)
         return "dropped";
-    if (!member->draining)
+    if (!participant->draining)
         return "active";
     return replicas > 0 ? "draining" : "decommissioned";
 }
 
-static void print_node(const struct query_call *call, const struct member *member,
+static void print_node(const struct query_call *call, const struct participant_info *participant,
                        const struct node_counts *node_counts, struct json_writer *out)
 {
-    const struct health_node *health = health_find(call->context.health, member->node);
+    const struct health_node *health = health_find(call->context.health, participant->node);
 
     json_writer_object(out);
-    json_member_uint(out, "id", member->node);
-    json_member_str(out, "http", member->http);
-    json_member_str(out, "rpc", member->rpc);
-    json_member_str(out, "zone", member->zone);
-    json_member_uint(out, "feature_level", member->feature_level);
+    json_member_uint(out, "id", participant->node);
+    json_member_str(out, "http", participant->http);
+    json_member_str(out, "rpc", participant->rpc);
+    json_member_str(out, "zone", participant->zone);
+    json_member_uint(out, "feature_level", participant->feature_level);
     json_member_bool(out, "alive",
-                     health_is_online(call->context.health, member->node, query_now_ms(call)));
+                     health_is_online(call->context.health, participant->node, query_now_ms(call)));
     json_member_uint(
         out, "silent_ms",
-        health_heartbeat_age_ms(call->context.health, member->node, query_now_ms(call)));
-    json_member_str(out, "state", query_node_state(member, node_counts->replicas));
+        health_heartbeat_age_ms(call->context.health, participant->node, query_now_ms(call)));
+    json_member_str(out, "state", query_node_state(participant, node_counts->replicas));
     json_member_uint(out, "tablets", node_counts->replicas);
     json_member_uint(out, "behind", node_counts->lagging);
     json_member_uint(out, "joining", node_counts->joining);
     json_writer_key(out, "waits_for_txn");
-    if (member->draining && node_counts->blocker != 0)
+    if (participant->draining && node_counts->blocker != 0)
         json_writer_uint(out, node_counts->blocker);
     else
         json_writer_null(out);
     json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
     json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
     json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
-    const char *error = health_target_error(call->context.health, member->node, query_now_ms(call));
+    const char *error =
+        health_target_error(call->context.health, participant->node, query_now_ms(call));
     json_writer_key(out, "placement_error");
     query_result_text(out, error);
     json_writer_object_end(out);
@@ -107,8 +108,8 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
     json_writer_object(out);
     json_writer_key(out, "nodes");
     json_writer_array(out);
-    for (uint32_t i = 0; i < state->members.count; i++)
-        print_node(call, &state->members.list[i], &by_node[i], out);
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        print_node(call, &state->participants.list[i], &by_node[i], out);
     json_writer_array_end(out);
     json_member_uint(out, "tablets_moving", counts.moving);
     json_writer_key(out, "moves_wait_for_txn");
@@ -163,23 +164,24 @@ int query_print_backends(const struct query_call *call, struct json_writer *out,
     (void)msg;
     count_replicas(state, by_node, &counts);
     query_result_begin(out, QUERY_COLUMNS(columns));
-    for (uint32_t i = 0; i < state->members.count; i++) {
-        const struct member *member = &state->members.list[i];
-        const struct health_node *health = health_find(call->context.health, member->node);
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        const struct participant_info *participant = &state->participants.list[i];
+        const struct health_node *health = health_find(call->context.health, participant->node);
 
         json_writer_array(out);
-        json_writer_uint(out, member->node);
-        print_host(member->http, out);
-        print_port(member->http, out);
-        print_port(member->rpc, out);
+        json_writer_uint(out, participant->node);
+        print_host(participant->http, out);
+        print_port(participant->http, out);
+        print_port(participant->rpc, out);
         json_writer_int(out, -1);
-        print_flag(health_is_online(call->context.health, member->node, query_now_ms(call)), out);
-        print_flag(member->draining, out);
+        print_flag(health_is_online(call->context.health, participant->node, query_now_ms(call)),
+                   out);
+        print_flag(participant->draining, out);
         json_writer_uint(out, by_node[i].replicas);
         json_writer_uint(out, by_node[i].lagging);
         json_writer_uint(out, health != NULL ? health->disk_free_bytes : 0);
         json_writer_uint(out, health != NULL ? health->disk_total_bytes : 0);
-        json_writer_str(out, member->zone);
+        json_writer_str(out, participant->zone);
         json_writer_array_end(out);
     }
     query_result_end(out, query_took_ms(call));

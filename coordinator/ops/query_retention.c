@@ -100,8 +100,8 @@ static int print_holds(const struct query_call *call, const struct table *table,
 }
 
 /* A late retry may find the instant already archived; it then gets only the state. */
-static void print_job(const struct query_call *call, const struct table *table,
-                      struct json_writer *out)
+static void print_action(const struct query_call *call, const struct table *table,
+                         struct json_writer *out)
 {
     const struct state *state = query_state(call);
     struct instant instant;
@@ -114,7 +114,7 @@ static void print_job(const struct query_call *call, const struct table *table,
     }
 }
 
-/* Unlike other jobs, a rebucketing can fail, and only its instant tells. */
+/* Unlike other actions, a rebucketing can fail, and only its instant tells. */
 static int check_rebucketed(const struct query_call *call, const struct table *table,
                             struct tg_errmsg *msg)
 {
@@ -136,7 +136,7 @@ static void print_clean(const struct query_call *call, const struct table *table
                                     .now_ms = query_now_ms(call)};
 
     if (!call->retention.dry_run)
-        print_job(call, table, out);
+        print_action(call, table, out);
     clean_report_print(&view, table, call->retention.keep, call->retention.dry_run, out);
 }
 
@@ -154,7 +154,7 @@ static int print_response(const struct query_call *call, struct json_writer *out
     switch (call->retention.kind) {
     case QUERY_CLUSTERING:
     case QUERY_COMPACT:
-        print_job(call, table, out);
+        print_action(call, table, out);
         break;
     case QUERY_CLEAN:
         print_clean(call, table, out);
@@ -182,9 +182,9 @@ static const struct route {
     unsigned parameters;
     enum command_type command; /* 0 for a read */
 } routes[QUERY_KIND_END] = {
-    [QUERY_CLUSTERING] = {LAYOUT | WAIT, COMMAND_JOB_REQUEST},
-    [QUERY_COMPACT] = {WAIT, COMMAND_JOB_REQUEST},
-    [QUERY_CLEAN] = {KEEP | DRY_RUN | WAIT, COMMAND_JOB_REQUEST},
+    [QUERY_CLUSTERING] = {LAYOUT | WAIT, COMMAND_ACTION_REQUEST},
+    [QUERY_COMPACT] = {WAIT, COMMAND_ACTION_REQUEST},
+    [QUERY_CLEAN] = {KEEP | DRY_RUN | WAIT, COMMAND_ACTION_REQUEST},
     [QUERY_SAVEPOINT_CREATE] = {NAME | VERSION, COMMAND_SAVEPOINT_CREATE},
     [QUERY_SAVEPOINT_DROP] = {NAME, COMMAND_SAVEPOINT_DROP},
     [QUERY_SAVEPOINT_LIST] = {NAME, 0},
@@ -238,24 +238,24 @@ static int parse(struct http_query *query, struct retention_query *out)
     return http_query_finish(query);
 }
 
-static bool job_is_pending(const struct query_call *call)
+static bool action_is_pending(const struct query_call *call)
 {
     const struct table *table = table_of(call);
 
-    return table != NULL && table_job_find(&table->retention, call->waits_for) != NULL;
+    return table != NULL && table_action_find(&table->retention, call->waits_for) != NULL;
 }
 
 /* A dry run must list the reads that were running when it was requested. */
 static bool reports_are_stale(const struct query_call *call)
 {
-    const struct members *members = &query_state(call)->members;
+    const struct participants *participants = &query_state(call)->participants;
     const struct health *health = call->context.health;
 
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct health_node *node = health_find(health, members->list[i].node);
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct health_node *node = health_find(health, participants->list[i].node);
 
         if ((node == NULL || node->previous_heartbeat_ms <= call->started_ms) &&
-            health_is_alive(health, members->list[i].node, query_now_ms(call)))
+            health_is_alive(health, participants->list[i].node, query_now_ms(call)))
             return true;
     }
     return false;
@@ -272,7 +272,7 @@ static void on_applied(struct consensus_request *request, int err,
         query_fail(call, result->err, result->msg.text);
     } else {
         call->waits_for = result->time_us;
-        query_wait(call, job_is_pending, call->retention.wait_ms);
+        query_wait(call, action_is_pending, call->retention.wait_ms);
     }
 }
 
@@ -281,18 +281,18 @@ static void propose(struct query_call *call)
     const struct retention_query *query = &call->retention;
     struct command command = {.type = routes[query->kind].command};
 
-    if (command.type == COMMAND_JOB_REQUEST)
-        command.job_request = (struct command_job_request){
+    if (command.type == COMMAND_ACTION_REQUEST)
+        command.action_request = (struct command_action_request){
             .table = query->target.table,
-            .kind = query->kind == QUERY_CLEAN ? JOB_CLEAN : JOB_COMPACT,
+            .kind = query->kind == QUERY_CLEAN ? ACTION_CLEAN : ACTION_COMPACT,
             .keep = query->keep,
             .key = call->key};
     else
         command.keep = query->target;
     if (query->kind == QUERY_CLUSTERING) {
-        command.job_request.kind = query->buckets > 0 ? JOB_REBUCKET : JOB_CLUSTERING;
-        command.job_request.buckets = query->buckets;
-        memcpy(command.job_request.partition, query->partition, sizeof query->partition);
+        command.action_request.kind = query->buckets > 0 ? ACTION_REBUCKET : ACTION_CLUSTERING;
+        command.action_request.buckets = query->buckets;
+        memcpy(command.action_request.partition, query->partition, sizeof query->partition);
     }
     call->request.done = on_applied;
     query_propose(call, &command);

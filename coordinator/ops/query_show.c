@@ -219,7 +219,7 @@ static void print_index(const struct table *table, const struct index_def *index
         index_method_name(index->method),
         index->comment != NULL ? index->comment : "",
         "",
-        table_job_find(&table->retention, index->job) != NULL ? "RUNNING" : "FINISHED"};
+        table_action_find(&table->retention, index->action) != NULL ? "RUNNING" : "FINISHED"};
     json_writer_array(out);
     for (size_t i = 0; i < sizeof cells / sizeof *cells; i++)
         json_writer_str(out, cells[i]);

@@ -13,12 +13,13 @@
 
 struct row {
     const struct load_job *job;
-    const struct job_run *run;
+    const struct job_planner *planner;
     const char *state, *db, *table;
     bool shows_errors; /* they may quote rows */
 };
 
-static const struct job_run *run_of(const struct query_call *call, const struct load_job *job)
+static const struct job_planner *planner_of(const struct query_call *call,
+                                            const struct load_job *job)
 {
     return job_daemon_find(call->context.jobs != NULL ? *call->context.jobs : NULL, job);
 }
@@ -29,7 +30,7 @@ static const char *state_name(const struct query_call *call, const struct load_j
     const struct txn *txn = txn_table_find(&query_state(call)->txns, job->txn);
 
     if (job->state == LOAD_JOB_RUNNING && job->kind == BROKER_LOAD)
-        return run_of(call, job)->slot_count > 0 ? "LOADING" : "PENDING";
+        return planner_of(call, job)->slot_count > 0 ? "LOADING" : "PENDING";
     if (job->state == LOAD_JOB_RUNNING && !load_job_is_positioned(job))
         return "NEED_SCHEDULE";
     /* Clients take FINISHED to mean that they can read the rows. */
@@ -169,7 +170,7 @@ static void statistic(const struct row *row, struct json_writer *out)
     json_member_uint(out, "errorRows", counts->filtered);
     json_member_uint(out, "unselectedRows", counts->unselected);
     json_member_uint(out, "committedTaskNum", row->job->batches);
-    json_member_uint(out, "abortedTaskNum", row->run->failures);
+    json_member_uint(out, "abortedTaskNum", row->planner->failures);
     json_member_uint(out, "changedValues", counts->changed);
 }
 
@@ -193,7 +194,7 @@ static void progress(const struct row *row, struct json_writer *out)
 static void lag(const struct row *row, struct json_writer *out)
 {
     for (uint32_t i = 0; i < row->job->cursor_count; i++) {
-        const int64_t offsets = job_run_lag(row->run, &row->job->cursors[i]);
+        const int64_t offsets = job_planner_lag(row->planner, &row->job->cursors[i]);
 
         if (offsets >= 0) {
             print_partition_key(out, row->job->cursors[i].partition);
@@ -240,7 +241,7 @@ static void print_routine(const struct row *row, struct json_writer *out)
     json_writer_str(out, "false");
     json_writer_str(out, row->state);
     json_writer_str(out, "KAFKA");
-    json_writer_uint(out, job_run_task_count(row->run));
+    json_writer_uint(out, job_planner_task_count(row->planner));
     print_object(out, row, job_properties);
     print_object(out, row, source_properties);
     print_object(out, row, custom_properties);
@@ -249,7 +250,7 @@ static void print_routine(const struct row *row, struct json_writer *out)
     print_object(out, row, lag);
     json_writer_str(out, error_text(row, job->reason));
     json_writer_str(out, row->shows_errors ? job->error_url : "");
-    json_writer_str(out, error_text(row, row->run->error));
+    json_writer_str(out, error_text(row, row->planner->error));
     json_writer_str(out, job->owner);
     json_writer_str(out, job->comment);
     json_writer_array_end(out);
@@ -261,12 +262,12 @@ static const struct query_column task_columns[] = {
 static void print_tasks(const struct row *row, struct json_writer *out)
 {
     for (uint32_t i = 0; i < JOB_TASKS_MAX; i++) {
-        if (row->run->slots[i].task == 0)
+        if (row->planner->slots[i].task == 0)
             continue;
         json_writer_array(out);
-        print_text(out, "%016" PRIx64, row->run->slots[i].task);
+        print_text(out, "%016" PRIx64, row->planner->slots[i].task);
         json_writer_uint(out, row->job->id);
-        json_writer_uint(out, row->run->slots[i].node);
+        json_writer_uint(out, row->planner->slots[i].node);
         json_writer_array_end(out);
     }
 }
@@ -277,8 +278,8 @@ static uint64_t bytes_read(const struct row *row)
 {
     uint64_t bytes = row->job->counts.bytes;
 
-    for (uint32_t i = 0; i < row->run->slot_count; i++)
-        bytes += row->run->slots[i].bytes;
+    for (uint32_t i = 0; i < row->planner->slot_count; i++)
+        bytes += row->planner->slots[i].bytes;
     return bytes;
 }
 
@@ -287,12 +288,12 @@ static void details(const struct row *row, struct json_writer *out)
 {
     struct job_counts counts = row->job->counts;
 
-    job_counts_add(&counts, &row->run->counts);
+    job_counts_add(&counts, &row->planner->counts);
     json_member_uint(out, "ScannedRows", counts.loaded + counts.filtered + counts.unselected);
     json_member_uint(out, "LoadBytes", bytes_read(row));
-    json_member_uint(out, "FileNumber", row->job->objects + row->run->objects);
-    json_member_uint(out, "FileSize", row->job->counts.bytes + row->run->bytes);
-    json_member_uint(out, "TaskNumber", job_run_task_count(row->run));
+    json_member_uint(out, "FileNumber", row->job->objects + row->planner->objects);
+    json_member_uint(out, "FileSize", row->job->counts.bytes + row->planner->bytes);
+    json_member_uint(out, "TaskNumber", job_planner_task_count(row->planner));
     json_member_uint(out, "Attempt", row->job->generation);
     json_member_uint(out, "ChangedValues", counts.changed);
 }
@@ -309,7 +310,8 @@ static const struct query_column load_columns[] = {
 static void print_load(const struct row *row, struct json_writer *out)
 {
     const struct load_job *job = row->job;
-    const uint64_t percent = row->run->bytes > 0 ? bytes_read(row) * 100 / row->run->bytes : 0;
+    const uint64_t percent =
+        row->planner->bytes > 0 ? bytes_read(row) * 100 / row->planner->bytes : 0;
 
     json_writer_array(out);
     json_writer_uint(out, job->id);
@@ -352,7 +354,7 @@ static struct row row_of(const struct query_call *call, const struct load_job *j
     const struct table *table = catalog_table_by_id(&state->catalog, job->targets[0].table);
 
     return (struct row){.job = job,
-                        .run = run_of(call, job),
+                        .planner = planner_of(call, job),
                         .state = state_name(call, job),
                         .db = catalog_database_by_id(&state->catalog, job->db)->name,
                         .table = table != NULL ? table->name : job->targets[0].name,

@@ -9,8 +9,8 @@
 
 static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
 {
-    return health_candidates(call->context.health, &query_state(call)->members, query_now_ms(call),
-                             out);
+    return health_candidates(call->context.health, &query_state(call)->participants,
+                             query_now_ms(call), out);
 }
 
 /* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
@@ -40,7 +40,7 @@ static struct retention_change retention_of(const struct ddl *ddl)
 static void build_create_table(const struct query_call *call, struct command *command)
 {
     const struct ddl *ddl = &call->ddl;
-    uint32_t members = members_active(&query_state(call)->members, 0);
+    uint32_t participants = participants_active(&query_state(call)->participants, 0);
     struct command_create_table *create = &command->create_table;
 
     create->key = call->key;
@@ -55,8 +55,8 @@ static void build_create_table(const struct query_call *call, struct command *co
     create->replication = ddl->replication;
     if (ddl->replication == 0) {
         create->replication = QUERY_REPLICATION_DEFAULT;
-        if (members > 0 && members < QUERY_REPLICATION_DEFAULT)
-            create->replication = (uint8_t)members;
+        if (participants > 0 && participants < QUERY_REPLICATION_DEFAULT)
+            create->replication = (uint8_t)participants;
     }
     create->write_all = ddl->write_all;
     create->occ = ddl->occ;

@@ -30,12 +30,12 @@ static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
 static void print_origin(const struct state *state, const struct txn *txn, struct json_writer *out)
 {
     const struct request_key *key = txn->load_count > 0 ? &txn->loads[0].key : &txn->begin_key;
-    const struct member *member = members_find(&state->members, key->node);
+    const struct participant_info *participant = participants_find(&state->participants, key->node);
     char text[ADDRESS_BYTES + 8] = "FE: client";
     char host[HOST_BYTES];
     uint16_t port;
 
-    if (member != NULL && address_split(member->http, host, &port, NULL) == 0)
+    if (participant != NULL && address_split(participant->http, host, &port, NULL) == 0)
         snprintf(text, sizeof text, "BE: %s", host);
     json_writer_str(out, text);
 }

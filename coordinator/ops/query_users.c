@@ -83,8 +83,8 @@ static bool is_propagating(const struct query_call *call)
 {
     const struct state *state = query_state(call);
 
-    for (uint32_t i = 0; i < state->members.count; i++)
-        if (may_use_old_table(call, false, state->members.list[i].node))
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        if (may_use_old_table(call, false, state->participants.list[i].node))
             return true;
     for (uint32_t i = 0; i < state->coordinators.count; i++)
         if (may_use_old_table(call, true, state->coordinators.list[i].id))

@@ -22,7 +22,7 @@ struct task {
     void (*done)(void *data, int err);
     void *data;
     int err;
-    struct thread_pool_job job;
+    struct thread_pool_item item;
     struct loop_call post;
     struct task *prev, *next;
 };
@@ -96,7 +96,7 @@ static bool can_queue(const struct query_workers *w, uint64_t user, size_t bytes
     if (w->tasks == NULL || w->bytes + bytes <= WAITING_BYTES_MAX)
         return true;
     for (const struct task *task = w->tasks; task != NULL; task = task->next)
-        held += task->job.user == user ? task->bytes : 0;
+        held += task->item.user == user ? task->bytes : 0;
     return bytes <= fair_share_available(WAITING_BYTES_MAX, w->bytes, held);
 }
 
@@ -115,9 +115,9 @@ int query_workers_submit(struct query_workers *w, const char *user, size_t bytes
                           .work = work,
                           .done = done,
                           .data = data,
-                          .job = {.run = run, .data = task, .user = fair_share_user(user)},
+                          .item = {.run = run, .data = task, .user = fair_share_user(user)},
                           .post = {.run = on_posted, .data = task}};
-    int err = thread_pool_submit(w->pool, &task->job);
+    int err = thread_pool_submit(w->pool, &task->item);
     if (err != 0) {
         free(task);
         return err;

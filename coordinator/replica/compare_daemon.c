@@ -93,12 +93,12 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if ((c->command.compared.compared >> i & 1) == 0 || c->reads[i].done)
             continue;
-        const struct member *member =
-            members_find(&consensus_state(d->consensus)->members, tablet->replicas[i].node);
-        TG_CHECK(member != NULL);
+        const struct participant_info *participant = participants_find(
+            &consensus_state(d->consensus)->participants, tablet->replicas[i].node);
+        TG_CHECK(participant != NULL);
         message.position = c->reads[i].position;
         c->refs++;
-        d->participants->ops->read(d->participants, member->node, member->rpc, &message,
+        d->participants->ops->read(d->participants, participant->node, participant->rpc, &message,
                                    COMPARE_RPC_MS, on_read, &c->reads[i]);
     }
     return c->refs > 1;
@@ -261,6 +261,6 @@ void compare_daemon_run(struct compare_daemon *d)
         queue_due(d);
     /* About one replica per participant is read at a time. */
     while (d->due.len > 0 &&
-           running * REPLICATION_MAX < consensus_state(d->consensus)->members.count)
+           running * REPLICATION_MAX < consensus_state(d->consensus)->participants.count)
         running += start_next(d);
 }

@@ -10,7 +10,7 @@
 
 #include "common/base/clock.h"
 #include "coordinator/consensus/consensus.h"
-#include "coordinator/health/participants.h"
+#include "coordinator/health/participant_calls.h"
 
 enum {
     COMPARE_SCAN_MS = 60000, /* how often to look for due and disputed tablets, at least */
@@ -22,7 +22,7 @@ enum {
 /* Initialize the first four fields and zero the rest. */
 struct compare_daemon {
     struct consensus *consensus;
-    struct participants *participants;
+    struct participant_calls *participants;
     struct clock *clock;
     uint64_t interval_ms; /* 0 disables it */
 

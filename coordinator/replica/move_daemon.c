@@ -103,12 +103,12 @@ static void propose(struct move_daemon *d, const struct move_step *step)
 }
 
 /* Changes whenever a participant joins, leaves, re-registers or starts or stops draining. */
-static uint64_t members_fingerprint(const struct members *members)
+static uint64_t participants_fingerprint(const struct participants *participants)
 {
-    uint64_t fingerprint = members->next_epoch * NODES_MAX + members->count;
+    uint64_t fingerprint = participants->next_epoch * NODES_MAX + participants->count;
 
-    for (uint32_t i = 0; i < members->count; i++)
-        fingerprint = fingerprint * 31 + members->list[i].draining;
+    for (uint32_t i = 0; i < participants->count; i++)
+        fingerprint = fingerprint * 31 + participants->list[i].draining;
     return fingerprint;
 }
 
@@ -129,14 +129,14 @@ void move_daemon_run(struct move_daemon *d)
     if (d->running || d->calls != NULL || !consensus_is_leader(d->consensus))
         return;
     const struct state *state = consensus_state(d->consensus);
-    uint64_t fingerprint = members_fingerprint(&state->members);
+    uint64_t fingerprint = participants_fingerprint(&state->participants);
     if (now < d->next_plan_ms && fingerprint == d->members_seen &&
         state->catalog.moves == d->moves_seen)
         return;
     d->running = true;
     d->members_seen = fingerprint;
     d->moves_seen = state->catalog.moves;
-    health_evict_non_members(d->health, &state->members);
+    health_evict_unregistered(d->health, &state->participants);
     uint32_t count = move_plan(state, d->health, &d->options, now, steps);
     for (uint32_t i = 0; i < count; i++)
         if (is_first_of_table(steps, i))

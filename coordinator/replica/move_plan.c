@@ -7,7 +7,7 @@
 #include "coordinator/state/archive_table.h"
 #include "coordinator/state/move.h"
 
-/* The arrays are indexed like state->members.list. */
+/* The arrays are indexed like state->participants.list. */
 struct plan {
     const struct state *state;
     const struct health *health;
@@ -15,7 +15,7 @@ struct plan {
     uint64_t now_ms;
     uint32_t joining;
     uint32_t into[NODES_MAX]; /* joining replicas */
-    uint8_t zone[NODES_MAX];  /* see members_zone */
+    uint8_t zone[NODES_MAX];  /* see participants_zone */
     bool alive[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */
     bool source[NODES_MAX];         /* may give up replicas for balance */
@@ -45,31 +45,31 @@ const char *move_reason_name(enum move_reason reason)
     return names[reason];
 }
 
-static int member_index(const struct plan *p, node_id node)
+static int participant_index(const struct plan *p, node_id node)
 {
-    return members_index(&p->state->members, node);
+    return participants_index(&p->state->participants, node);
 }
 
 static bool is_draining(const struct plan *p, int index)
 {
-    return p->state->members.list[index].draining;
+    return p->state->participants.list[index].draining;
 }
 
-static void classify_members(struct plan *p)
+static void classify_participants(struct plan *p)
 {
-    const struct members *members = &p->state->members;
+    const struct participants *participants = &p->state->participants;
 
-    for (uint32_t i = 0; i < members->count; i++) {
-        node_id node = members->list[i].node;
+    for (uint32_t i = 0; i < participants->count; i++) {
+        node_id node = participants->list[i].node;
         const struct health_node *seen = health_find(p->health, node);
 
-        p->zone[i] = members_zone(members, &members->list[i]);
+        p->zone[i] = participants_zone(participants, &participants->list[i]);
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->dead[i] =
             !p->alive[i] && p->options->replace_dead_ms > 0 &&
             health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
-        p->source[i] = p->alive[i] && !members->list[i].draining;
+        p->source[i] = p->alive[i] && !participants->list[i].draining;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
     }
 }
@@ -108,7 +108,7 @@ static struct spread spread_of(const struct plan *p, const struct tablet *tablet
     struct spread spread = {0};
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int index = (slots >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
+        int index = (slots >> i & 1) != 0 ? participant_index(p, tablet->replicas[i].node) : -1;
 
         if (index >= 0)
             spread_add(&spread, p->zone[index]);
@@ -141,7 +141,7 @@ static int choose_victim(const struct plan *p, const struct tablet *tablet, unsi
     int victim = -1;
 
     for (int i = 0; i < tablet->replica_count; i++) {
-        int index = (allowed >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
+        int index = (allowed >> i & 1) != 0 ? participant_index(p, tablet->replicas[i].node) : -1;
 
         if (index < 0)
             continue;
@@ -186,7 +186,7 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 {
     unsigned slot = (unsigned)__builtin_ctz(tablet_joining(tablet));
     node_id node = tablet->replicas[slot].node;
-    int index = member_index(p, node);
+    int index = participant_index(p, node);
 
     if (index < 0 || is_draining(p, index) ||
         health_heartbeat_age_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
@@ -207,7 +207,7 @@ static bool is_better_target(const struct plan *p, uint32_t a, int b)
 
 static bool can_receive(const struct plan *p, const struct tablet *tablet, uint32_t index)
 {
-    return p->target[index] && tablet_slot(tablet, p->state->members.list[index].node) < 0;
+    return p->target[index] && tablet_slot(tablet, p->state->participants.list[index].node) < 0;
 }
 
 /* The lowest count among the zones that can receive a replica, or REPLICAS_MAX if none can. */
@@ -216,7 +216,7 @@ static unsigned emptiest_zone(const struct plan *p, const struct tablet *tablet,
 {
     unsigned fewest = REPLICAS_MAX;
 
-    for (uint32_t i = 0; i < p->state->members.count; i++)
+    for (uint32_t i = 0; i < p->state->participants.count; i++)
         if (spread->in_zone[p->zone[i]] < fewest && can_receive(p, tablet, i))
             fewest = spread->in_zone[p->zone[i]];
     return fewest;
@@ -225,7 +225,7 @@ static unsigned emptiest_zone(const struct plan *p, const struct tablet *tablet,
 /* Returns why the replica must be replaced, or 0. */
 static enum move_reason reason_to_leave(const struct plan *p, const struct replica *replica)
 {
-    int index = member_index(p, replica->node);
+    int index = participant_index(p, replica->node);
 
     if (index >= 0 && p->dead[index])
         return MOVE_DEAD;
@@ -248,7 +248,7 @@ static int choose_target(const struct plan *p, const struct tablet *tablet)
     unsigned fewest = emptiest_zone(p, tablet, &spread);
     int best = -1;
 
-    for (uint32_t i = 0; i < p->state->members.count; i++) {
+    for (uint32_t i = 0; i < p->state->participants.count; i++) {
         if (!can_receive(p, tablet, i) || p->into[i] >= MOVES_PER_NODE ||
             spread.in_zone[p->zone[i]] > fewest)
             continue;
@@ -261,7 +261,7 @@ static int choose_target(const struct plan *p, const struct tablet *tablet)
 static void begin_move(struct plan *p, const struct tablet *tablet, int target,
                        enum move_reason reason)
 {
-    if (!add_step(p, MOVE_ADD, reason, tablet, p->state->members.list[target].node))
+    if (!add_step(p, MOVE_ADD, reason, tablet, p->state->participants.list[target].node))
         return;
     p->joining++;
     p->into[target]++;
@@ -273,8 +273,9 @@ static void begin_move(struct plan *p, const struct tablet *tablet, int target,
 static bool has_source(const struct plan *p, const struct tablet *tablet)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int index =
-            (tablet_healthy(tablet) >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
+        int index = (tablet_healthy(tablet) >> i & 1) != 0
+                        ? participant_index(p, tablet->replicas[i].node)
+                        : -1;
 
         if (index >= 0 && p->alive[index])
             return true;
@@ -308,7 +309,7 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
 static void count_replicas(struct plan *p, const struct tablet *tablet)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int index = member_index(p, tablet->replicas[i].node);
+        int index = participant_index(p, tablet->replicas[i].node);
 
         if (index >= 0)
             p->has[index]++;
@@ -333,7 +334,7 @@ static void count_table(struct plan *p, const struct table *table)
         int victim = is_moving(tablet) ? choose_victim(p, tablet, old) : -1;
 
         if (victim >= 0)
-            p->of_table[member_index(p, tablet->replicas[victim].node)]--;
+            p->of_table[participant_index(p, tablet->replicas[victim].node)]--;
     }
 }
 
@@ -362,16 +363,17 @@ struct extremes {
     int most, fewest; /* the most loaded source and the least loaded target, or -1 */
 };
 
-/* Finds the extremes of each zone. The nodes without a zone share the entry after the members'. */
+/* Finds the extremes of each zone. The nodes without a zone share the entry after the participants'. */
 static void find_extremes(const struct plan *p, const int32_t *counts,
                           struct extremes zones[NODES_MAX + 1])
 {
-    const struct members *members = &p->state->members;
+    const struct participants *participants = &p->state->participants;
 
     for (uint32_t i = 0; i <= NODES_MAX; i++)
         zones[i] = (struct extremes){-1, -1};
-    for (uint32_t i = 0; i < members->count; i++) {
-        struct extremes *e = &zones[members->list[i].zone[0] != '\0' ? p->zone[i] : members->count];
+    for (uint32_t i = 0; i < participants->count; i++) {
+        struct extremes *e =
+            &zones[participants->list[i].zone[0] != '\0' ? p->zone[i] : participants->count];
 
         if (p->source[i] && (e->most < 0 || counts[i] > counts[e->most]))
             e->most = (int)i;
@@ -403,13 +405,13 @@ static bool keeps_spread(const struct plan *p, const struct tablet *tablet, int 
 static const struct tablet *find_movable(const struct plan *p, const struct table *table, int from,
                                          int to)
 {
-    const struct members *members = &p->state->members;
+    const struct participants *participants = &p->state->participants;
 
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
-        if (tablet_slot(tablet, members->list[from].node) >= 0 &&
-            tablet_slot(tablet, members->list[to].node) < 0 &&
+        if (tablet_slot(tablet, participants->list[from].node) >= 0 &&
+            tablet_slot(tablet, participants->list[to].node) < 0 &&
             count_of(tablet_healthy(tablet)) == table->replication && !is_moving(tablet) &&
             tablet_lagging(tablet) == 0 && keeps_spread(p, tablet, from, to) &&
             !is_planned(p, tablet))
@@ -426,8 +428,8 @@ static bool balance_once(struct plan *p, const struct table *table, const int32_
     int from = 0, to = 0, largest = 1;
 
     find_extremes(p, counts, zones);
-    for (uint32_t i = 0; i <= p->state->members.count; i++)
-        for (uint32_t j = 0; zones[i].most >= 0 && j <= p->state->members.count; j++) {
+    for (uint32_t i = 0; i <= p->state->participants.count; i++)
+        for (uint32_t j = 0; zones[i].most >= 0 && j <= p->state->participants.count; j++) {
             int most = zones[i].most, fewest = zones[j].fewest;
 
             if (fewest < 0 || counts[most] - counts[fewest] <= largest ||
@@ -481,13 +483,13 @@ static void count_cluster(struct plan *p)
         for (uint32_t i = 0; i < table->tablet_count && !table->dropped; i++) {
             const struct tablet *tablet = table->tablets[i];
             int slot = tablet_joining(tablet) != 0 ? __builtin_ctz(tablet_joining(tablet)) : -1;
-            int index = slot >= 0 ? member_index(p, tablet->replicas[slot].node) : -1;
+            int index = slot >= 0 ? participant_index(p, tablet->replicas[slot].node) : -1;
 
             p->joining += slot >= 0;
             if (index >= 0)
                 p->into[index]++;
             for (unsigned j = 0; j < tablet->replica_count; j++) {
-                index = member_index(p, tablet->replicas[j].node);
+                index = participant_index(p, tablet->replicas[j].node);
                 if (index >= 0)
                     p->has_total[index]++;
             }
@@ -509,7 +511,7 @@ uint32_t move_plan(const struct state *state, const struct health *health,
     struct plan p = {
         .state = state, .health = health, .options = options, .now_ms = now_ms, .steps = steps};
 
-    classify_members(&p);
+    classify_participants(&p);
     count_cluster(&p);
     for (const struct table *table = state->catalog.tables;
          table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {

@@ -22,7 +22,7 @@ struct repair_call {
 
 struct repair_daemon {
     struct consensus *consensus;
-    struct participants *participants;
+    struct participant_calls *participants;
     struct health *health;
     struct clock *clock;
     struct repair *repairs;
@@ -31,7 +31,7 @@ struct repair_daemon {
     bool running;
 };
 
-int repair_daemon_open(struct consensus *consensus, struct participants *participants,
+int repair_daemon_open(struct consensus *consensus, struct participant_calls *participants,
                        struct health *health, struct clock *clock, struct repair_daemon **daemon)
 {
     struct repair_daemon *d = calloc(1, sizeof *d);
@@ -253,14 +253,15 @@ static void add_peers(const struct repair_daemon *d, const struct tablet *tablet
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         node_id node = tablet->replicas[i].node;
-        const struct member *member = members_find(&consensus_state(d->consensus)->members, node);
+        const struct participant_info *participant =
+            participants_find(&consensus_state(d->consensus)->participants, node);
 
-        if (member == NULL || node == message->node || node == message->source ||
+        if (participant == NULL || node == message->node || node == message->source ||
             tablet->replicas[i].diverged || !repair_daemon_is_alive(d, node))
             continue;
         struct clone_peer *peer = &message->peers[message->peer_count++];
         peer->node = node;
-        memcpy(peer->address, member->rpc, sizeof peer->address);
+        memcpy(peer->address, participant->rpc, sizeof peer->address);
     }
 }
 
@@ -277,7 +278,8 @@ static uint8_t alive_slots(const struct repair_daemon *d, const struct tablet *t
 static void send_clone(struct repair_daemon *d, const struct repair_step *step)
 {
     const struct state *state = consensus_state(d->consensus);
-    const struct member *member = members_find(&state->members, step->node);
+    const struct participant_info *participant =
+        participants_find(&state->participants, step->node);
     struct repair *repair = repair_of(d, step->tablet->id, step->node);
     const struct replica *replica = &step->tablet->replicas[tablet_slot(step->tablet, step->node)];
 
@@ -291,11 +293,11 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
         repair->round_began_ms = clock_monotonic_ms(d->clock);
         repair->wait_ms = 0;
     }
-    const struct member *source = members_find(&state->members, repair->source);
-    TG_CHECK(member != NULL && source != NULL);
+    const struct participant_info *source = participants_find(&state->participants, repair->source);
+    TG_CHECK(participant != NULL && source != NULL);
     struct repair_call *call = new_call(d, &repair->key);
     call->message = (struct msg_clone){.node = step->node,
-                                       .epoch = member->epoch,
+                                       .epoch = participant->epoch,
                                        .tablet = step->tablet->id,
                                        .table = step->tablet->table->id,
                                        .round = repair->round,
@@ -307,7 +309,7 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
     repair_set_expected(step->tablet, replica, &call->message);
     memcpy(call->message.address, source->rpc, sizeof call->message.address);
     repair->in_flight = true;
-    d->participants->ops->clone(d->participants, step->node, member->rpc, &call->message,
+    d->participants->ops->clone(d->participants, step->node, participant->rpc, &call->message,
                                 REPAIR_RPC_MS, on_response, call);
 }
 
@@ -403,8 +405,8 @@ static void propose_corrupt(struct repair_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
 
-    for (uint32_t i = 0; i < state->members.count; i++) {
-        node_id node = state->members.list[i].node;
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        node_id node = state->participants.list[i].node;
         uint32_t count;
         struct corrupt_version *corrupt = health_take_corrupt(d->health, node, &count);
 
@@ -448,7 +450,7 @@ static void discard_obsolete(struct repair_daemon *d)
             repair->generation != tablet->generation ||
             (repair->lagging_version != 0 &&
              repair->lagging_version != tablet->replicas[slot].first_missing) ||
-            (repair->active && members_find(&state->members, repair->source) == NULL))
+            (repair->active && participants_find(&state->participants, repair->source) == NULL))
             discard(d, repair);
         else if (repair->active && !health_is_alive(d->health, node, now))
             repair->active = false;

@@ -13,7 +13,7 @@
 #include "common/base/clock.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/health/health.h"
-#include "coordinator/health/participants.h"
+#include "coordinator/health/participant_calls.h"
 
 enum {
     REPAIR_PLAN_MS = 100,    /* planning interval */
@@ -26,7 +26,7 @@ enum {
 
 struct repair_daemon;
 
-int repair_daemon_open(struct consensus *consensus, struct participants *participants,
+int repair_daemon_open(struct consensus *consensus, struct participant_calls *participants,
                        struct health *health, struct clock *clock, struct repair_daemon **daemon);
 /* In-flight calls free themselves when they complete. */
 void repair_daemon_close(struct repair_daemon *daemon);

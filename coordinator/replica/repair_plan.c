@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-/* Running clones. The arrays are indexed like state->members.list. */
+/* Running clones. The arrays are indexed like state->participants.list. */
 struct load {
     uint32_t all;
     uint32_t into[NODES_MAX];
@@ -22,8 +22,8 @@ struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id nod
 
 static void add_load(const struct state *state, struct load *load, node_id node, node_id source)
 {
-    int into = members_index(&state->members, node);
-    int out_of = members_index(&state->members, source);
+    int into = participants_index(&state->participants, node);
+    int out_of = participants_index(&state->participants, source);
 
     load->all++;
     if (into >= 0)
@@ -43,7 +43,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[(i + failures) % tablet->replica_count];
-        int index = members_index(&state->members, replica->node);
+        int index = participants_index(&state->participants, replica->node);
 
         if (replica->node == 0 || replica->node == node || (healthy_only && replica->lagging) ||
             replica->diverged || index < 0 || !health_is_alive(health, replica->node, now_ms))
@@ -147,7 +147,7 @@ static bool next_step(const struct state *state, const struct health *health, st
         step->action = REPAIR_CATCH_UP;
         return true;
     }
-    int into = members_index(&state->members, replica->node);
+    int into = participants_index(&state->participants, replica->node);
     if (into < 0 || load->all >= REPAIR_CLONES_MAX || load->into[into] >= REPAIR_CLONES_PER_NODE)
         return false;
     step->action = REPAIR_START;

@@ -84,14 +84,14 @@ static void on_partitions_applied(struct consensus_request *request, int err,
     on_applied(request, err, result);
 }
 
-static void reset_job_work(struct clean_daemon *daemon, const struct command_job *end)
+static void reset_action_work(struct clean_daemon *daemon, const struct command_action *end)
 {
     const struct table *table =
         catalog_table_by_id(&consensus_state(daemon->consensus)->catalog, end->table);
     struct table_work *work = replica_reports_work(&daemon->health->reports, end->table);
 
     if (work != NULL)
-        work->requested[table_job_find(&table->retention, end->id)->kind] =
+        work->requested[table_action_find(&table->retention, end->id)->kind] =
             (struct instant_stats){0};
 }
 
@@ -104,8 +104,8 @@ static void propose(void *data, const struct command *command)
     *request = (struct consensus_request){.done = on_applied, .data = daemon};
     if (command->type == COMMAND_PARTITION_ADD || command->type == COMMAND_PARTITION_DROP)
         request->done = on_partitions_applied;
-    if (command->type == COMMAND_JOB_END)
-        reset_job_work(daemon, &command->job);
+    if (command->type == COMMAND_ACTION_END)
+        reset_action_work(daemon, &command->action);
     if (command->type == COMMAND_HOLD_EXPIRE && !hold_is_for_scans(command->keep.name))
         log_warn("clean", "hold_expired table=%" PRIu64 " name=%s", command->keep.table,
                  log_quote(command->keep.name));

@@ -16,7 +16,7 @@ int clean_daemon_open(struct consensus *consensus, struct health *health, struct
                       uint64_t interval_ms, struct clean_daemon **daemon);
 /* Accepts NULL. The memory is freed when the last proposal in flight completes. */
 void clean_daemon_close(struct clean_daemon *daemon);
-/* Call several times a second; each call advances requested jobs by one step. */
+/* Call several times a second; each call advances requested actions by one step. */
 void clean_daemon_run(struct clean_daemon *daemon);
 
 #endif

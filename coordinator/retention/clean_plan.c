@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Plans clean and requested jobs. */
+/* Plans clean and requested actions. */
 #include "coordinator/retention/clean_plan.h"
 
 #include <string.h>
@@ -14,13 +14,13 @@
  * fewer rows. */
 bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch)
 {
-    const struct members *members = &view->state->members;
+    const struct participants *participants = &view->state->participants;
 
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct health_node *node = health_find(view->health, members->list[i].node);
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct health_node *node = health_find(view->health, participants->list[i].node);
 
         if ((node == NULL || node->read_epoch < read_epoch) &&
-            health_is_alive(view->health, members->list[i].node, view->now_ms))
+            health_is_alive(view->health, participants->list[i].node, view->now_ms))
             return false;
     }
     return true;
@@ -105,14 +105,15 @@ static bool plan_expired_holds(const struct plan *plan)
 }
 
 /* Returns true if the horizon can rise. */
-static bool plan_begin(const struct plan *plan, version_t wanted, uint64_t job)
+static bool plan_begin(const struct plan *plan, version_t wanted, uint64_t action)
 {
     const struct table *table = plan->table;
 
     if (horizon_allowed(plan->view->state, table, wanted) == table->retention.horizon)
         return false;
-    plan->emit(plan->data, &(struct command){.type = COMMAND_CLEAN_BEGIN,
-                                             .clean_begin = {.table = table->id, .job = job}});
+    plan->emit(plan->data,
+               &(struct command){.type = COMMAND_CLEAN_BEGIN,
+                                 .clean_begin = {.table = table->id, .action = action}});
     return true;
 }
 
@@ -136,7 +137,7 @@ static bool plan_end(const struct plan *plan)
 }
 
 /* Lagging replicas and dead participants are not awaited; they get the retention record later. */
-static bool is_done(const struct plan *plan, const struct table_job *job)
+static bool is_done(const struct plan *plan, const struct table_action *action)
 {
     const struct health *health = plan->view->health;
 
@@ -144,14 +145,14 @@ static bool is_done(const struct plan *plan, const struct table_job *job)
         const struct tablet *tablet = plan->table->tablets[i];
         unsigned awaited = tablet_last_touched(tablet) > 0 ? tablet_healthy(tablet) : 0;
 
-        if (job->bulk_only || !table_job_covers(job, tablet->partition))
+        if (action->bulk_only || !table_action_covers(action, tablet->partition))
             continue;
         for (; awaited != 0; awaited &= awaited - 1) {
             node_id node = tablet->replicas[__builtin_ctz(awaited)].node;
             const struct replica_report *report =
                 replica_reports_find(&health->reports, tablet->id, node);
 
-            if ((report == NULL || !replica_report_has_done(report, job)) &&
+            if ((report == NULL || !replica_report_has_done(report, action)) &&
                 health_is_alive(health, node, plan->view->now_ms))
                 return false;
         }
@@ -159,31 +160,33 @@ static bool is_done(const struct plan *plan, const struct table_job *job)
     return true;
 }
 
-static bool awaits_repair(const struct plan *plan, const struct table_job *job)
+static bool awaits_repair(const struct plan *plan, const struct table_action *action)
 {
     const struct table_retention *retention = &plan->table->retention;
 
-    return holds_limit(retention, job->horizon) > retention->horizon &&
-           plan->view->elapsed_ms < job->requested_ms + CLEAN_REPAIR_WAIT_MS;
+    return holds_limit(retention, action->horizon) > retention->horizon &&
+           plan->view->elapsed_ms < action->requested_ms + CLEAN_REPAIR_WAIT_MS;
 }
 
-static void plan_job(const struct plan *plan, const struct table_job *job, bool record_is_current)
+static void plan_action(const struct plan *plan, const struct table_action *action,
+                        bool record_is_current)
 {
-    struct command command = {.type = job->started ? COMMAND_JOB_END : COMMAND_JOB_START,
-                              .job = {.table = plan->table->id, .id = job->id}};
+    struct command command = {.type = action->started ? COMMAND_ACTION_END : COMMAND_ACTION_START,
+                              .action = {.table = plan->table->id, .id = action->id}};
 
-    if (job->kind == JOB_REBUCKET || (job->kind == JOB_CLUSTERING && !job->started))
+    if (action->kind == ACTION_REBUCKET || (action->kind == ACTION_CLUSTERING && !action->started))
         return; /* see clustering_plan.h */
-    if (job->started) {
+    if (action->started) {
         const struct table_work *work =
             replica_reports_work(&plan->view->health->reports, plan->table->id);
 
-        if (!is_done(plan, job))
+        if (!is_done(plan, action))
             return;
         if (work != NULL)
-            command.job.stats = work->requested[job->kind];
-    } else if (job->kind == JOB_CLEAN && (plan_begin(plan, job->horizon, job->id) ||
-                                          awaits_repair(plan, job) || !record_is_current)) {
+            command.action.stats = work->requested[action->kind];
+    } else if (action->kind == ACTION_CLEAN &&
+               (plan_begin(plan, action->horizon, action->id) || awaits_repair(plan, action) ||
+                !record_is_current)) {
         return;
     }
     plan->emit(plan->data, &command);
@@ -195,12 +198,12 @@ void clean_plan(const struct clean_view *view, const struct table *table, bool a
     const struct plan plan = {.view = view, .table = table, .emit = emit, .data = data};
     const struct table_retention *retention = &table->retention;
 
-    if (table->dropped || (!automatic && retention->job_count == 0))
+    if (table->dropped || (!automatic && retention->action_count == 0))
         return;
     bool holds_expire = plan_expired_holds(&plan);
     bool record_is_current = plan_end(&plan);
-    for (uint32_t i = 0; i < retention->job_count && !holds_expire; i++)
-        plan_job(&plan, &retention->jobs[i], record_is_current);
+    for (uint32_t i = 0; i < retention->action_count && !holds_expire; i++)
+        plan_action(&plan, &retention->actions[i], record_is_current);
     /* One clean at a time, or slow heartbeats would never catch up with the read epoch. */
     if (automatic && record_is_current)
         plan_begin(&plan, horizon_wanted(view->state, table, 0, view->elapsed_ms), 0);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides the next steps of clean and of requested jobs. Pure: reads the state and what participants
+/* Decides the next steps of clean and of requested actions. Pure: reads the state and what participants
  * have reported. The protocol is described in docs/guide/retention.md. */
 #ifndef TG_COORDINATOR_RETENTION_CLEAN_PLAN_H
 #define TG_COORDINATOR_RETENTION_CLEAN_PLAN_H
@@ -21,7 +21,7 @@ struct clean_view {
 typedef void clean_emit(void *data, const struct command *command);
 
 /* Emits the commands that the table needs now; none if there is nothing to do. Without `automatic`,
- * only those that advance requested jobs. */
+ * only those that advance requested actions. */
 void clean_plan(const struct clean_view *view, const struct table *table, bool automatic,
                 clean_emit *emit, void *data);
 

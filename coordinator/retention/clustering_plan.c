@@ -99,22 +99,22 @@ static bool is_due(const struct table *table, const struct partition *partition,
 static void request(const struct plan *plan, const struct partition *partition)
 {
     struct command command = {
-        .type = COMMAND_JOB_REQUEST,
-        .job_request = {.table = plan->table->id, .kind = JOB_CLUSTERING, .automatic = true}};
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = plan->table->id, .kind = ACTION_CLUSTERING, .automatic = true}};
 
-    memcpy(command.job_request.partition, partition->name, sizeof partition->name);
+    memcpy(command.action_request.partition, partition->name, sizeof partition->name);
     plan->emit(plan->data, &command);
 }
 
-static const struct table_job *first_unstarted(const struct table_retention *retention)
+static const struct table_action *first_unstarted(const struct table_retention *retention)
 {
-    for (uint32_t i = 0; i < retention->job_count; i++)
-        if (retention->jobs[i].kind == JOB_CLUSTERING && !retention->jobs[i].started)
-            return &retention->jobs[i];
+    for (uint32_t i = 0; i < retention->action_count; i++)
+        if (retention->actions[i].kind == ACTION_CLUSTERING && !retention->actions[i].started)
+            return &retention->actions[i];
     return NULL;
 }
 
-static void plan_in_place(const struct plan *plan, const struct table_job *job)
+static void plan_in_place(const struct plan *plan, const struct table_action *action)
 {
     const struct table *table = plan->table;
     const struct partition *due = NULL;
@@ -123,35 +123,35 @@ static void plan_in_place(const struct plan *plan, const struct table_job *job)
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
         bool exists = partition->dropped == 0;
-        bool covered = exists && job != NULL && table_job_covers(job, partition->id);
+        bool covered = exists && action != NULL && table_action_covers(action, partition->id);
         struct progress progress = {0};
 
         if (table->schema.key_model == KEY_DUPLICATE) {
             progress = progress_of(plan, partition);
             done &= plan_mark(plan, partition, progress,
-                              covered ? MIN(job->version, partition->written) : 0);
+                              covered ? MIN(action->version, partition->written) : 0);
         }
         if (exists && is_due(table, partition, progress) &&
             (due == NULL || partition->clustering.loads > due->clustering.loads))
             due = partition;
     }
-    if (job != NULL && done)
-        plan->emit(plan->data, &(struct command){.type = COMMAND_JOB_START,
-                                                 .job = {.table = table->id, .id = job->id}});
-    if (due != NULL && table_job_count(&table->retention, JOB_CLUSTERING) == 0)
+    if (action != NULL && done)
+        plan->emit(plan->data, &(struct command){.type = COMMAND_ACTION_START,
+                                                 .action = {.table = table->id, .id = action->id}});
+    if (due != NULL && table_action_count(&table->retention, ACTION_CLUSTERING) == 0)
         request(plan, due);
 }
 
 static void plan_rebucket(const struct plan *plan)
 {
     const struct clean_view *view = plan->view;
-    const struct table_job *job = rebucket_job(plan->table);
+    const struct table_action *action = rebucket_action(plan->table);
 
-    if (job == NULL ||
-        rebucket_status(view->state, plan->table, job, view->elapsed_ms, NULL) == TG_NOT_YET)
+    if (action == NULL ||
+        rebucket_status(view->state, plan->table, action, view->elapsed_ms, NULL) == TG_NOT_YET)
         return;
     struct command command = {.type = COMMAND_REBUCKET_STEP, .rebucket.table = plan->table->id};
-    command.rebucket.candidate_count = health_candidates(view->health, &view->state->members,
+    command.rebucket.candidate_count = health_candidates(view->health, &view->state->participants,
                                                          view->now_ms, command.rebucket.candidates);
     plan->emit(plan->data, &command);
 }
@@ -160,11 +160,11 @@ void clustering_plan(const struct clean_view *view, const struct table *table, b
                      clean_emit *emit, void *data)
 {
     const struct plan plan = {.view = view, .table = table, .emit = emit, .data = data};
-    const struct table_job *job = first_unstarted(&table->retention);
+    const struct table_action *action = first_unstarted(&table->retention);
 
     if (table->dropped)
         return;
-    if (automatic || job != NULL)
-        plan_in_place(&plan, job);
+    if (automatic || action != NULL)
+        plan_in_place(&plan, action);
     plan_rebucket(&plan);
 }

@@ -49,6 +49,6 @@ void partition_plan(const struct clean_view *view, const struct table *table,
     emit_partitions(&command, &expired, emit, data);
     command.type = COMMAND_PARTITION_ADD;
     command.partitions.candidate_count = health_candidates(
-        view->health, &view->state->members, view->now_ms, command.partitions.candidates);
+        view->health, &view->state->participants, view->now_ms, command.partitions.candidates);
     emit_partitions(&command, &missing, emit, data);
 }

@@ -24,12 +24,12 @@ static bool is_alive(const struct dispatch *dispatch, node_id node)
 static int check_decommission(const struct dispatch_request *request, node_id node,
                               struct tg_errmsg *msg)
 {
-    const struct members *members = &request->state->members;
-    uint32_t active = members_active(members, node);
+    const struct participants *participants = &request->state->participants;
+    uint32_t active = participants_active(participants, node);
     uint32_t alive = 0;
 
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *other = &members->list[i];
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *other = &participants->list[i];
         alive +=
             other->node != node && !other->draining && is_alive(request->dispatch, other->node);
     }
@@ -61,7 +61,7 @@ static void on_node_changed(struct dispatch_request *request)
 
     reply->node = request->result->node;
     snprintf(reply->state, sizeof reply->state, "%s",
-             query_node_state(members_find(&request->state->members, reply->node),
+             query_node_state(participants_find(&request->state->participants, reply->node),
                               move_replica_count(request->state, reply->node)));
     dispatch_reply(request);
 }
@@ -69,24 +69,25 @@ static void on_node_changed(struct dispatch_request *request)
 static void change_node(struct dispatch_request *request)
 {
     const struct msg_node_admin *message = request->message;
-    const struct member *member = members_find(&request->state->members, message->node);
+    const struct participant_info *participant =
+        participants_find(&request->state->participants, message->node);
     struct tg_errmsg msg = {{0}};
     int err = 0;
 
-    if (member == NULL) {
+    if (participant == NULL) {
         tg_fail(&msg, TG_NOT_FOUND, "there is no participant %u", message->node);
         dispatch_fail(request, TG_NOT_FOUND, msg.text);
         return;
     }
     struct command command = {.type = message->action == NODE_DROP ? COMMAND_NODE_DROP
                                                                    : COMMAND_NODE_DRAIN,
-                              .node = {.node = member->node,
-                                       .epoch = member->epoch,
+                              .node = {.node = participant->node,
+                                       .epoch = participant->epoch,
                                        .drain = message->action == NODE_DECOMMISSION}};
     if (message->action == NODE_DROP)
-        err = check_drop(request, member->node, &msg);
-    else if (message->action == NODE_DECOMMISSION && !member->draining)
-        err = check_decommission(request, member->node, &msg);
+        err = check_drop(request, participant->node, &msg);
+    else if (message->action == NODE_DECOMMISSION && !participant->draining)
+        err = check_decommission(request, participant->node, &msg);
     if (err != 0)
         dispatch_fail(request, err, msg.text);
     else
@@ -199,26 +200,28 @@ void handle_declare_lost(struct dispatch_request *request)
 
 void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends_reply *backends)
 {
-    const struct members *members = &consensus_state(dispatch->consensus)->members;
+    const struct participants *participants = &consensus_state(dispatch->consensus)->participants;
     bool is_leader = consensus_is_leader(dispatch->consensus);
     uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
 
     backends->count = 0;
     memcpy(backends->time_zone, consensus_state(dispatch->consensus)->time_zone, NAME_BYTES);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *participant = &participants->list[i];
 
-        if (member->draining)
+        if (participant->draining)
             continue;
         struct backend *backend = &backends->list[backends->count++];
-        memcpy(backend->http, member->http, sizeof backend->http);
-        backend->node = member->node;
-        memcpy(backend->rpc, member->rpc, sizeof backend->rpc);
+        memcpy(backend->http, participant->http, sizeof backend->http);
+        backend->node = participant->node;
+        memcpy(backend->rpc, participant->rpc, sizeof backend->rpc);
         memcpy(backend->public_http,
-               member->public_http[0] != '\0' ? member->public_http : member->http, ADDRESS_BYTES);
-        backend->public_https = member->public_https;
-        memcpy(backend->thrift, member->thrift, ADDRESS_BYTES);
-        backend->alive = !is_leader || health_is_reachable(dispatch->health, member->node, now_ms);
+               participant->public_http[0] != '\0' ? participant->public_http : participant->http,
+               ADDRESS_BYTES);
+        backend->public_https = participant->public_https;
+        memcpy(backend->thrift, participant->thrift, ADDRESS_BYTES);
+        backend->alive =
+            !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
     }
 }
 

@@ -15,15 +15,15 @@ enum { READ_AHEAD_US_MAX = 500000 };
 
 static void fill_nodes(const struct state *state, struct msg_read_point_reply *reply)
 {
-    reply->nodes = calloc(state->members.count + 1, sizeof *reply->nodes);
+    reply->nodes = calloc(state->participants.count + 1, sizeof *reply->nodes);
     TG_CHECK_MEMORY(reply->nodes != NULL);
-    for (uint32_t i = 0; i < state->members.count; i++) {
-        const struct member *member = &state->members.list[i];
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        const struct participant_info *participant = &state->participants.list[i];
         struct read_point_node *node = &reply->nodes[reply->node_count++];
 
-        node->node = member->node;
-        node->epoch = member->epoch;
-        snprintf(node->rpc, sizeof node->rpc, "%s", member->rpc);
+        node->node = participant->node;
+        node->epoch = participant->epoch;
+        snprintf(node->rpc, sizeof node->rpc, "%s", participant->rpc);
     }
 }
 

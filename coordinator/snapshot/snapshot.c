@@ -34,7 +34,7 @@ static bool validate_header(void *record)
     F(UINT(uint64_t), next_tablet)                      \
     F(UINT(uint64_t), next_txn)                         \
     F(UINT(uint64_t), next_rowset)                      \
-    F(UINT(uint64_t), members.next_epoch)               \
+    F(UINT(uint64_t), participants.next_epoch)          \
     F(UINT(uint32_t), limits.running_txns_per_db_max)   \
     F(UINT(uint32_t), limits.unpublished_per_table_max) \
     F(UINT(uint64_t), limits.label_memory_max)          \
@@ -49,29 +49,29 @@ static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = 
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */
 
-#define MEMBERS_FIELDS(F)                              \
+#define PARTICIPANTS_FIELDS(F)                         \
     F(UINT(uint64_t), placement_cursor)                \
     F(RANGE(node_id, 0, UINT32_MAX - 1), dropped_high) \
-    F(ARRAY(CHARS(UUID_BYTES), dropped_count, MEMBERS_DROPPED_KEPT), dropped_uuids)
-static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
+    F(ARRAY(CHARS(UUID_BYTES), dropped_count, PARTICIPANTS_DROPPED_KEPT), dropped_uuids)
+static RECORD_DEFINE(participants, PARTICIPANTS_FIELDS, .bare = true);
 
-#define MEMBER_FIELDS(F)                                                      \
-    F(UINT(node_id), node)                                                    \
-    F(UINT(uint64_t), epoch)                                                  \
-    F(UINT(uint64_t), nonce)                                                  \
-    F(CHARS(UUID_BYTES), uuid)                                                \
-    F(CHARS(ADDRESS_BYTES), http)                                             \
-    F(CHARS(ADDRESS_BYTES), rpc)                                              \
-    F(UINT(uint64_t), registered_us)                                          \
-    F(UINT(rowset_id), lost_below)                                            \
-    F(BOOL, draining)                                                         \
-    F(ARRAY(UINT(uint64_t), old_nonce_count, MEMBER_STARTS_KEPT), old_nonces) \
-    F(ADDED(CHARS(ADDRESS_BYTES)), public_http)                               \
-    F(ADDED(BOOL), public_https)                                              \
-    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                    \
-    F(ADDED(CHARS(NAME_BYTES)), zone)                                         \
+#define PARTICIPANT_FIELDS(F)                                                      \
+    F(UINT(node_id), node)                                                         \
+    F(UINT(uint64_t), epoch)                                                       \
+    F(UINT(uint64_t), nonce)                                                       \
+    F(CHARS(UUID_BYTES), uuid)                                                     \
+    F(CHARS(ADDRESS_BYTES), http)                                                  \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                   \
+    F(UINT(uint64_t), registered_us)                                               \
+    F(UINT(rowset_id), lost_below)                                                 \
+    F(BOOL, draining)                                                              \
+    F(ARRAY(UINT(uint64_t), old_nonce_count, PARTICIPANT_STARTS_KEPT), old_nonces) \
+    F(ADDED(CHARS(ADDRESS_BYTES)), public_http)                                    \
+    F(ADDED(BOOL), public_https)                                                   \
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                         \
+    F(ADDED(CHARS(NAME_BYTES)), zone)                                              \
     F(ADDED(UINT(uint32_t)), feature_level)
-static RECORD_DEFINE(member, MEMBER_FIELDS, );
+static RECORD_DEFINE(participant_info, PARTICIPANT_FIELDS, );
 
 #define COORDINATORS_FIELDS(F)                 \
     F(RANGE(uint64_t, 0, UINT32_MAX), next_id) \
@@ -104,19 +104,19 @@ static uint32_t read_prefix(record_type *type, struct cursor *cursor, void *pref
     return cursor->err == 0 ? items - fields : 0;
 }
 
-static void encode_members(const struct members *members, struct buf *out)
+static void encode_participants(const struct participants *participants, struct buf *out)
 {
-    write_prefix(members_record, members, members->count, out);
-    for (uint32_t i = 0; i < members->count; i++)
-        record_encode(member_record, &members->list[i], out);
+    write_prefix(participants_record, participants, participants->count, out);
+    for (uint32_t i = 0; i < participants->count; i++)
+        record_encode(participant_info_record, &participants->list[i], out);
 }
 
-static void decode_members(struct cursor *cursor, struct members *members)
+static void decode_participants(struct cursor *cursor, struct participants *participants)
 {
-    members->count = read_prefix(members_record, cursor, members, NODES_MAX);
-    for (uint32_t i = 0; i < members->count; i++) {
-        record_read(member_record, cursor, &members->list[i]);
-        if (i > 0 && members->list[i - 1].node >= members->list[i].node)
+    participants->count = read_prefix(participants_record, cursor, participants, NODES_MAX);
+    for (uint32_t i = 0; i < participants->count; i++) {
+        record_read(participant_info_record, cursor, &participants->list[i]);
+        if (i > 0 && participants->list[i - 1].node >= participants->list[i].node)
             cursor_fail(cursor, TG_CORRUPT);
     }
 }
@@ -163,7 +163,7 @@ void state_encode(const struct state *state, struct buf *out)
     mp_array(out, SNAPSHOT_PARTS);
     mp_uint(out, SNAPSHOT_FORMAT);
     record_encode(header_record, state, out);
-    encode_members(&state->members, out);
+    encode_participants(&state->participants, out);
     catalog_encode(&state->catalog, out);
     txn_table_encode(&state->txns, out);
     record_encode(statements_record, &state->statements, out);
@@ -219,7 +219,7 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
                        state->feature_level, FEATURE_LEVEL_MAX);
     if (parts != SNAPSHOT_PARTS)
         cursor_fail(&cursor, TG_UNSUPPORTED);
-    decode_members(&cursor, &state->members);
+    decode_participants(&cursor, &state->participants);
     catalog_decode(&cursor, &state->catalog);
     if (!times_are_closed(state))
         cursor_fail(&cursor, TG_CORRUPT);

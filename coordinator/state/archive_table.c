@@ -10,7 +10,7 @@ struct table *archive_table(const struct state *state)
 
 uint8_t archive_table_wanted_replicas(const struct state *state)
 {
-    uint32_t active = members_active(&state->members, 0);
+    uint32_t active = participants_active(&state->participants, 0);
     return (uint8_t)(active == 0 ? 1 : active < REPLICATION_MAX ? active : REPLICATION_MAX);
 }
 
@@ -19,8 +19,9 @@ static unsigned staying_replicas(const struct state *state, const struct tablet 
 {
     unsigned count = 0;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        const struct member *member = members_find(&state->members, tablet->replicas[i].node);
-        count += member != NULL && !member->draining && !tablet->replicas[i].lagging;
+        const struct participant_info *participant =
+            participants_find(&state->participants, tablet->replicas[i].node);
+        count += participant != NULL && !participant->draining && !tablet->replicas[i].lagging;
     }
     return count;
 }

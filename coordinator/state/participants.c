@@ -6,62 +6,67 @@
 
 #include "common/base/check.h"
 
-const struct member *members_find(const struct members *members, node_id node)
+const struct participant_info *participants_find(const struct participants *participants,
+                                                 node_id node)
 {
     uint32_t low = 0;
-    uint32_t high = members->count;
+    uint32_t high = participants->count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (members->list[middle].node < node)
+        if (participants->list[middle].node < node)
             low = middle + 1;
         else
             high = middle;
     }
-    if (low == members->count || members->list[low].node != node)
+    if (low == participants->count || participants->list[low].node != node)
         return NULL;
-    return &members->list[low];
+    return &participants->list[low];
 }
 
-int members_index(const struct members *members, node_id node)
+int participants_index(const struct participants *participants, node_id node)
 {
-    const struct member *member = members_find(members, node);
-    return member != NULL ? (int)(member - members->list) : -1;
+    const struct participant_info *participant = participants_find(participants, node);
+    return participant != NULL ? (int)(participant - participants->list) : -1;
 }
 
-uint8_t members_zone(const struct members *members, const struct member *member)
+uint8_t participants_zone(const struct participants *participants,
+                          const struct participant_info *participant)
 {
-    const struct member *first = member->zone[0] != '\0' ? members->list : member;
-    while (strcmp(first->zone, member->zone) != 0)
+    const struct participant_info *first =
+        participant->zone[0] != '\0' ? participants->list : participant;
+    while (strcmp(first->zone, participant->zone) != 0)
         first++;
-    return (uint8_t)(first - members->list);
+    return (uint8_t)(first - participants->list);
 }
 
-bool members_is_current(const struct members *members, node_id node, uint64_t epoch)
+bool participants_is_current(const struct participants *participants, node_id node, uint64_t epoch)
 {
-    const struct member *member = members_find(members, node);
-    return member != NULL && member->epoch == epoch;
+    const struct participant_info *participant = participants_find(participants, node);
+    return participant != NULL && participant->epoch == epoch;
 }
 
-uint32_t members_active(const struct members *members, node_id except)
+uint32_t participants_active(const struct participants *participants, node_id except)
 {
     uint32_t active = 0;
-    for (uint32_t i = 0; i < members->count; i++)
-        active += !members->list[i].draining && members->list[i].node != except;
+    for (uint32_t i = 0; i < participants->count; i++)
+        active += !participants->list[i].draining && participants->list[i].node != except;
     return active;
 }
 
-void members_remove(struct members *members, node_id node)
+void participants_remove(struct participants *participants, node_id node)
 {
-    struct member *member = (struct member *)members_find(members, node);
-    TG_CHECK(member != NULL);
-    uint32_t position = (uint32_t)(member - members->list);
-    memmove(members->dropped_uuids[1], members->dropped_uuids[0],
-            sizeof members->dropped_uuids - sizeof members->dropped_uuids[0]);
-    memcpy(members->dropped_uuids[0], member->uuid, sizeof members->dropped_uuids[0]);
-    members->dropped_count += members->dropped_count < MEMBERS_DROPPED_KEPT;
-    members->count--;
-    memmove(member, member + 1, (members->count - position) * sizeof *member);
-    memset(&members->list[members->count], 0, sizeof *member);
-    if (node > members->dropped_high)
-        members->dropped_high = node;
+    struct participant_info *participant =
+        (struct participant_info *)participants_find(participants, node);
+    TG_CHECK(participant != NULL);
+    uint32_t position = (uint32_t)(participant - participants->list);
+    memmove(participants->dropped_uuids[1], participants->dropped_uuids[0],
+            sizeof participants->dropped_uuids - sizeof participants->dropped_uuids[0]);
+    memcpy(participants->dropped_uuids[0], participant->uuid,
+           sizeof participants->dropped_uuids[0]);
+    participants->dropped_count += participants->dropped_count < PARTICIPANTS_DROPPED_KEPT;
+    participants->count--;
+    memmove(participant, participant + 1, (participants->count - position) * sizeof *participant);
+    memset(&participants->list[participants->count], 0, sizeof *participant);
+    if (node > participants->dropped_high)
+        participants->dropped_high = node;
 }

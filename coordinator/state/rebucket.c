@@ -7,19 +7,19 @@
 
 #include "coordinator/state/partitions.h"
 
-struct table_job *rebucket_job(const struct table *table)
+struct table_action *rebucket_action(const struct table *table)
 {
-    for (uint32_t i = 0; i < table->retention.job_count && !table->dropped; i++)
-        if (table->retention.jobs[i].kind == JOB_REBUCKET)
-            return &table->retention.jobs[i];
+    for (uint32_t i = 0; i < table->retention.action_count && !table->dropped; i++)
+        if (table->retention.actions[i].kind == ACTION_REBUCKET)
+            return &table->retention.actions[i];
     return NULL;
 }
 
 partition_id rebucket_source(const struct table *table)
 {
-    const struct table_job *job = rebucket_job(table);
+    const struct table_action *action = rebucket_action(table);
 
-    return job != NULL ? job->copy.source : 0;
+    return action != NULL ? action->copy.source : 0;
 }
 
 struct rebucket rebucket_describe(const struct state *state, const struct table *table,
@@ -87,12 +87,12 @@ int rebucket_check_swap(const struct state *state, const struct table *table,
 }
 
 int rebucket_status(const struct state *state, const struct table *table,
-                    const struct table_job *job, uint64_t elapsed_ms, struct tg_errmsg *msg)
+                    const struct table_action *action, uint64_t elapsed_ms, struct tg_errmsg *msg)
 {
-    const struct rebucket *copy = &job->copy;
+    const struct rebucket *copy = &action->copy;
 
     if (copy->staged == 0)
-        return table->visible >= job->version ? 0 : TG_NOT_YET;
+        return table->visible >= action->version ? 0 : TG_NOT_YET;
     if (check_source(state, table, copy, msg) != 0)
         return TG_CONFLICT;
     if (copy->txn != 0) {
@@ -113,11 +113,11 @@ int rebucket_status(const struct state *state, const struct table *table,
 
 static bool is_ready(const struct state *state, const struct table *table)
 {
-    const struct table_job *job = rebucket_job(table);
+    const struct table_action *action = rebucket_action(table);
 
-    return job != NULL && job->copy.staged != 0 && job->copy.txn == 0 &&
-           table->visible >= job->version &&
-           rebucket_check_swap(state, table, &job->copy, NULL) == 0;
+    return action != NULL && action->copy.staged != 0 && action->copy.txn == 0 &&
+           table->visible >= action->version &&
+           rebucket_check_swap(state, table, &action->copy, NULL) == 0;
 }
 
 void rebucket_offer(const struct state *state, table_id *previous, struct rebucket_order *order)
@@ -130,7 +130,7 @@ void rebucket_offer(const struct state *state, table_id *previous, struct rebuck
             next = table;
     if (next == NULL)
         return;
-    const struct rebucket *copy = &rebucket_job(next)->copy;
+    const struct rebucket *copy = &rebucket_action(next)->copy;
     *previous = next->id;
     *order = (struct rebucket_order){.source = copy->source, .staged = copy->staged};
     memcpy(order->db, catalog_database_by_id(&state->catalog, next->db)->name, NAME_BYTES);

@@ -20,7 +20,7 @@ int state_init(struct state *state)
                             .next_tablet = 1,
                             .next_txn = 1,
                             .next_rowset = 1,
-                            .members = {.next_epoch = 1}};
+                            .participants = {.next_epoch = 1}};
     state->limits = (struct state_limits){.running_txns_per_db_max = 10000,
                                           .unpublished_per_table_max = 1000,
                                           .label_memory_max = UINT64_C(64) * 1024 * 1024,

@@ -47,7 +47,7 @@ struct state {
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
     struct state_limits limits;
-    struct members members;
+    struct participants participants;
     struct coordinators coordinators;
     struct catalog catalog;
     struct txn_table txns;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lookups and encoding of savepoints, holds and requested jobs. */
+/* Lookups and encoding of savepoints, holds and requested actions. */
 #include "coordinator/state/table_retention.h"
 
 #include <stdlib.h>
@@ -23,7 +23,7 @@ RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
 RECORD_DEFINE(restore, RESTORE_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
 RECORD_DEFINE(rebucket, REBUCKET_FIELDS, );
-RECORD_DEFINE(table_job, TABLE_JOB_FIELDS, );
+RECORD_DEFINE(table_action, TABLE_ACTION_FIELDS, );
 RECORD_DEFINE(table_retention, TABLE_RETENTION_FIELDS, .validate = is_valid);
 
 struct savepoint *savepoint_find(const struct table_retention *retention, const char *name)
@@ -75,20 +75,20 @@ struct hold *hold_find(const struct table_retention *retention, const char *name
     return NULL;
 }
 
-struct table_job *table_job_find(const struct table_retention *retention, uint64_t id)
+struct table_action *table_action_find(const struct table_retention *retention, uint64_t id)
 {
-    for (uint32_t i = 0; i < retention->job_count; i++)
-        if (retention->jobs[i].id == id)
-            return &retention->jobs[i];
+    for (uint32_t i = 0; i < retention->action_count; i++)
+        if (retention->actions[i].id == id)
+            return &retention->actions[i];
     return NULL;
 }
 
-uint32_t table_job_count(const struct table_retention *retention, enum job_kind kind)
+uint32_t table_action_count(const struct table_retention *retention, enum action_kind kind)
 {
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < retention->job_count; i++)
-        count += retention->jobs[i].kind == kind;
+    for (uint32_t i = 0; i < retention->action_count; i++)
+        count += retention->actions[i].kind == kind;
     return count;
 }
 
@@ -118,5 +118,5 @@ size_t table_retention_bytes(const struct table_retention *retention)
            retention->savepoint_count * sizeof *retention->savepoints +
            retention->hold_count * sizeof *retention->holds +
            retention->restore_count * sizeof *retention->restores +
-           retention->job_count * sizeof *retention->jobs;
+           retention->action_count * sizeof *retention->actions;
 }

@@ -16,7 +16,7 @@ enum {
     SAVEPOINTS_MAX = 512, /* this and the following are per table */
     HOLDS_MAX = 512,
     RESTORES_MAX = 4096,
-    JOBS_PER_KIND_MAX = 32
+    ACTIONS_PER_KIND_MAX = 32
 };
 
 /* The version was the latest during [from_us, until_us). */
@@ -43,7 +43,14 @@ RECORD_DECLARE(hold, HOLD_FIELDS);
     F(UINT(version_t), parent)
 RECORD_DECLARE(restore, RESTORE_FIELDS);
 
-enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_CLUSTERING, JOB_REBUCKET, JOB_INDEX, JOB_KINDS };
+enum action_kind {
+    ACTION_COMPACT,
+    ACTION_CLEAN,
+    ACTION_CLUSTERING,
+    ACTION_REBUCKET,
+    ACTION_INDEX,
+    ACTION_KINDS
+};
 
 /* Values of the property clustering_loads, besides a number of loads. */
 #define CLUSTERING_AUTO 0
@@ -62,9 +69,9 @@ enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_CLUSTERING, JOB_REBUCKET, JOB_INDEX,
 RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 
 /* A requested compaction, clean, index build or clustering that has not completed. */
-#define TABLE_JOB_FIELDS(F)                                                                     \
+#define TABLE_ACTION_FIELDS(F)                                                                  \
     F(UINT(uint64_t), id) /* the requested time of its instant */                               \
-    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                                             \
+    F(RANGE(enum action_kind, 0, ACTION_KINDS - 1), kind)                                       \
     F(BOOL, started)                /* replicas are being told to run it */                     \
     F(UINT(uint64_t), requested_ms) /* in elapsed time */                                       \
     F(UINT(version_t), horizon)     /* that a clean asks for */                                 \
@@ -74,7 +81,7 @@ RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
     F(ADDED(BOOL), bulk_only)               /* ordinary merges follow, instead of a full one */ \
     F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets)                                          \
     F(ADDED(RECORD(rebucket)), copy)
-RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
+RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
 
 /* The lists are owned, and in order of creation. */
 #define TABLE_RETENTION_FIELDS(F)                                                              \
@@ -85,7 +92,7 @@ RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
     F(RECORD(retention), issued)                                                               \
     F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                    \
     F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                        \
-    F(LIST(RECORD(table_job), job_count, (JOB_KINDS)*JOBS_PER_KIND_MAX), jobs)                 \
+    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)  \
     /* The restores above issued.horizon, and the version of the last one before them or 0. */ \
     F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                     \
     F(ADDED(UINT(version_t)), expired_restore)                                                 \
@@ -100,12 +107,12 @@ const struct savepoint *savepoint_of_version(const struct table_retention *reten
 const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
 const struct restore *restore_find(const struct table_retention *retention, version_t version);
 struct hold *hold_find(const struct table_retention *retention, const char *name);
-struct table_job *table_job_find(const struct table_retention *retention, uint64_t id);
-uint32_t table_job_count(const struct table_retention *retention, enum job_kind kind);
+struct table_action *table_action_find(const struct table_retention *retention, uint64_t id);
+uint32_t table_action_count(const struct table_retention *retention, enum action_kind kind);
 
-static inline bool table_job_covers(const struct table_job *job, partition_id partition)
+static inline bool table_action_covers(const struct table_action *action, partition_id partition)
 {
-    return job->partition == 0 || job->partition == partition;
+    return action->partition == 0 || action->partition == partition;
 }
 
 /* The lowest of `horizon` and the versions of all holds. */

@@ -22,19 +22,20 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 void fan_out_start(struct fan_out *fan_out, struct frontend *frontend, struct slice header,
                    node_id only)
 {
-    const struct members *members = &consensus_state(frontend->link->dispatch->consensus)->members;
+    const struct participants *participants =
+        &consensus_state(frontend->link->dispatch->consensus)->participants;
 
     fan_out->pending = 1; /* a call may complete synchronously */
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *participant = &participants->list[i];
 
-        if (only != 0 && only != member->node)
+        if (only != 0 && only != participant->node)
             continue;
         struct fan_out_call *call = &fan_out->calls[fan_out->call_count++];
         struct rpc_client *client =
-            rpc_pool_client(&frontend->participants, member->node, member->rpc, NULL);
+            rpc_pool_client(&frontend->participants, participant->node, participant->rpc, NULL);
 
-        *call = (struct fan_out_call){.fan_out = fan_out, .node = member->node};
+        *call = (struct fan_out_call){.fan_out = fan_out, .node = participant->node};
         if (client == NULL)
             continue;
         fan_out->pending++;

@@ -147,7 +147,7 @@ static void start_listing(struct process_call *call, struct frontend *frontend)
     call->fan_out =
         (struct fan_out){.type = MSG_PROCESS_LIST, .add = add_reply, .done = end_listing};
     call->filter.limit =
-        PROCESSES_LISTED_MAX / (consensus_state(dispatch->consensus)->members.count + 1);
+        PROCESSES_LISTED_MAX / (consensus_state(dispatch->consensus)->participants.count + 1);
     int err =
         process_list_show(guard_processes(frontend->options.login.guard), &call->filter, &own);
     if (err != 0) {

@@ -34,7 +34,7 @@ struct sql_call {
     bool is_open, has_replied, has_columns, is_paused;
 
     /* Here. */
-    struct thread_pool_job work;
+    struct thread_pool_item work;
     struct dml_statement statement; /* empty if it runs on a participant */
     uint32_t result_set_count;
     struct buf result_sets[DML_TABLES_MAX];
@@ -281,7 +281,7 @@ static void on_resumed(struct loop_call *step)
 
 static void submit(struct sql_call *call, void (*work)(void *data))
 {
-    call->work = (struct thread_pool_job){
+    call->work = (struct thread_pool_item){
         .run = work, .data = call, .user = fair_share_user(call->open.session.user)};
     int err = thread_pool_submit(call->frontend->sql_workers, &call->work);
     if (err != 0) {

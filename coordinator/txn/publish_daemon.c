@@ -57,7 +57,7 @@ struct proposal {
 
 struct publish_daemon {
     struct consensus *consensus;
-    struct participants *participants;
+    struct participant_calls *participants;
     struct clock *clock;
     struct publish_daemon_options options;
     struct progress *progress;
@@ -67,7 +67,7 @@ struct publish_daemon {
     bool running;
 };
 
-int publish_daemon_open(struct consensus *consensus, struct participants *participants,
+int publish_daemon_open(struct consensus *consensus, struct participant_calls *participants,
                         struct clock *clock, const struct publish_daemon_options *options,
                         struct publish_daemon **daemon)
 {
@@ -152,7 +152,8 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
     struct peer *peer = d->peer_count < NODES_MAX ? &d->peers[d->peer_count++] : NULL;
     for (uint32_t i = 0; i < NODES_MAX && peer == NULL; i++) /* reuse a dropped node's entry */
         if (d->peers[i].call == NULL &&
-            members_find(&consensus_state(d->consensus)->members, d->peers[i].node) == NULL)
+            participants_find(&consensus_state(d->consensus)->participants, d->peers[i].node) ==
+                NULL)
             peer = &d->peers[i];
     if (peer == NULL)
         return NULL;
@@ -236,13 +237,14 @@ bool publish_daemon_lacks(const struct publish_daemon *d, const struct txn *txn,
                           const struct tablet *tablet, node_id node)
 {
     const struct state *state = consensus_state(d->consensus);
-    const struct member *member = members_find(&state->members, node);
+    const struct participant_info *participant = participants_find(&state->participants, node);
     int slot = tablet_slot(tablet, node);
     bool responded = false;
     struct progress *p;
 
-    for (uint32_t i = 0; member != NULL && i < d->peer_count; i++)
-        responded = responded || (d->peers[i].node == node && d->peers[i].epoch == member->epoch);
+    for (uint32_t i = 0; participant != NULL && i < d->peer_count; i++)
+        responded =
+            responded || (d->peers[i].node == node && d->peers[i].epoch == participant->epoch);
     HASH_FIND(hh, d->progress, &txn->id, sizeof txn->id, p);
     if (!responded || slot < 0 || p == NULL || p->moves != state->catalog.moves)
         return false;
@@ -519,17 +521,17 @@ static void send_requests(struct publish_daemon *d)
     const struct state *state = consensus_state(d->consensus);
     uint64_t now = clock_monotonic_ms(d->clock);
 
-    for (uint32_t i = 0; i < state->members.count; i++) {
-        const struct member *member = &state->members.list[i];
-        struct peer *peer = peer_of(d, member->node);
+    for (uint32_t i = 0; i < state->participants.count; i++) {
+        const struct participant_info *participant = &state->participants.list[i];
+        struct peer *peer = peer_of(d, participant->node);
         struct publish_call *call;
 
         if (peer == NULL || peer->call != NULL || now < peer->not_before_ms)
             continue;
         call = calloc(1, sizeof *call);
         TG_CHECK_MEMORY(call != NULL);
-        call->message.node = member->node;
-        call->message.epoch = member->epoch;
+        call->message.node = participant->node;
+        call->message.epoch = participant->epoch;
         uint32_t capacity = PUBLISH_ROWSETS_MAX;
         for (const struct txn *txn = state->txns.publishing.first;
              txn != NULL &&
@@ -543,10 +545,10 @@ static void send_requests(struct publish_daemon *d)
         }
         publish_message_sort(&call->message);
         call->daemon = d;
-        call->node = member->node;
+        call->node = participant->node;
         peer->call = call;
-        d->participants->ops->publish(d->participants, member->node, member->rpc, &call->message,
-                                      d->options.rpc_timeout_ms, on_response, call);
+        d->participants->ops->publish(d->participants, participant->node, participant->rpc,
+                                      &call->message, d->options.rpc_timeout_ms, on_response, call);
     }
 }
 

@@ -10,7 +10,7 @@
 
 #include "common/base/clock.h"
 #include "coordinator/consensus/consensus.h"
-#include "coordinator/health/participants.h"
+#include "coordinator/health/participant_calls.h"
 
 enum {
     PUBLISH_RETRY_MS_MIN = 50,
@@ -28,7 +28,7 @@ struct publish_daemon_options {
 struct publish_daemon;
 
 /* Copies the options; the other arguments must outlive the daemon. Returns 0 or TG_NOMEM. */
-int publish_daemon_open(struct consensus *consensus, struct participants *participants,
+int publish_daemon_open(struct consensus *consensus, struct participant_calls *participants,
                         struct clock *clock, const struct publish_daemon_options *options,
                         struct publish_daemon **daemon);
 /* Calls in flight free themselves on completion; their responses are discarded. */

@@ -343,7 +343,7 @@ static void add_partitions(struct txn_call *call, const struct msg_txn_begin *me
                                              .automatic = true}};
 
     command.partitions.candidate_count =
-        health_candidates(call->manager->health, &state_of(call)->members, call->arrived_ms,
+        health_candidates(call->manager->health, &state_of(call)->participants, call->arrived_ms,
                           command.partitions.candidates);
     call->request.done = on_partitions_added;
     consensus_propose(call->manager->consensus, &command, &call->request);

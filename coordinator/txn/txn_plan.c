@@ -15,14 +15,14 @@ enum { FULL_PLAN_TABLETS = 128, RECENT_VERSIONS = 32 };
 
 static void add_node(const struct state *state, node_id node, struct msg_txn_begin_reply *reply)
 {
-    const struct member *member = members_find(&state->members, node);
+    const struct participant_info *participant = participants_find(&state->participants, node);
 
     for (uint32_t i = 0; i < reply->node_count; i++)
         if (reply->nodes[i].node == node)
             return;
     struct load_plan_node *added = &reply->nodes[reply->node_count++];
     added->node = node;
-    snprintf(added->rpc, sizeof added->rpc, "%s", member != NULL ? member->rpc : "");
+    snprintf(added->rpc, sizeof added->rpc, "%s", participant != NULL ? participant->rpc : "");
 }
 
 static void add_tablet(const struct state *state, const struct tablet *tablet,

@@ -25,7 +25,7 @@ static const char *reason_to_abort(const struct state *state, const struct healt
         return REASON_TIMEOUT;
     for (uint32_t i = 0; i < txn->load_count; i++)
         if (txn->loads[i].state == LOAD_RUNNING &&
-            health_load_is_lost(health, &state->members, &txn->loads[i].key, now_ms))
+            health_load_is_lost(health, &state->participants, &txn->loads[i].key, now_ms))
             return REASON_LOAD_LOST;
     return NULL;
 }

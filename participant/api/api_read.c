@@ -124,9 +124,9 @@ static int drain(void *data)
     return read_stream_drain(read->stream, 0, READ_STALL_MS);
 }
 
-static bool on_blocked(void *job, bool blocked)
+static bool on_blocked(void *work, bool blocked)
 {
-    return read_job_set_blocked(job, blocked);
+    return read_work_set_blocked(work, blocked);
 }
 
 static void free_read(struct http_read *read)
@@ -186,6 +186,6 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                              .stop = read_stream_stop(read->stream),
                              .user = fair_share_user(read->user),
                              .data = read};
-    struct read_job *job = read_start(service, &read->request, &sink, on_done);
-    read_stream_on_blocked(read->stream, on_blocked, job);
+    struct read_work *work = read_start(service, &read->request, &sink, on_done);
+    read_stream_on_blocked(read->stream, on_blocked, work);
 }

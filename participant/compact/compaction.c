@@ -13,7 +13,7 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
-    /* One step of clustering. The job, and every scan meanwhile, holds a block of each segment. */
+    /* One step of clustering. The work item, and every scan meanwhile, holds a block of each segment. */
     CLUSTERING_ROWSETS_MAX = 256,
     CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
     DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
@@ -33,7 +33,7 @@ static struct cost add_cost(struct cost a, struct cost b)
 
 static bool fits(struct cost cost, uint64_t memory_max)
 {
-    return cost.rows <= JOB_ROWS_MAX && cost.bytes <= JOB_BYTES_MAX && cost.memory <= memory_max;
+    return cost.rows <= WORK_ROWS_MAX && cost.bytes <= WORK_BYTES_MAX && cost.memory <= memory_max;
 }
 
 struct inputs {
@@ -58,13 +58,13 @@ static void add_part(struct inputs *inputs, const struct run_part *part)
     inputs->cost = add_cost(inputs->cost, (struct cost){.rows = part->rows, .bytes = part->bytes});
 }
 
-static struct run_build describe_build(const struct compaction *job, const struct inputs *inputs,
+static struct run_build describe_build(const struct compaction *work, const struct inputs *inputs,
                                        version_t top)
 {
-    return (struct run_build){.store = job->options->store,
-                              .tablets = job->options->tablets,
-                              .memory = job->options->memory,
-                              .tablet = job->state.tablet,
+    return (struct run_build){.store = work->options->store,
+                              .tablets = work->options->tablets,
+                              .memory = work->options->memory,
+                              .tablet = work->state.tablet,
                               .inputs = (const void *)inputs->list.data,
                               .input_count =
                                   (uint32_t)(inputs->list.len / sizeof(struct merge_input)) -
@@ -72,27 +72,28 @@ static struct run_build describe_build(const struct compaction *job, const struc
                               .previous_count = inputs->previous_count,
                               .rows = inputs->cost.rows,
                               .bytes = inputs->cost.bytes,
-                              .retention = &job->state.manifest->retention,
+                              .retention = &work->state.manifest->retention,
                               .top = top,
-                              .block_rows = job->options->block_rows,
-                              .stop = job->stop};
+                              .block_rows = work->options->block_rows,
+                              .stop = work->stop};
 }
 
-static int build_and_commit(struct compaction *job, const struct run_build *build,
+static int build_and_commit(struct compaction *work, const struct run_build *build,
                             struct manifest_edit *edit)
 {
-    int err = build->rows > 0 ? run_build(build, edit, &job->msg) : 0;
+    int err = build->rows > 0 ? run_build(build, edit, &work->msg) : 0;
 
     if (err == 0 && build->splits && edit->run.newest.rows + edit->rest.newest.rows != build->rows)
         err = tg_fail(
-            &job->msg, TG_DIGEST,
+            &work->msg, TG_DIGEST,
             "the new runs lack rows of their inputs, which were kept; please report this bug");
     if (err == 0)
-        err = tablet_set_commit(build->tablets, &job->state, edit);
+        err = tablet_set_commit(build->tablets, &work->state, edit);
     for (uint32_t i = 0; i < build->input_count && err == 0; i++)
         rowset_reader_evict(build->store, build->tablet, build->inputs[i].rowset);
-    job->read_bytes = build->bytes;
-    job->written_bytes = edit->run.newest.bytes + edit->run.history.bytes + edit->rest.newest.bytes;
+    work->read_bytes = build->bytes;
+    work->written_bytes =
+        edit->run.newest.bytes + edit->run.history.bytes + edit->rest.newest.bytes;
     run_release(&edit->run);
     return err;
 }
@@ -145,12 +146,12 @@ version_t compaction_next_restore(const struct tablet_state *state)
 }
 
 /* Finds the cost of flushing one version, and whether it stays in the changelog instead. */
-static int measure_version(struct compaction *job, struct version_view rowsets, struct cost *cost,
+static int measure_version(struct compaction *work, struct version_view rowsets, struct cost *cost,
                            bool *bulk, bool *keyed)
 {
     for (uint32_t i = 0; i < rowsets.count; i++) {
         struct rowset_reader reader;
-        int err = rowset_reader_open_version(job->options->store, job->state.tablet,
+        int err = rowset_reader_open_version(work->options->store, work->state.tablet,
                                              rowsets.rowsets[i].version, rowsets.rowsets[i].rowset,
                                              &reader);
 
@@ -168,7 +169,7 @@ static int measure_version(struct compaction *job, struct version_view rowsets, 
                     (uint64_t)block->len * DECODED_EXPANSION + block->rows * DECODED_ROW_BYTES;
         }
         *keyed = meta->key_model != KEY_DUPLICATE;
-        *bulk = *bulk || (*keyed ? !fits(*cost, job->flush_memory) : rowset_is_bulk(meta));
+        *bulk = *bulk || (*keyed ? !fits(*cost, work->flush_memory) : rowset_is_bulk(meta));
         bool intact = digest_equal(&meta->digest, &rowsets.rowsets[i].digest);
         rowset_reader_close(&reader);
         if (!intact)
@@ -195,12 +196,12 @@ static struct run start_run(const struct tablet_state *state, version_t first)
     return (struct run){.first = first, .last = first, .era = last->era};
 }
 
-/* Makes each version of `rowsets` an input or a bulk span. If the job cannot take them all, lowers
+/* Makes each version of `rowsets` an input or a bulk span. If the work item cannot take them all, lowers
  * edit->flushed to the last one taken. */
-static int take_versions(struct compaction *job, struct version_view rowsets, uint32_t rowsets_max,
+static int take_versions(struct compaction *work, struct version_view rowsets, uint32_t rowsets_max,
                          struct manifest_edit *edit, struct inputs *inputs, struct buf *spans)
 {
-    version_t after = MAX(job->state.manifest->flushed + 1, edit->run.era) - 1;
+    version_t after = MAX(work->state.manifest->flushed + 1, edit->run.era) - 1;
     uint32_t at = 0;
 
     while (at < rowsets.count && at < rowsets_max && !edit->run.bulk) {
@@ -208,12 +209,12 @@ static int take_versions(struct compaction *job, struct version_view rowsets, ui
         struct version_view view = version_view_between(rowsets, version - 1, version);
         struct cost cost = {0};
         bool bulk = false;
-        int err = measure_version(job, view, &cost, &bulk, &edit->keyed);
+        int err = measure_version(work, view, &cost, &bulk, &edit->keyed);
 
         if (err != 0)
             return err;
         if (at > 0 && (edit->keyed || !bulk) &&
-            !fits(add_cost(inputs->cost, cost), job->flush_memory))
+            !fits(add_cost(inputs->cost, cost), work->flush_memory))
             break;
         bulk = bulk && !cost.lookups; /* whatever is flushed consists of complete images */
         edit->run.bulk = bulk && edit->keyed;
@@ -233,10 +234,10 @@ static int take_versions(struct compaction *job, struct version_view rowsets, ui
     return inputs->list.err != 0 || spans->err != 0 ? TG_NOMEM : 0;
 }
 
-static int add_previous_images(struct compaction *job, struct inputs *inputs)
+static int add_previous_images(struct compaction *work, struct inputs *inputs)
 {
     struct buf previous = BUF_INIT;
-    int err = tablet_cursor_inputs(&job->state, job->state.manifest->flushed, true, 0, &previous);
+    int err = tablet_cursor_inputs(&work->state, work->state.manifest->flushed, true, 0, &previous);
 
     buf_append(&inputs->list, previous.data, previous.len);
     inputs->previous_count = (uint32_t)(previous.len / sizeof(struct merge_input));
@@ -244,10 +245,10 @@ static int add_previous_images(struct compaction *job, struct inputs *inputs)
     return err != 0 ? err : inputs->list.err;
 }
 
-/* Copies nothing, so that the versions after a restore do not wait for a job as large as the tablet. */
-static int flush_restore(struct compaction *job, version_t version)
+/* Copies nothing, so that the versions after a restore do not wait for a work item as large as the tablet. */
+static int flush_restore(struct compaction *work, version_t version)
 {
-    const struct version_map *map = &job->state.map;
+    const struct version_map *map = &work->state.map;
     struct manifest_edit edit = {.run = {.first = version,
                                          .last = version,
                                          .era = version,
@@ -257,19 +258,19 @@ static int flush_restore(struct compaction *job, version_t version)
                                  .flushed = version};
     int err = version_map_chain(map, version, &edit.chain);
 
-    return err != 0 ? err : tablet_set_commit(job->options->tablets, &job->state, &edit);
+    return err != 0 ? err : tablet_set_commit(work->options->tablets, &work->state, &edit);
 }
 
 /* Flushes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
-static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
+static int flush(struct compaction *work, uint32_t rowsets_max, bool reclaims)
 {
-    const struct tablet_state *state = &job->state;
+    const struct tablet_state *state = &work->state;
     const struct manifest *old = state->manifest;
     version_t limit = MIN(state->visible, reclaims ? old->retention.horizon : UINT64_MAX);
     version_t restore = compaction_next_restore(state);
 
     if (!compaction_tail_has(state, restore - 1))
-        return flush_restore(job, restore);
+        return flush_restore(work, restore);
     limit = MIN(limit, restore - 1);
     struct version_view tail = rowsets_between(state, old->flushed, limit);
     version_t first =
@@ -281,60 +282,60 @@ static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
                                  .flushed = version_map_floor(&state->map, MIN(limit, era_end))};
     struct inputs inputs = {.list = BUF_INIT};
     struct buf spans = BUF_INIT;
-    int err =
-        take_versions(job, version_view_between(tail, 0, top), rowsets_max, &edit, &inputs, &spans);
+    int err = take_versions(work, version_view_between(tail, 0, top), rowsets_max, &edit, &inputs,
+                            &spans);
     if (err == 0 && inputs.cost.lookups && !edit.run.base)
-        err = add_previous_images(job, &inputs);
+        err = add_previous_images(work, &inputs);
     bool part_failed = false;
-    struct run_build build = describe_build(job, &inputs, top);
+    struct run_build build = describe_build(work, &inputs, top);
 
     build.part_failed = &part_failed;
     build.reclaims = reclaims;
     if (err == 0)
         err = version_map_chain(&state->map, edit.flushed, &edit.chain);
     if (err == 0)
-        err = build_and_commit(job, &build, &edit);
+        err = build_and_commit(work, &build, &edit);
     if (part_failed && rowset_error_is_corruption(err))
-        tablet_set_discard_runs(job->options->tablets, state);
+        tablet_set_discard_runs(work->options->tablets, state);
     buf_close(&inputs.list);
     buf_close(&spans);
     return err;
 }
 
-int compaction_flush(struct compaction *job)
+int compaction_flush(struct compaction *work)
 {
-    TG_CHECK(compaction_tail_has(&job->state, UINT64_MAX));
-    int err = changelog_load_tail(&job->state, job->state.visible, FLUSH_ROWSETS_MAX);
-    bool expired = compaction_tail_has(&job->state, job->state.manifest->retention.horizon);
+    TG_CHECK(compaction_tail_has(&work->state, UINT64_MAX));
+    int err = changelog_load_tail(&work->state, work->state.visible, FLUSH_ROWSETS_MAX);
+    bool expired = compaction_tail_has(&work->state, work->state.manifest->retention.horizon);
 
     if (err == 0)
-        err = compaction_tail_has(&job->state, UINT64_MAX) ? flush(job, FLUSH_ROWSETS_MAX, false)
-                                                           : TG_STALE;
+        err = compaction_tail_has(&work->state, UINT64_MAX) ? flush(work, FLUSH_ROWSETS_MAX, false)
+                                                            : TG_STALE;
     /* On a full disk, take as much as fits. Trimming it makes room for more. */
     for (uint32_t max = FLUSH_ROWSETS_MAX; err == TG_NOSPACE && expired && max > 0; max /= 2)
-        err = flush(job, max, true);
+        err = flush(work, max, true);
     if (rowset_error_is_corruption(err))
-        tablet_set_suspect(job->options->tablets, job->state.tablet);
+        tablet_set_suspect(work->options->tablets, work->state.tablet);
     return err;
 }
 
 /* ---- merge ---- */
 
-static int add_bulk_version(struct compaction *job, struct inputs *inputs, version_t version)
+static int add_bulk_version(struct compaction *work, struct inputs *inputs, version_t version)
 {
-    struct version_view view = rowsets_between(&job->state, version - 1, version);
+    struct version_view view = rowsets_between(&work->state, version - 1, version);
     struct cost cost = {0};
     bool bulk = true, keyed;
-    int err = view.count > 0 ? measure_version(job, view, &cost, &bulk, &keyed) : TG_CORRUPT;
+    int err = view.count > 0 ? measure_version(work, view, &cost, &bulk, &keyed) : TG_CORRUPT;
 
     add_rowsets(inputs, view, cost);
     return err;
 }
 
 /* Adds what a read of the restore merges. */
-static int add_restored(struct compaction *job, struct inputs *inputs, version_t version)
+static int add_restored(struct compaction *work, struct inputs *inputs, version_t version)
 {
-    struct tablet_state *state = &job->state;
+    struct tablet_state *state = &work->state;
     int err = tablet_cursor_inputs(state, version, state->manifest->keyed,
                                    state->manifest->clustered, &inputs->list);
     const struct merge_input *list = (const void *)inputs->list.data;
@@ -353,24 +354,24 @@ static int add_restored(struct compaction *job, struct inputs *inputs, version_t
     return err;
 }
 
-static int merge_runs(struct compaction *job, struct merge_plan plan)
+static int merge_runs(struct compaction *work, struct merge_plan plan)
 {
-    const struct run *runs = job->state.manifest->runs + plan.first;
-    struct run_group group = manifest_group(job->state.manifest, plan.first);
+    const struct run *runs = work->state.manifest->runs + plan.first;
+    struct run_group group = manifest_group(work->state.manifest, plan.first);
     TG_CHECK(plan.count > (plan.frozen ? 1 : 0) && plan.first + plan.count <= group.end);
     TG_CHECK(runs->base || !plan.frozen);
     struct manifest_edit edit = {
         .run = {.first = runs[plan.frozen ? 1 : 0].first,
                 .last = MIN(runs[plan.count - 1].last, group.top),
                 .era = runs->era,
-                .absorbed = runs->parent != 0 ? job->state.manifest->clustered : runs->absorbed,
+                .absorbed = runs->parent != 0 ? work->state.manifest->clustered : runs->absorbed,
                 .base = runs->base},
         .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
     int err = 0;
 
     if (runs->bulk)
-        err = (runs->parent != 0 ? add_restored : add_bulk_version)(job, &inputs, runs->last);
+        err = (runs->parent != 0 ? add_restored : add_bulk_version)(work, &inputs, runs->last);
 
     for (uint32_t i = 0; i < plan.count; i++) {
         TG_CHECK(!runs[i].bulk || plan.count == 1);
@@ -378,40 +379,40 @@ static int merge_runs(struct compaction *job, struct merge_plan plan)
         if (i > 0 || !plan.frozen)
             add_part(&inputs, &runs[i].history);
     }
-    struct run_build build = describe_build(job, &inputs, group.top);
+    struct run_build build = describe_build(work, &inputs, group.top);
     build.reclaims = plan.cleans;
     build.filtered = runs->parent != 0;
     build.garbage_bytes = plan.garbage_bytes;
     if (err == 0)
-        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(job, &build, &edit);
+        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(work, &build, &edit);
     if (rowset_error_is_corruption(err) && runs->bulk)
-        tablet_set_suspect(job->options->tablets, job->state.tablet);
+        tablet_set_suspect(work->options->tablets, work->state.tablet);
     else if (rowset_error_is_corruption(err))
-        tablet_set_discard_runs(job->options->tablets, &job->state);
+        tablet_set_discard_runs(work->options->tablets, &work->state);
     buf_close(&inputs.list);
     return err;
 }
 
 /* ---- retention ---- */
 
-int compaction_adopt(struct compaction *job, const struct retention *offered, version_t required)
+int compaction_adopt(struct compaction *work, const struct retention *offered, version_t required)
 {
-    const struct manifest *old = job->state.manifest;
+    const struct manifest *old = work->state.manifest;
     version_t kept[RETENTION_KEPT_MAX];
     struct retention record = *offered;
 
-    if (version_map_last(&job->state.map) < required)
+    if (version_map_last(&work->state.map) < required)
         return TG_BUSY;
     record.kept = kept;
     if (offered->kept_count > 0)
         memcpy(kept, offered->kept, offered->kept_count * sizeof *kept);
-    int err = changelog_keep_parents(&job->state, UINT64_MAX, required, &record);
+    int err = changelog_keep_parents(&work->state, UINT64_MAX, required, &record);
     if (err != 0)
         return err;
     if (old->issued.seq == offered->seq && retention_is_subset(&old->retention, &record) &&
         !retention_is_subset(&record, offered))
         return TG_BUSY;
-    return tablet_set_commit(job->options->tablets, &job->state,
+    return tablet_set_commit(work->options->tablets, &work->state,
                              &(struct manifest_edit){.retention = &record, .issued = offered});
 }
 
@@ -446,11 +447,11 @@ void compaction_report_clustering(const struct tablet_state *state, struct repli
 }
 
 /* Adds the bulk versions in (after, last], and gives a zeroed run their range. */
-static int add_spans(struct compaction *job, version_t after, version_t last, struct inputs *inputs,
-                     struct run *run)
+static int add_spans(struct compaction *work, version_t after, version_t last,
+                     struct inputs *inputs, struct run *run)
 {
-    const struct manifest *manifest = job->state.manifest;
-    struct version_view all = rowsets_between(&job->state, after, last);
+    const struct manifest *manifest = work->state.manifest;
+    struct version_view all = rowsets_between(&work->state, after, last);
     int err = 0;
 
     for (uint32_t i = 0; i < manifest->span_count && manifest->spans[i].after < last; i++) {
@@ -462,7 +463,7 @@ static int add_spans(struct compaction *job, version_t after, version_t last, st
                 continue;
             run->last = view.rowsets[j].version;
             run->first = run->first != 0 ? run->first : run->last;
-            err = add_bulk_version(job, inputs, run->last);
+            err = add_bulk_version(work, inputs, run->last);
         }
     }
     return err;
@@ -491,7 +492,7 @@ static const struct run *add_overlapping_runs(const struct manifest *manifest,
 }
 
 /* Keeps the later rows of `last` apart, or every further step would rewrite the output of this one. */
-static int build_rest(struct compaction *job, struct run_build build, const struct run *last,
+static int build_rest(struct compaction *work, struct run_build build, const struct run *last,
                       struct manifest_edit *edit)
 {
     const struct merge_input input = {0, last->newest.id};
@@ -502,17 +503,17 @@ static int build_rest(struct compaction *job, struct run_build build, const stru
     build.input_count = 1;
     build.rows = last->newest.rows;
     build.bytes = last->newest.bytes;
-    int err = run_build(&build, &rest, &job->msg);
+    int err = run_build(&build, &rest, &work->msg);
     edit->rest = rest.run;
     return err;
 }
 
 /* A copied restore no longer reads the runs of its parent, so it needs its own copy of the bulk versions
  * up to `until` before their spans go. Sets up the edit for the first one that lacks some, if any. */
-static int add_heir(struct compaction *job, version_t until, struct inputs *inputs,
+static int add_heir(struct compaction *work, version_t until, struct inputs *inputs,
                     struct manifest_edit *edit)
 {
-    const struct manifest *manifest = job->state.manifest;
+    const struct manifest *manifest = work->state.manifest;
 
     for (uint32_t i = 0; i < manifest->inherited_count; i++) {
         const struct inherited_range *range = &manifest->inherited[i];
@@ -522,7 +523,7 @@ static int add_heir(struct compaction *job, version_t until, struct inputs *inpu
 
         if (base == NULL || MAX(range->after, base->absorbed) >= last)
             continue;
-        int err = add_spans(job, MAX(range->after, base->absorbed), last, inputs, &taken);
+        int err = add_spans(work, MAX(range->after, base->absorbed), last, inputs, &taken);
         if (taken.first == 0)
             continue;
         add_part(inputs, &base->newest);
@@ -538,46 +539,46 @@ static int add_heir(struct compaction *job, version_t until, struct inputs *inpu
 }
 
 /* Copies the oldest bulk versions into a run. No other merge of the tablet is running. */
-static int cluster(struct compaction *job)
+static int cluster(struct compaction *work)
 {
-    const struct manifest *manifest = job->state.manifest;
+    const struct manifest *manifest = work->state.manifest;
     TG_CHECK(!manifest->keyed && manifest->span_count > 0);
     uint32_t runs = manifest_count_runs(manifest, manifest->spans[0].last);
     /* Versions above its top are read only by heirs. */
     struct run_group group = runs > 0 ? manifest_group(manifest, runs - 1) : (struct run_group){0};
     version_t end =
         group.end < manifest->run_count ? manifest->runs[group.end].first - 1 : manifest->flushed;
-    version_t step_end = clustering_step_end(&job->state, manifest->spans[0].after);
+    version_t step_end = clustering_step_end(&work->state, manifest->spans[0].after);
     version_t until = MIN(MIN(end, step_end), manifest->clustered);
     struct manifest_edit edit = {0};
     struct inputs inputs = {.list = BUF_INIT};
     const struct run *last = NULL;
     bool part_failed = false;
-    int err = add_heir(job, until, &inputs, &edit);
+    int err = add_heir(work, until, &inputs, &edit);
 
     if (edit.merged == 0) {
         edit.copied = until;
-        err = add_spans(job, 0, MIN(until, group.top), &inputs, &edit.run);
+        err = add_spans(work, 0, MIN(until, group.top), &inputs, &edit.run);
         last = add_overlapping_runs(manifest, group, &inputs, &edit);
     }
-    struct run_build build = describe_build(job, &inputs, UINT64_MAX);
+    struct run_build build = describe_build(work, &inputs, UINT64_MAX);
 
     build.splits = true;
     build.part_failed = &part_failed;
     if (err == 0 && last != NULL && last->last > edit.run.last && last->newest.id != 0)
-        err = build_rest(job, build, last, &edit);
+        err = build_rest(work, build, last, &edit);
     if (err == 0)
-        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(job, &build, &edit);
+        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(work, &build, &edit);
     if (rowset_error_is_corruption(err) && part_failed)
-        tablet_set_discard_runs(job->options->tablets, &job->state);
+        tablet_set_discard_runs(work->options->tablets, &work->state);
     else if (rowset_error_is_corruption(err))
-        tablet_set_suspect(job->options->tablets, job->state.tablet);
+        tablet_set_suspect(work->options->tablets, work->state.tablet);
     run_release(&edit.rest);
     buf_close(&inputs.list);
     return err;
 }
 
-int compaction_merge(struct compaction *job, struct merge_plan plan)
+int compaction_merge(struct compaction *work, struct merge_plan plan)
 {
-    return plan.clusters ? cluster(job) : merge_runs(job, plan);
+    return plan.clusters ? cluster(work) : merge_runs(work, plan);
 }

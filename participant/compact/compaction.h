@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
+/* The compaction work items. A flush turns the oldest part of a tablet's tail into a run; a merge
  * combines adjacent runs, or rewrites one. Both leave out what has expired.
  * See docs/internals/storage.md for the policy. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H
@@ -31,13 +31,13 @@ struct compaction {
 /* Both block, and change nothing on failure, except that corrupt inputs are scheduled for repair.
  * Errors: TG_STALE (versions or runs were removed meanwhile), TG_CANCELED, TG_NOSPACE and those of
  * reading. A flush needs a nonempty tail. */
-int compaction_flush(struct compaction *job);
-int compaction_merge(struct compaction *job, struct merge_plan plan);
+int compaction_flush(struct compaction *work);
+int compaction_merge(struct compaction *work, struct merge_plan plan);
 
 /* Stores a retention record, which also drops the runs that it leaves without readers. The parents of
  * restores that are not yet copied stay; the record then does not count as adopted, so the leader offers
  * it again. `required` is from the replica_order. Returns TG_BUSY if nothing can be dropped yet. */
-int compaction_adopt(struct compaction *job, const struct retention *offered, version_t required);
+int compaction_adopt(struct compaction *work, const struct retention *offered, version_t required);
 
 /* Fills in the fields of a report that concern clustering. */
 void compaction_report_clustering(const struct tablet_state *state, struct replica_report *report);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two workers visit the active tablets in turn and run one job of each kind. One flushes, so that
+/* Two workers visit the active tablets in turn and run one work item of each kind. One flushes, so that
  * a merge does not let tails grow; the other merges, packs and cleans. It hands large merges to a
  * third thread, one at a time. A tablet is active from a change or an order until it is idle and
  * nothing is left to do. */
@@ -31,26 +31,26 @@ enum {
 };
 
 enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
-enum job_kind { JOB_FLUSH, JOB_MERGE, JOB_PACK, JOB_CLEAN, JOB_KINDS };
-static const char *const job_names[JOB_KINDS] = {"flush", "merge", "pack", "clean"};
+enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_KINDS };
+static const char *const work_names[WORK_KINDS] = {"flush", "merge", "pack", "clean"};
 
 struct tablet_work {
     tablet_id id;
     uint64_t changed_ms;
     bool flushed; /* idle, with no flush due or running; only then may it become inactive */
-    uint64_t backoff_ms[JOB_KINDS]; /* 0 unless the last job failed */
-    uint64_t retry_at_ms[JOB_KINDS];
+    uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last work item failed */
+    uint64_t retry_at_ms[WORK_KINDS];
     uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
     version_t failed_merge;      /* its first version; later runs are merged during the backoff */
     bool model_known, keyed;     /* see learn_key_model */
 
-    /* The newest orders. A job is finished once `report` has its number. */
+    /* The newest orders. A work item is finished once `report` has its number. */
     struct retention offered; /* zero once it is adopted */
     version_t offered_required;
     version_t offered_mark; /* likewise, for clustering */
-    uint64_t compact_job, clean_job;
-    version_t compact_version;    /* 0 once the job is finished */
-    uint64_t clean_seq;           /* the record that came with clean_job */
+    uint64_t compact_action, clean_action;
+    version_t compact_version;    /* 0 once the work item is finished */
+    uint64_t clean_seq;           /* the record that came with clean_action */
     struct replica_report report; /* without spans */
 
     struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
@@ -60,9 +60,9 @@ struct tablet_work {
 struct large_merge {
     struct tablet_work *tablet; /* NULL if none is running */
     version_t last;             /* of its inputs; later runs are merged meanwhile */
-    struct compaction job;
+    struct compaction work;
     struct merge_plan plan;
-    struct thread_pool_job task;
+    struct thread_pool_item task;
 };
 
 struct compactor {
@@ -70,8 +70,8 @@ struct compactor {
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
     uint64_t collect_at_ms, forget_at_ms; /* merge worker only */
-    pthread_mutex_t lock;                 /* protects everything below; released while a job runs */
-    struct tablet_work *tablets;          /* by id */
+    pthread_mutex_t lock;        /* protects everything below; released while a work item runs */
+    struct tablet_work *tablets; /* by id */
     struct tablet_work *active;
     struct large_merge large;
     struct compactor_stats stats;
@@ -138,16 +138,16 @@ static void activate_changed(struct compactor *c)
 }
 
 static bool in_backoff(const struct compactor *c, const struct tablet_work *tablet,
-                       enum job_kind kind)
+                       enum work_kind kind)
 {
     return clock_monotonic_ms(c->options.clock) < tablet->retry_at_ms[kind];
 }
 
-static void record_result(struct compactor *c, struct tablet_work *tablet, enum job_kind kind,
-                          const struct compaction *job, int err)
+static void record_result(struct compactor *c, struct tablet_work *tablet, enum work_kind kind,
+                          const struct compaction *work, int err)
 {
     uint64_t backoff = tablet->backoff_ms[kind] * 2 + RETRY_MIN_MS;
-    bool waiting = err == TG_BUSY && (kind == JOB_PACK || kind == JOB_CLEAN); /* for readers */
+    bool waiting = err == TG_BUSY && (kind == WORK_PACK || kind == WORK_CLEAN); /* for readers */
 
     if (!in_backoff(c, tablet, kind))
         tablet->backoff_ms[kind] = 0;
@@ -156,13 +156,14 @@ static void record_result(struct compactor *c, struct tablet_work *tablet, enum 
     c->stats.failures++;
     tablet->backoff_ms[kind] = MIN(backoff, RETRY_MAX_MS);
     tablet->retry_at_ms[kind] = clock_monotonic_ms(c->options.clock) + tablet->backoff_ms[kind];
-    log_warn("compact", "%s_failed tablet=%lu error=%s reason=%s", job_names[kind], tablet->id,
-             tg_err_name(err), log_quote(job->msg.text[0] != 0 ? job->msg.text : tg_strerror(err)));
+    log_warn("compact", "%s_failed tablet=%lu error=%s reason=%s", work_names[kind], tablet->id,
+             tg_err_name(err),
+             log_quote(work->msg.text[0] != 0 ? work->msg.text : tg_strerror(err)));
 }
 
 static void add_work(struct work_totals *totals, uint64_t bytes_in, uint64_t bytes_out)
 {
-    totals->jobs++;
+    totals->items++;
     totals->bytes_in += bytes_in;
     totals->bytes_out += bytes_out;
 }
@@ -175,49 +176,50 @@ static void record_cleaning(struct compactor *c, struct tablet_work *tablet, uin
     if (bytes_in > bytes_out) {
         c->stats.freed_bytes += bytes_in - bytes_out;
         /* A flush that ran out of space may fit now. */
-        tablet->retry_at_ms[JOB_FLUSH] =
-            MIN(tablet->retry_at_ms[JOB_FLUSH], clock_monotonic_ms(c->options.clock) + 2 * POLL_MS);
+        tablet->retry_at_ms[WORK_FLUSH] = MIN(tablet->retry_at_ms[WORK_FLUSH],
+                                              clock_monotonic_ms(c->options.clock) + 2 * POLL_MS);
     }
 }
 
-/* ---- jobs; called with the lock held, which they release while they work ---- */
+/* ---- work items; called with the lock held, which they release while they work ---- */
 
-static void refresh_state(struct compactor *c, struct compaction *job)
+static void refresh_state(struct compactor *c, struct compaction *work)
 {
-    tablet_state_close(&job->state);
-    tablet_set_state(c->options.tablets, job->state.tablet, &job->state);
+    tablet_state_close(&work->state);
+    tablet_set_state(c->options.tablets, work->state.tablet, &work->state);
 }
 
 /* Returns true if the flush could not take the whole tail. */
-static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
 {
-    uint32_t rowsets = compaction_tail(&job->state).count;
-    version_t visible = job->state.visible;
+    uint32_t rowsets = compaction_tail(&work->state).count;
+    version_t visible = work->state.visible;
     bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
-    bool due = compaction_tail_has(&job->state, MAX(job->state.manifest->retention.horizon,
-                                                    tablet->compact_version)) ||
-               compaction_tail_has(&job->state, job->state.manifest->clustered);
+    bool due = compaction_tail_has(&work->state, MAX(work->state.manifest->retention.horizon,
+                                                     tablet->compact_version)) ||
+               compaction_tail_has(&work->state, work->state.manifest->clustered);
 
     if (c->options.flush_rowsets > 0)
-        due = due || rowsets >= c->options.flush_rowsets ||
-              compaction_next_restore(&job->state) != UINT64_MAX ||
-              (idle && rowsets >= IDLE_FLUSH_ROWSETS) ||
-              (changelog_tail_is_packed(&job->state) && compaction_tail_has(&job->state, visible));
+        due =
+            due || rowsets >= c->options.flush_rowsets ||
+            compaction_next_restore(&work->state) != UINT64_MAX ||
+            (idle && rowsets >= IDLE_FLUSH_ROWSETS) ||
+            (changelog_tail_is_packed(&work->state) && compaction_tail_has(&work->state, visible));
     tablet->flushed = idle && !due;
-    if (!due || in_backoff(c, tablet, JOB_FLUSH))
+    if (!due || in_backoff(c, tablet, WORK_FLUSH))
         return false;
     pthread_mutex_unlock(&c->lock);
-    int err = compaction_flush(job);
-    refresh_state(c, job);
+    int err = compaction_flush(work);
+    refresh_state(c, work);
     pthread_mutex_lock(&c->lock);
-    record_result(c, tablet, JOB_FLUSH, job, err);
+    record_result(c, tablet, WORK_FLUSH, work, err);
     if (err != 0)
         return false;
     c->stats.flushes++;
-    c->stats.flushed_bytes += job->read_bytes;
-    c->stats.written_bytes += job->written_bytes;
-    add_work(&tablet->report.compaction, job->read_bytes, job->written_bytes);
-    return compaction_tail_has(&job->state, visible);
+    c->stats.flushed_bytes += work->read_bytes;
+    c->stats.written_bytes += work->written_bytes;
+    add_work(&tablet->report.compaction, work->read_bytes, work->written_bytes);
+    return compaction_tail_has(&work->state, visible);
 }
 
 static void collect_garbage(struct compactor *c)
@@ -234,7 +236,7 @@ static void collect_garbage(struct compactor *c)
 
 static bool clean_requested(const struct tablet_work *tablet)
 {
-    return tablet->clean_job > tablet->report.clean_job;
+    return tablet->clean_action > tablet->report.clean_action;
 }
 
 /* False if the tablet is gone, or has lost runs that only a repair can restore. */
@@ -244,26 +246,27 @@ static bool is_usable(const struct tablet_state *state)
            state->manifest->flushed >= state->map.checkpoint.trimmed;
 }
 
-static void adopt_retention(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+static void adopt_retention(struct compactor *c, struct tablet_work *tablet,
+                            struct compaction *work)
 {
-    uint64_t adopted = job->state.manifest->retention.seq;
-    uint64_t before = manifest_bytes(job->state.manifest);
+    uint64_t adopted = work->state.manifest->retention.seq;
+    uint64_t before = manifest_bytes(work->state.manifest);
     /* A requested clean would never finish if new records kept making garbage. */
     bool deferred = clean_requested(tablet) && adopted >= tablet->clean_seq &&
-                    tablet->backoff_ms[JOB_FLUSH] + tablet->backoff_ms[JOB_MERGE] == 0;
+                    tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0;
     struct retention offered = tablet->offered;
     version_t required = tablet->offered_required;
 
     /* If this attempt ends without it, the leader offers it again. */
     tablet->offered = (struct retention){0};
-    if (offered.seq > adopted && !deferred && !in_backoff(c, tablet, JOB_CLEAN) &&
-        is_usable(&job->state)) {
+    if (offered.seq > adopted && !deferred && !in_backoff(c, tablet, WORK_CLEAN) &&
+        is_usable(&work->state)) {
         pthread_mutex_unlock(&c->lock);
-        int err = compaction_adopt(job, &offered, required);
+        int err = compaction_adopt(work, &offered, required);
         pthread_mutex_lock(&c->lock);
-        refresh_state(c, job);
-        record_result(c, tablet, JOB_CLEAN, job, err);
-        record_cleaning(c, tablet, before - MIN(before, manifest_bytes(job->state.manifest)), 0);
+        refresh_state(c, work);
+        record_result(c, tablet, WORK_CLEAN, work, err);
+        record_cleaning(c, tablet, before - MIN(before, manifest_bytes(work->state.manifest)), 0);
         if (err == 0) { /* what ran out of space may need less now */
             memset(tablet->retry_at_ms, 0, sizeof tablet->retry_at_ms);
             memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
@@ -273,46 +276,46 @@ static void adopt_retention(struct compactor *c, struct tablet_work *tablet, str
     retention_close(&offered);
 }
 
-static void adopt_mark(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+static void adopt_mark(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
 {
     const struct manifest_edit edit = {.clustered = tablet->offered_mark};
 
     tablet->offered_mark = 0;
-    if (edit.clustered <= job->state.manifest->clustered || !is_usable(&job->state) ||
-        in_backoff(c, tablet, JOB_CLEAN))
+    if (edit.clustered <= work->state.manifest->clustered || !is_usable(&work->state) ||
+        in_backoff(c, tablet, WORK_CLEAN))
         return;
     pthread_mutex_unlock(&c->lock);
-    int err = tablet_set_commit(c->options.tablets, &job->state, &edit);
+    int err = tablet_set_commit(c->options.tablets, &work->state, &edit);
     pthread_mutex_lock(&c->lock);
-    refresh_state(c, job);
-    record_result(c, tablet, JOB_CLEAN, job, err);
+    refresh_state(c, work);
+    record_result(c, tablet, WORK_CLEAN, work, err);
     activate(c, tablet);
 }
 
 /* What a visit found. */
 struct visit {
-    bool worked;  /* a job ran, so another may be due at once */
-    bool pending; /* a job was due, whether or not it could run */
+    bool worked;  /* a work item ran, so another may be due at once */
+    bool pending; /* a work item was due, whether or not it could run */
 };
 
-static void trim_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+static void trim_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
                            struct visit *visit)
 {
     uint64_t freed = 0;
     uint64_t deadline_ms = tablet->reader_deadline_ms;
 
     tablet->reader_deadline_ms = 0;
-    if (!changelog_trim_is_due(&job->state))
+    if (!changelog_trim_is_due(&work->state))
         return;
     visit->pending = true;
-    if (in_backoff(c, tablet, JOB_CLEAN))
+    if (in_backoff(c, tablet, WORK_CLEAN))
         return;
     pthread_mutex_unlock(&c->lock);
-    tablet_state_close(&job->state); /* it would keep the entries */
+    tablet_state_close(&work->state); /* it would keep the entries */
     int err = changelog_trim(c->options.tablets, tablet->id, 0, &freed);
     pthread_mutex_lock(&c->lock);
-    refresh_state(c, job);
-    record_result(c, tablet, JOB_CLEAN, job, err);
+    refresh_state(c, work);
+    record_result(c, tablet, WORK_CLEAN, work, err);
     record_cleaning(c, tablet, freed, 0);
     visit->worked |= err == 0;
     if (err == TG_BUSY && c->large.tablet != tablet)
@@ -320,23 +323,23 @@ static void trim_changelog(struct compactor *c, struct tablet_work *tablet, stru
             deadline_ms != 0 ? deadline_ms : clock_monotonic_ms(c->options.clock) + READER_WAIT_MS;
 }
 
-static void pack_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+static void pack_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
                            struct visit *visit)
 {
-    uint64_t unpacked = changelog_unpacked(&job->state);
+    uint64_t unpacked = changelog_unpacked(&work->state);
     struct pack_stats stats = {0};
 
     if (c->options.pack_versions == 0 ||
         unpacked * (tablet->flushed ? IDLE_PACK_SHARE : 1) < c->options.pack_versions)
         return;
     visit->pending = true;
-    if (in_backoff(c, tablet, JOB_PACK))
+    if (in_backoff(c, tablet, WORK_PACK))
         return;
     pthread_mutex_unlock(&c->lock);
-    int err = changelog_pack(c->options.tablets, &job->state, &stats);
+    int err = changelog_pack(c->options.tablets, &work->state, &stats);
     pthread_mutex_lock(&c->lock);
-    refresh_state(c, job);
-    record_result(c, tablet, JOB_PACK, job, err);
+    refresh_state(c, work);
+    record_result(c, tablet, WORK_PACK, work, err);
     if (stats.versions == 0)
         return;
     c->stats.packs++;
@@ -346,26 +349,26 @@ static void pack_changelog(struct compactor *c, struct tablet_work *tablet, stru
     visit->worked = true;
 }
 
-static void run_merge(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+static void run_merge(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
                       struct merge_plan plan)
 {
-    version_t first = job->state.manifest->runs[plan.first].first;
+    version_t first = work->state.manifest->runs[plan.first].first;
 
     pthread_mutex_unlock(&c->lock);
-    int err = compaction_merge(job, plan);
-    tablet_state_close(&job->state);
+    int err = compaction_merge(work, plan);
+    tablet_state_close(&work->state);
     pthread_mutex_lock(&c->lock);
-    record_result(c, tablet, JOB_MERGE, job, err);
+    record_result(c, tablet, WORK_MERGE, work, err);
     if (err != 0) {
         tablet->failed_merge = first;
         return;
     }
     c->stats.merges++;
-    c->stats.written_bytes += job->written_bytes;
+    c->stats.written_bytes += work->written_bytes;
     if (plan.cleans)
-        record_cleaning(c, tablet, job->read_bytes, job->written_bytes);
+        record_cleaning(c, tablet, work->read_bytes, work->written_bytes);
     else
-        add_work(&tablet->report.compaction, job->read_bytes, job->written_bytes);
+        add_work(&tablet->report.compaction, work->read_bytes, work->written_bytes);
 }
 
 static void run_large_merge(void *data)
@@ -373,25 +376,25 @@ static void run_large_merge(void *data)
     struct compactor *c = data;
 
     pthread_mutex_lock(&c->lock);
-    run_merge(c, c->large.tablet, &c->large.job, c->large.plan);
+    run_merge(c, c->large.tablet, &c->large.work, c->large.plan);
     c->large.tablet = NULL;
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Takes over the job's state. */
+/* Takes over the work item's state. */
 static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
-                              struct compaction *job, struct merge_plan plan)
+                              struct compaction *work, struct merge_plan plan)
 {
     c->large =
         (struct large_merge){.tablet = tablet,
-                             .last = job->state.manifest->runs[plan.first + plan.count - 1].last,
-                             .job = *job,
+                             .last = work->state.manifest->runs[plan.first + plan.count - 1].last,
+                             .work = *work,
                              .plan = plan,
                              .task = {.run = run_large_merge, .data = c}};
-    job->state = (struct tablet_state){0};
+    work->state = (struct tablet_state){0};
     if (thread_pool_submit(c->pools[WORKER_LARGE], &c->large.task) != 0) {
         c->large.tablet = NULL;
-        run_merge(c, tablet, &c->large.job, plan);
+        run_merge(c, tablet, &c->large.work, plan);
     }
 }
 
@@ -405,7 +408,7 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
         .merge_runs = c->options.merge_runs,
         .history_rows = c->options.history_rows,
         .idle = tablet->flushed,
-        .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[JOB_FLUSH] != 0),
+        .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[WORK_FLUSH] != 0),
         .compact =
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
 }
@@ -419,38 +422,38 @@ static void finish_orders(struct tablet_work *tablet, const struct tablet_state 
 
     if (policy->compact == tablet->compact_version &&
         merge_plan_requested(manifest, policy).count == 0) {
-        tablet->report.compact_job = tablet->compact_job;
+        tablet->report.compact_action = tablet->compact_action;
         tablet->compact_version = 0;
     }
     if (policy->thorough && (manifest->retention.seq >= tablet->clean_seq || !is_usable(state)) &&
         !compaction_tail_has(state, manifest->retention.horizon) && !awaits_trim &&
         merge_plan_clean(manifest, policy).count == 0)
-        tablet->report.clean_job = tablet->clean_job;
+        tablet->report.clean_action = tablet->clean_action;
 }
 
 static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tablet,
-                                   struct compaction *job)
+                                   struct compaction *work)
 {
     /* The tablet must have been flushed and idle for all the steps. */
     struct visit visit = {.pending = !tablet->flushed};
 
-    adopt_retention(c, tablet, job);
-    adopt_mark(c, tablet, job);
-    trim_changelog(c, tablet, job, &visit);
-    pack_changelog(c, tablet, job, &visit);
-    struct merge_policy policy = policy_of(c, tablet, &job->state);
-    finish_orders(tablet, &job->state, &policy, clock_monotonic_ms(c->options.clock));
+    adopt_retention(c, tablet, work);
+    adopt_mark(c, tablet, work);
+    trim_changelog(c, tablet, work, &visit);
+    pack_changelog(c, tablet, work, &visit);
+    struct merge_policy policy = policy_of(c, tablet, &work->state);
+    finish_orders(tablet, &work->state, &policy, clock_monotonic_ms(c->options.clock));
     visit.pending |= c->large.tablet == tablet || tablet->offered.seq != 0;
-    if (merge_plan_next(job->state.manifest, &policy).count == 0)
+    if (merge_plan_next(work->state.manifest, &policy).count == 0)
         return visit;
     visit.pending = true;
     policy.small_only = c->large.tablet != NULL;
-    policy.after = MAX(in_backoff(c, tablet, JOB_MERGE) ? tablet->failed_merge : 0,
+    policy.after = MAX(in_backoff(c, tablet, WORK_MERGE) ? tablet->failed_merge : 0,
                        c->large.tablet == tablet ? c->large.last : 0);
-    struct merge_plan plan = merge_plan_next(job->state.manifest, &policy);
+    struct merge_plan plan = merge_plan_next(work->state.manifest, &policy);
     if (plan.count == 0)
         return visit;
-    (plan.large ? start_large_merge : run_merge)(c, tablet, job, plan);
+    (plan.large ? start_large_merge : run_merge)(c, tablet, work, plan);
     collect_garbage(c);
     visit.worked = true;
     return visit;
@@ -471,19 +474,19 @@ static uint64_t run_round(struct compactor *c, enum worker worker)
     activate_changed(c);
     for (struct tablet_work *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
          tablet = next) {
-        struct compaction job = {
+        struct compaction work = {
             .options = &c->options, .stop = &c->stop, .flush_memory = FLUSH_MEMORY_BYTES};
         struct visit visit = {.pending = true};
 
-        tablet_set_state(c->options.tablets, tablet->id, &job.state);
+        tablet_set_state(c->options.tablets, tablet->id, &work.state);
         if (worker == WORKER_FLUSH)
-            visit.worked = visit_to_flush(c, tablet, &job);
+            visit.worked = visit_to_flush(c, tablet, &work);
         else
-            visit = visit_to_merge(c, tablet, &job);
+            visit = visit_to_merge(c, tablet, &work);
         if (visit.worked)
             wait_ms = 0;
-        tablet_state_close(&job.state);
-        next = tablet->next; /* the list may have changed during a job */
+        tablet_state_close(&work.state);
+        next = tablet->next; /* the list may have changed during a work item */
         if (!visit.pending && tablet->flushed) {
             DL_DELETE(c->active, tablet);
             tablet->prev = NULL;
@@ -583,7 +586,7 @@ static int report_tablet(struct compactor *c, tablet_id id, struct replica_repor
     if (usage.spans == NULL)
         return TG_NOMEM;
     learn_key_model(c, id);
-    /* Under the lock, so that a finished job is never reported with the sizes before it. */
+    /* Under the lock, so that a finished work item is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);
@@ -628,12 +631,12 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
         tablet->offered_required = order->required_version;
     }
     tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
-    if (order->compact_job > tablet->compact_job) {
-        tablet->compact_job = order->compact_job;
+    if (order->compact_action > tablet->compact_action) {
+        tablet->compact_action = order->compact_action;
         tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);
     }
-    if (order->clean_job > tablet->clean_job) {
-        tablet->clean_job = order->clean_job;
+    if (order->clean_action > tablet->clean_action) {
+        tablet->clean_action = order->clean_action;
         tablet->clean_seq = order->retention.seq;
     }
     activate(c, tablet);
@@ -688,10 +691,10 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
     for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
         struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
-        if (tablet->backoff_ms[JOB_FLUSH] != 0 || c->options.flush_rowsets == 0 ||
+        if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0 ||
             backlog.tail < c->options.flush_rowsets)
             backlog.tail = 0;
-        if (tablet->backoff_ms[JOB_MERGE] != 0)
+        if (tablet->backoff_ms[WORK_MERGE] != 0)
             backlog.runs = 0;
         if (backlog.tail < tail_min && backlog.runs < runs_min)
             continue;

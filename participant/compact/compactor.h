@@ -6,7 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/memory_budget.h"
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/tablet/tablet_set.h"
 
 struct compactor_options {
@@ -26,7 +26,7 @@ struct compactor;
 
 /* The store and the tablets must outlive the compactor. Returns 0 or TG_NOMEM. */
 int compactor_open(const struct compactor_options *options, struct compactor **compactor);
-/* Cancels running jobs and joins the threads. Accepts NULL. */
+/* Cancels running work items and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
 /* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and

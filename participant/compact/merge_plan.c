@@ -5,7 +5,7 @@
 #include "participant/compact/garbage.h"
 
 enum {
-    LARGE_JOB_SCALE = 32,    /* times the ordinary limits; a larger part's metadata might not fit */
+    LARGE_WORK_SCALE = 32,   /* times the ordinary limits; a larger part's metadata might not fit */
     PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
     FREEZE_RATIO = 2,        /* history rows per newest row at which a base is frozen */
     EAGER_ROWS = 256 * 1024, /* an idle merge-on-write run this small absorbs any later ones... */
@@ -26,7 +26,7 @@ static struct size add_run(struct size size, const struct run *run, bool frozen)
 
 static bool fits(struct size size, uint64_t scale)
 {
-    return size.rows <= JOB_ROWS_MAX * scale && size.bytes <= JOB_BYTES_MAX * scale;
+    return size.rows <= WORK_ROWS_MAX * scale && size.bytes <= WORK_BYTES_MAX * scale;
 }
 
 static bool should_freeze(const struct run *run, const struct merge_policy *policy)
@@ -98,7 +98,7 @@ static struct size bulk_size(const struct manifest *manifest, const struct run *
     return (struct size){0};
 }
 
-/* Takes as many of the runs [first, end) that start at or before `limit` as one job can. A bulk
+/* Takes as many of the runs [first, end) that start at or before `limit` as one work item can. A bulk
  * version is copied on its own. */
 static struct merge_plan plan_all(const struct manifest *manifest,
                                   const struct merge_policy *policy, uint32_t first, uint32_t end,
@@ -109,13 +109,13 @@ static struct merge_plan plan_all(const struct manifest *manifest,
     struct size size = {0};
 
     if (runs->bulk)
-        plan.count = runs->last <= limit && fits(bulk_size(manifest, runs), LARGE_JOB_SCALE);
+        plan.count = runs->last <= limit && fits(bulk_size(manifest, runs), LARGE_WORK_SCALE);
     for (; !runs->bulk && plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX;
          plan.count++) {
         const struct run *run = &runs[plan.count];
 
         size = add_run(size, run, false);
-        if (run->bulk || run->first > limit || !fits(size, LARGE_JOB_SCALE))
+        if (run->bulk || run->first > limit || !fits(size, LARGE_WORK_SCALE))
             break;
         plan.large = !fits(size, 1);
     }

@@ -33,7 +33,7 @@ int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errm
 
 /* Holds the point's version, or the latest if it is NULL. A failure is not the read's: the version
  * is usually retained anyway, and a scanner fails if it is not. */
-static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_table_name *name,
+static void hold(const struct sql_work *work, uint64_t ttl_s, const struct dml_table_name *name,
                  const struct msg_read_point_reply *point)
 {
     const uint64_t now_s = clock_wall_us(clock_system()) / 1000000;
@@ -42,7 +42,7 @@ static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_tab
     struct buf header = BUF_INIT;
     struct tg_errmsg msg = {{0}};
 
-    memcpy(request.user, job->ctx.session->user, sizeof request.user);
+    memcpy(request.user, work->ctx.session->user, sizeof request.user);
     memcpy(request.db, name->db, sizeof request.db);
     memcpy(request.table, name->table, sizeof request.table);
     buf_printf(&request.text, "name=" SCAN_HOLD_PREFIX "%" PRIu64 "&ttl=%" PRIu64,
@@ -50,7 +50,7 @@ static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_tab
     if (point != NULL)
         buf_printf(&request.text, "&version=%" PRIu64, point->version);
     msg_query_encode(&request, &header);
-    int err = sql_job_ask_leader(job, MSG_QUERY, &header, msg_query_reply_record, &reply, &msg);
+    int err = sql_work_ask_leader(work, MSG_QUERY, &header, msg_query_reply_record, &reply, &msg);
     /* A version that only a savepoint keeps cannot be held. */
     if (err != 0 && err != TG_EXPIRED && err != TG_NOT_FOUND)
         log_warn("connector", "version_not_held reason=%s", log_quote(msg.text));
@@ -65,37 +65,37 @@ static bool refuse(struct dml_context *ctx)
                     "or UNION; apply those in the engine");
 }
 
-static bool parse(struct sql_job *job, struct slice sql, struct dml_statement *s)
+static bool parse(struct sql_work *work, struct slice sql, struct dml_statement *s)
 {
-    if (!sql_job_parse(job, sql, s))
+    if (!sql_work_parse(work, sql, s))
         return false;
     if (s->kind != DML_SELECT || s->table_count != 1 || s->outer.items.count > 0 ||
         s->selects->order.limit != DML_NO_LIMIT || s->selects->order.offset > 0)
-        return refuse(&job->ctx);
+        return refuse(&work->ctx);
     return true;
 }
 
 /* ---- Running a plan ---- */
 
-bool planned_query_open(struct sql_job *job, uint64_t plan_ttl_s, const struct query_plan *plan,
+bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct query_plan *plan,
                         struct planned_query *query)
 {
     struct dml_table_name *name = &query->statement.tables[0];
     struct msg_read_point_reply *point = &query->table.snapshot.point;
 
-    job->ctx.env.now_us = plan->now_us;
-    if (!dml_context_default_zone(&job->ctx, plan->time_zone) ||
-        !parse(job, buf_slice(&plan->sql), &query->statement))
+    work->ctx.env.now_us = plan->now_us;
+    if (!dml_context_default_zone(&work->ctx, plan->time_zone) ||
+        !parse(work, buf_slice(&plan->sql), &query->statement))
         return false;
     name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
-    if (!sql_table_open(job, name, &query->table, &query->description))
+    if (!sql_table_open(work, name, &query->table, &query->description))
         return false;
     if (point->table != plan->table || point->time_us != plan->version_us)
-        return dml_fail(&job->ctx, TG_CONFLICT,
+        return dml_fail(&work->ctx, TG_CONFLICT,
                         "table %s was replaced after the plan was made; start the read again",
                         name->table);
     point->ttl_us = plan->ttl_us;
-    hold(job, plan_ttl_s, name, point);
+    hold(work, plan_ttl_s, name, point);
     return true;
 }
 
@@ -108,7 +108,7 @@ void planned_query_close(struct planned_query *query)
 /* ---- Making a plan ---- */
 
 struct planner {
-    struct sql_job *job;
+    struct sql_work *work;
     struct planned_query query;
     struct msg_backends_reply *backends; /* those that can run scanners */
     struct json_writer out;
@@ -120,15 +120,15 @@ static bool list_backends(struct planner *p, struct sql_session *session)
     struct buf header = BUF_INIT;
     struct tg_errmsg msg = {{0}};
 
-    p->backends = dml_calloc(&p->job->ctx, 1, sizeof *p->backends);
+    p->backends = dml_calloc(&p->work->ctx, 1, sizeof *p->backends);
     if (p->backends == NULL)
         return false;
-    int err = sql_job_ask_leader(p->job, MSG_BACKENDS, &header, msg_backends_reply_record,
-                                 p->backends, &msg);
+    int err = sql_work_ask_leader(p->work, MSG_BACKENDS, &header, msg_backends_reply_record,
+                                  p->backends, &msg);
     if (err != 0)
-        return dml_fail(&p->job->ctx, err, "could not list the participants: %s", msg.text);
+        return dml_fail(&p->work->ctx, err, "could not list the participants: %s", msg.text);
     memcpy(session->cluster_zone, p->backends->time_zone, sizeof session->cluster_zone);
-    return dml_context_default_zone(&p->job->ctx, session->cluster_zone);
+    return dml_context_default_zone(&p->work->ctx, session->cluster_zone);
 }
 
 static bool keep_usable_backends(struct planner *p)
@@ -140,7 +140,7 @@ static bool keep_usable_backends(struct planner *p)
             p->backends->list[usable++] = p->backends->list[i];
     p->backends->count = usable;
     return usable > 0 ||
-           dml_fail(&p->job->ctx, TG_REFUSED,
+           dml_fail(&p->work->ctx, TG_REFUSED,
                     "no live participant has a Thrift port; set thrift_port on the participants");
 }
 
@@ -176,7 +176,7 @@ static void print_tablet(struct planner *p, const struct read_point_tablet *tabl
 static void print_tablets(void *data, const struct dml_scan *scan)
 {
     struct planner *p = data;
-    struct dml_context *ctx = &p->job->ctx;
+    struct dml_context *ctx = &p->work->ctx;
     const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
     const struct read_request request = {.kind = READ_SCAN,
                                          .partitions = (char *)scan->select->partitions,
@@ -199,7 +199,7 @@ static void print_tablets(void *data, const struct dml_scan *scan)
 
 static void print_plan(struct planner *p, const struct buf *sql)
 {
-    struct dml_context *ctx = &p->job->ctx;
+    struct dml_context *ctx = &p->work->ctx;
     const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
     struct query_plan plan = {.sql = *sql,
                               .table = point->table,
@@ -232,7 +232,7 @@ static void print_plan(struct planner *p, const struct buf *sql)
 static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
 {
     struct dml_table_name *name = &p->query.statement.tables[0];
-    const char *db = p->job->ctx.session->db;
+    const char *db = p->work->ctx.session->db;
     struct read_bound bound;
     char expected[NAME_BYTES];
 
@@ -240,30 +240,30 @@ static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
     if (read_bound_take_suffix(expected, &bound) && name->bound.at == READ_LATEST)
         name->bound = bound;
     if (strcmp(name->db, db) != 0 || strcmp(name->table, expected) != 0)
-        return dml_fail(&p->job->ctx, TG_INVALID,
+        return dml_fail(&p->work->ctx, TG_INVALID,
                         "the statement reads %s.%s, but the URL names %s.%s", name->db, name->table,
                         db, expected);
     /* Held first, the latest version cannot expire in between. */
     if (name->bound.at == READ_LATEST)
-        hold(p->job, ttl_s, name, NULL);
-    if (!sql_table_open(p->job, name, &p->query.table, &p->query.description))
+        hold(p->work, ttl_s, name, NULL);
+    if (!sql_table_open(p->work, name, &p->query.table, &p->query.description))
         return false;
     if (name->bound.at != READ_LATEST)
-        hold(p->job, ttl_s, name, &p->query.table.snapshot.point);
+        hold(p->work, ttl_s, name, &p->query.table.snapshot.point);
     return true;
 }
 
-void query_plan_create(struct sql_job *job, struct sql_session *session, uint64_t plan_ttl_s,
+void query_plan_create(struct sql_work *work, struct sql_session *session, uint64_t plan_ttl_s,
                        const char *table, const struct buf *sql, struct buf *json)
 {
-    struct planner p = {.job = job};
+    struct planner p = {.work = work};
 
     json_writer_init(&p.out, json, 0);
-    if (list_backends(&p, session) && parse(job, buf_slice(sql), &p.query.statement) &&
+    if (list_backends(&p, session) && parse(work, buf_slice(sql), &p.query.statement) &&
         keep_usable_backends(&p) && open_table(&p, plan_ttl_s, table) &&
-        sql_job_choose_zone(job, &p.query.table, 1))
+        sql_work_choose_zone(work, &p.query.table, 1))
         print_plan(&p, sql);
-    dml_check(&job->ctx, json->err);
+    dml_check(&work->ctx, json->err);
     planned_query_close(&p.query);
     free(p.backends);
 }

@@ -30,11 +30,11 @@ RECORD_DECLARE(query_plan, QUERY_PLAN_FIELDS);
 /* Pure. The plan must be zeroed, and closed with record_close() after success. */
 int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errmsg *msg);
 
-/* The following block, and report errors in job->ctx. */
+/* The following block, and report errors in work item->ctx. */
 
 /* Plans a SELECT of `table`, in the session's database, and appends the data of the response.
- * `session` is the job's; its cluster_zone is set here. */
-void query_plan_create(struct sql_job *job, struct sql_session *session, uint64_t plan_ttl_s,
+ * `session` is the work item's; its cluster_zone is set here. */
+void query_plan_create(struct sql_work *work, struct sql_session *session, uint64_t plan_ttl_s,
                        const char *table, const struct buf *sql, struct buf *json);
 
 /* It starts zeroed and must not move. */
@@ -45,7 +45,7 @@ struct planned_query {
 };
 
 /* Pins exactly the version of the plan. Close the query even on failure. */
-bool planned_query_open(struct sql_job *job, uint64_t plan_ttl_s, const struct query_plan *plan,
+bool planned_query_open(struct sql_work *work, uint64_t plan_ttl_s, const struct query_plan *plan,
                         struct planned_query *query);
 void planned_query_close(struct planned_query *query);
 

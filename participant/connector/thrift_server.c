@@ -14,7 +14,7 @@
 #include "common/base/metrics.h"
 #include "common/net/auth.h"
 #include "common/net/tcp.h"
-#include "participant/connector/scan_job.h"
+#include "participant/connector/scan_work.h"
 
 enum {
     SWEEP_INTERVAL_MS = 500,
@@ -254,7 +254,7 @@ static void open_scanner(struct connection *c, const struct thrift_request *requ
         return;
     }
     struct scanner *s = tg_must_calloc(1, sizeof *s);
-    if (scan_job_start(server->node, request, user, take_output, s, &s->cursor, &msg) != 0) {
+    if (scan_work_start(server->node, request, user, take_output, s, &s->cursor, &msg) != 0) {
         fail(c, msg.text);
         free(s);
         return;

@@ -107,7 +107,7 @@ static void visit(struct indexer *x, struct indexed_tablet *tablet)
         tablet_set_suspect(x->build.tablets, tablet->id);
     uint64_t bytes = atomic_load(&x->build.written_bytes) - bytes_before;
     pthread_mutex_lock(&x->lock);
-    tablet->work.jobs += bytes > 0;
+    tablet->work.items += bytes > 0;
     tablet->work.bytes_out += bytes;
     if (tablet->plan == shared) {
         tablet->layout = layout;
@@ -183,10 +183,10 @@ void indexer_report(struct indexer *x, struct msg_heartbeat *heartbeat)
         if (tablet != NULL)
             report->indexing = tablet->work;
         if (tablet != NULL && tablet->layout != 0) {
-            report->index_job = tablet->plan->plan.indexes.changed_us;
+            report->index_action = tablet->plan->plan.indexes.changed_us;
             report->index_schema = tablet->plan->plan.schema.id;
         } else if (tablet_set_last(x->build.tablets, report->tablet) == 0) {
-            report->index_job = UINT64_MAX; /* nothing to index */
+            report->index_action = UINT64_MAX; /* nothing to index */
         }
     }
     pthread_mutex_unlock(&x->lock);

@@ -5,7 +5,7 @@
 #define TG_PARTICIPANT_INDEX_INDEXER_H
 
 #include "common/base/clock.h"
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/tablet/tablet_set.h"
 
 struct indexer;

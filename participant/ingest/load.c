@@ -19,7 +19,7 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
 #include "participant/ingest/load_history.h"
-#include "participant/ingest/load_run.h"
+#include "participant/ingest/load_pipeline.h"
 
 /* Doris's prefix for errors that come from its frontend. */
 #define FROM_LEADER "TStatus: errCode = 2, detailMessage = "
@@ -54,7 +54,7 @@ struct plan_fetch {
 
 struct load {
     enum load_phase state;
-    struct load_run run;
+    struct load_pipeline pipeline;
     struct load_request request;
     struct load_result result;
     uint64_t started_ms;
@@ -64,7 +64,7 @@ struct load {
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
-    struct thread_pool_job job;
+    struct thread_pool_item job;
     struct loop_call post;
     struct loop_timer *timer; /* created on first use */
     struct process process;
@@ -76,7 +76,7 @@ static void enter(struct load *load, enum load_phase state);
 
 static uint64_t now_ms(const struct load *load)
 {
-    return clock_monotonic_ms(load->run.context->clock);
+    return clock_monotonic_ms(load->pipeline.context->clock);
 }
 
 /* Returns the time until the state's deadline, at most limit_ms. */
@@ -106,14 +106,14 @@ static void on_timer(void *data)
 static void start_timer(struct load *load, uint64_t ms)
 {
     if (load->timer == NULL)
-        load->timer = loop_timer_open(load->run.context->loop, on_timer, load);
+        load->timer = loop_timer_open(load->pipeline.context->loop, on_timer, load);
     TG_CHECK_MEMORY(load->timer != NULL);
     loop_timer_start(load->timer, ms, 0);
 }
 
 static void call_leader(struct load *load, uint16_t type, struct buf *header, rpc_done *done)
 {
-    const struct load_calls *calls = load->run.context->calls;
+    const struct load_calls *calls = load->pipeline.context->calls;
 
     /* The timeout must exceed the wait that a publish poll asks for. */
     uint64_t timeout_ms = load->state == PUBLISHING ? CALL_MS : time_left(load, CALL_MS);
@@ -128,7 +128,8 @@ static bool retry(struct load *load, int err)
     /* A stopped load still has to learn its outcome. */
     bool stoppable =
         load->state == BEGINNING || load->state == EXTENDING || load->state == REPORTING;
-    if (stoppable ? load_run_check(&load->run, &load->run.msg) != 0 : time_left(load, 1) == 0)
+    if (stoppable ? load_pipeline_check(&load->pipeline, &load->pipeline.msg) != 0
+                  : time_left(load, 1) == 0)
         return false;
     start_timer(load, RETRY_MS);
     return true;
@@ -139,13 +140,13 @@ static bool retry(struct load *load, int err)
 /* Formats an error from the leader as Doris would. */
 static int set_leader_error(struct load *load, int err, const char *text)
 {
-    struct tg_errmsg *msg = &load->run.msg;
+    struct tg_errmsg *msg = &load->pipeline.msg;
 
     load->result.err = err;
     load->result.conflict = err == TG_CONFLICT;
     if (err == TG_DATA_QUALITY)
         load->result.input_err = err;
-    if (tg_err_retry_at_leader(err) && load_run_check(&load->run, msg) != 0)
+    if (tg_err_retry_at_leader(err) && load_pipeline_check(&load->pipeline, msg) != 0)
         return err;
     if (text[0] == 0)
         text = tg_strerror(err);
@@ -167,7 +168,7 @@ static void finish(struct load *load, enum load_status status, const char *messa
 
 static bool is_success(const struct load *load, enum txn_state state)
 {
-    enum load_finish goal = load->run.report.finish;
+    enum load_finish goal = load->pipeline.report.finish;
 
     return state == TXN_VISIBLE || state == TXN_COMMITTED ||
            (state == TXN_PRECOMMITTED && goal != LOAD_FINISH_COMMIT) ||
@@ -176,12 +177,12 @@ static bool is_success(const struct load *load, enum txn_state state)
 
 static bool awaits_publish(const struct load *load, enum txn_state state)
 {
-    return state == TXN_COMMITTED && load->run.report.finish == LOAD_FINISH_COMMIT;
+    return state == TXN_COMMITTED && load->pipeline.report.finish == LOAD_FINISH_COMMIT;
 }
 
 static void succeed(struct load *load, enum txn_state state)
 {
-    load->result.loaded_rows = load->run.report.rows;
+    load->result.loaded_rows = load->pipeline.report.rows;
     if (!load->request.options->two_phase_commit)
         load->result.commit_ms = now_ms(load) - load->written_ms;
     if (awaits_publish(load, state))
@@ -203,7 +204,7 @@ static int decode_txn_reply(const struct rpc_reply *reply, struct msg_txn_reply 
  * schema could hold, makes that the reason of its failure and returns false. */
 static bool accept_schema(struct load *load, const struct rpc_reply *reply)
 {
-    struct load_run *run = &load->run;
+    struct load_pipeline *pipeline = &load->pipeline;
     struct schema current;
     struct cursor in;
 
@@ -211,12 +212,13 @@ static bool accept_schema(struct load *load, const struct rpc_reply *reply)
     cursor_init(&in, reply->header.data, reply->header.len);
     int err = schema_decode(&in, &current);
     if (err != 0)
-        tg_fail(&run->msg, err, "[INTERNAL_ERROR]could not read the table's new schema: %s",
+        tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]could not read the table's new schema: %s",
                 tg_strerror(err));
     else
-        err = load_losses_check(&run->tally.losses, run->tally.filtered, run->options,
-                                &run->plan.schema, &current, &run->msg);
-    run->report.schema_id = err == 0 ? current.id : 0;
+        err =
+            load_losses_check(&pipeline->tally.losses, pipeline->tally.filtered, pipeline->options,
+                              &pipeline->plan.schema, &current, &pipeline->msg);
+    pipeline->report.schema_id = err == 0 ? current.id : 0;
     schema_close(&current);
     if (err != 0)
         load->result.err = load->result.input_err = TG_ALTERED;
@@ -225,14 +227,14 @@ static bool accept_schema(struct load *load, const struct rpc_reply *reply)
 
 /* ---- ABORTING: abort the transaction, or learn that it is too late ---- */
 
-/* run.msg holds the reason. */
+/* pipeline.msg holds the reason. */
 static void start_abort(struct load *load)
 {
     uint64_t grace_end = now_ms(load) + ABORT_GRACE_MS;
 
     if (load->kill_reason[0] != 0)
-        tg_fail(&load->run.msg, TG_CANCELED, "[CANCELLED]%s", load->kill_reason);
-    if (atomic_load(&load->run.live.stopped) || load->state_deadline_ms < grace_end)
+        tg_fail(&load->pipeline.msg, TG_CANCELED, "[CANCELLED]%s", load->kill_reason);
+    if (atomic_load(&load->pipeline.live.stopped) || load->state_deadline_ms < grace_end)
         load->state_deadline_ms = grace_end;
     enter(load, ABORTING);
 }
@@ -261,22 +263,22 @@ static void on_abort_reply(void *data, const struct rpc_reply *reply)
     if (!failed)
         log_warn("load", "outcome unknown txn=%" PRIu64 " label=%s error=%s", load->result.txn,
                  load->request.options->label, tg_err_name(err));
-    finish(load, failed ? LOAD_FAIL : LOAD_UNKNOWN, load->run.msg.text);
+    finish(load, failed ? LOAD_FAIL : LOAD_UNKNOWN, load->pipeline.msg.text);
 }
 
 /* Without a transaction id, the leader goes by the request key and fences a begin still in flight. */
 static void send_abort(struct load *load)
 {
-    const struct load_run *run = &load->run;
-    struct msg_load_failed message = {.node = run->node,
-                                      .epoch = run->epoch,
-                                      .request_id = run->live.id,
-                                      .txn = run->report.txn,
-                                      .rowset = run->report.rowset,
-                                      .schema_id = run->report.schema_id};
+    const struct load_pipeline *pipeline = &load->pipeline;
+    struct msg_load_failed message = {.node = pipeline->node,
+                                      .epoch = pipeline->epoch,
+                                      .request_id = pipeline->live.id,
+                                      .txn = pipeline->report.txn,
+                                      .rowset = pipeline->report.rowset,
+                                      .schema_id = pipeline->report.schema_id};
     struct buf header = BUF_INIT;
 
-    copy_text(message.reason, sizeof message.reason, run->msg.text);
+    copy_text(message.reason, sizeof message.reason, pipeline->msg.text);
     msg_load_failed_encode(&message, &header);
     call_leader(load, MSG_LOAD_FAILED, &header, on_abort_reply);
 }
@@ -285,26 +287,26 @@ static void send_abort(struct load *load)
 
 static void accept_plan(struct load *load)
 {
-    struct load_run *run = &load->run;
+    struct load_pipeline *pipeline = &load->pipeline;
 
-    load->result.txn = run->plan.txn;
-    load->result.table = run->plan.table;
-    load->result.feature_level = run->plan.feature_level;
-    copy_text(load->result.label, sizeof load->result.label, run->plan.label);
-    run->report = (struct msg_load_done){.node = run->node,
-                                         .epoch = run->epoch,
-                                         .request_id = run->live.id,
-                                         .txn = run->plan.txn,
-                                         .rowset = run->plan.rowset,
-                                         .placement_epoch = run->plan.placement_epoch,
-                                         .finish = LOAD_FINISH_COMMIT};
-    if (run->options->join != 0)
-        run->report.finish = LOAD_FINISH_NONE;
-    else if (run->options->two_phase_commit)
-        run->report.finish = LOAD_FINISH_PRECOMMIT;
+    load->result.txn = pipeline->plan.txn;
+    load->result.table = pipeline->plan.table;
+    load->result.feature_level = pipeline->plan.feature_level;
+    copy_text(load->result.label, sizeof load->result.label, pipeline->plan.label);
+    pipeline->report = (struct msg_load_done){.node = pipeline->node,
+                                              .epoch = pipeline->epoch,
+                                              .request_id = pipeline->live.id,
+                                              .txn = pipeline->plan.txn,
+                                              .rowset = pipeline->plan.rowset,
+                                              .placement_epoch = pipeline->plan.placement_epoch,
+                                              .finish = LOAD_FINISH_COMMIT};
+    if (pipeline->options->join != 0)
+        pipeline->report.finish = LOAD_FINISH_NONE;
+    else if (pipeline->options->two_phase_commit)
+        pipeline->report.finish = LOAD_FINISH_PRECOMMIT;
     if (load->request.expected_table != 0 &&
-        (run->plan.table != load->request.expected_table ||
-         run->plan.schema.id != load->request.expected_schema)) {
+        (pipeline->plan.table != load->request.expected_table ||
+         pipeline->plan.schema.id != load->request.expected_schema)) {
         set_leader_error(load, TG_CONFLICT, "the table was altered or replaced");
         start_abort(load);
         return;
@@ -315,31 +317,31 @@ static void accept_plan(struct load *load)
 static void on_begin_reply(void *data, const struct rpc_reply *reply)
 {
     struct load *load = data;
-    struct load_run *run = &load->run;
+    struct load_pipeline *pipeline = &load->pipeline;
     int err = reply->err;
 
     if (retry(load, err))
         return;
     load->result.begin_ms = now_ms(load) - load->started_ms;
     if (err == 0 || err == TG_LABEL_EXISTS) {
-        int decode_err = msg_txn_begin_reply_decode(reply->header, &run->plan);
+        int decode_err = msg_txn_begin_reply_decode(reply->header, &pipeline->plan);
         err = decode_err != 0 ? decode_err : err;
     }
     if (err == 0) {
         accept_plan(load);
     } else if (err == TG_LABEL_EXISTS) {
-        load->result.existing = run->plan.state;
-        tg_fail(&run->msg, err,
+        load->result.existing = pipeline->plan.state;
+        tg_fail(&pipeline->msg, err,
                 "[LABEL_ALREADY_EXISTS]" FROM_LEADER
                 "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",
-                run->options->label, run->plan.txn, txn_state_name(run->plan.state));
-        finish(load, LOAD_LABEL_EXISTS, run->msg.text);
+                pipeline->options->label, pipeline->plan.txn, txn_state_name(pipeline->plan.state));
+        finish(load, LOAD_LABEL_EXISTS, pipeline->msg.text);
     } else {
         set_leader_error(load, err, reply->message);
         if (reply->err == 0 || tg_err_retry_at_leader(err)) /* a transaction may exist */
             start_abort(load);
         else
-            finish(load, LOAD_FAIL, run->msg.text);
+            finish(load, LOAD_FAIL, pipeline->msg.text);
     }
 }
 
@@ -353,7 +355,8 @@ static void on_extend_reply(void *data, const struct rpc_reply *reply)
     if (retry(load, reply->err))
         return;
     int err = reply->err != 0 ? reply->err : msg_txn_begin_reply_decode(reply->header, fetch->plan);
-    if (err == 0 && fetch->plan->rowset != load->run.plan.rowset) /* ours has ended and expired */
+    if (err == 0 &&
+        fetch->plan->rowset != load->pipeline.plan.rowset) /* ours has ended and expired */
         err = TG_TXN_ABORTED;
     if (err != 0)
         set_leader_error(load, err, reply->message);
@@ -366,7 +369,7 @@ static void on_fetch_posted(struct loop_call *post)
     enter(post->data, EXTENDING);
 }
 
-/* Runs on the worker. An error message is in run.msg. */
+/* Runs on the worker. An error message is in pipeline.msg. */
 static int fetch_plan(void *data, const struct partition_map *create,
                       struct msg_txn_begin_reply *plan)
 {
@@ -375,7 +378,7 @@ static int fetch_plan(void *data, const struct partition_map *create,
 
     load->fetch = &fetch;
     load->fetch_post = (struct loop_call){.run = on_fetch_posted, .data = load};
-    loop_post(load->run.context->loop, &load->fetch_post);
+    loop_post(load->pipeline.context->loop, &load->fetch_post);
     int err = completion_wait(&fetch.done);
     load->fetch = NULL;
     return err;
@@ -384,9 +387,9 @@ static int fetch_plan(void *data, const struct partition_map *create,
 static void send_begin(struct load *load)
 {
     const struct load_options *options = load->request.options;
-    struct msg_txn_begin message = {.node = load->run.node,
-                                    .epoch = load->run.epoch,
-                                    .request_id = load->run.live.id,
+    struct msg_txn_begin message = {.node = load->pipeline.node,
+                                    .epoch = load->pipeline.epoch,
+                                    .request_id = load->pipeline.live.id,
                                     .join = options->join,
                                     .intent = options->intent,
                                     .two_phase = options->two_phase_commit,
@@ -399,7 +402,7 @@ static void send_begin(struct load *load)
     copy_text(message.user, sizeof message.user, load->request.user);
     message.all_partitions = load->state == EXTENDING || options->partitions != NULL;
     if (load->state == EXTENDING) {
-        message.planned_table = load->run.plan.table;
+        message.planned_table = load->pipeline.plan.table;
         message.create = *load->fetch->create;
     }
     msg_txn_begin_encode(&message, &header);
@@ -421,9 +424,9 @@ static void run_worker(void *data)
     struct load *load = data;
     uint64_t start = now_ms(load);
 
-    load->worker_err = load_body_run(&load->run);
+    load->worker_err = load_body_run(&load->pipeline);
     load->result.write_ms = now_ms(load) - start - load->result.read_ms;
-    loop_post(load->run.context->loop, &load->post);
+    loop_post(load->pipeline.context->loop, &load->post);
 }
 
 static void on_worker_done(struct loop_call *post)
@@ -432,7 +435,7 @@ static void on_worker_done(struct loop_call *post)
 
     if (load->worker_err == 0 && load->request.attach != NULL)
         load->worker_err = load->request.attach(load->request.data, &load->result,
-                                                &load->run.report.batch, &load->run.msg);
+                                                &load->pipeline.report.batch, &load->pipeline.msg);
     load->result.input_err = load->worker_err;
     if (load->result.err == 0)
         load->result.err = load->worker_err;
@@ -446,12 +449,12 @@ static void on_worker_done(struct loop_call *post)
 
 static void start_worker(struct load *load)
 {
-    load->job = (struct thread_pool_job){.run = run_worker, .data = load};
+    load->job = (struct thread_pool_item){.run = run_worker, .data = load};
     load->post = (struct loop_call){.run = on_worker_done, .data = load};
-    int err = thread_pool_submit(load->run.context->workers, &load->job);
+    int err = thread_pool_submit(load->pipeline.context->workers, &load->job);
     if (err != 0) {
         load->result.err =
-            tg_fail(&load->run.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
+            tg_fail(&load->pipeline.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
                     tg_strerror(err));
         start_abort(load);
     }
@@ -464,7 +467,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     struct load *load = data;
     struct msg_txn_reply txn = {0};
     int err = decode_txn_reply(reply, &txn);
-    uint64_t publish_wait_ms = load->run.context->publish_wait_ms;
+    uint64_t publish_wait_ms = load->pipeline.context->publish_wait_ms;
 
     load->report_may_have_applied |= tg_err_may_have_applied(err);
     if (retry(load, reply->err))
@@ -487,7 +490,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     } else if (is_success(load, txn.state)) {
         succeed(load, txn.state);
     } else {
-        load->result.err = tg_fail(&load->run.msg, TG_TXN_ABORTED,
+        load->result.err = tg_fail(&load->pipeline.msg, TG_TXN_ABORTED,
                                    "[ANALYSIS_ERROR]" FROM_LEADER "transaction [%" PRIu64 "] is %s",
                                    load->result.txn, txn_state_name(txn.state));
         start_abort(load);
@@ -512,10 +515,10 @@ static void on_publish_reply(void *data, const struct rpc_reply *reply)
 /* Repeating the report returns the transaction's current state, so it also polls for visibility. */
 static void send_report(struct load *load)
 {
-    struct msg_load_done *report = &load->run.report;
+    struct msg_load_done *report = &load->pipeline.report;
     struct buf header = BUF_INIT;
 
-    if (report->finish == LOAD_FINISH_COMMIT && load->run.context->publish_wait_ms > 0)
+    if (report->finish == LOAD_FINISH_COMMIT && load->pipeline.context->publish_wait_ms > 0)
         report->wait_visible_ms = time_left(load, VISIBLE_WAIT_MS);
     msg_load_done_encode(report, &header);
     call_leader(load, MSG_LOAD_DONE, &header,
@@ -526,12 +529,12 @@ static void send_report(struct load *load)
 
 static void complete(struct load *load)
 {
-    struct load_context *context = load->run.context;
+    struct load_context *context = load->pipeline.context;
     const struct load_request *request = &load->request;
     struct load_result *r = &load->result;
 
-    if (load->run.live.id != 0)
-        live_requests_end(context->live, &load->run.live);
+    if (load->pipeline.live.id != 0)
+        live_requests_end(context->live, &load->pipeline.live);
     if (load->prev != NULL)
         DL_DELETE(context->admitted, load);
     process_remove(&load->process);
@@ -543,14 +546,14 @@ static void complete(struct load *load)
              request->db, request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
              log_quote(r->message));
     if (context->history != NULL)
-        load_history_add(context->history, load->run.node, clock_wall_us(context->clock), request,
-                         r);
+        load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
+                         request, r);
     request->done(request->data, r);
 
     if (load->timer != NULL)
         loop_timer_close(load->timer);
-    msg_load_done_close(&load->run.report);
-    msg_txn_begin_reply_close(&load->run.plan);
+    msg_load_done_close(&load->pipeline.report);
+    msg_txn_begin_reply_close(&load->pipeline.plan);
     free(load);
     pthread_mutex_lock(&context->lock);
     if (atomic_fetch_sub(&context->active, 1) == 1)
@@ -577,7 +580,7 @@ static const struct {
 
 static void enter(struct load *load, enum load_phase state)
 {
-    TG_CHECK(loop_is_current_thread(load->run.context->loop));
+    TG_CHECK(loop_is_current_thread(load->pipeline.context->loop));
     TG_CHECK(states[load->state].successors & 1u << state);
     if (load->timer != NULL)
         loop_timer_stop(load->timer);
@@ -621,13 +624,13 @@ static void kill_load(struct process *process, bool query_only, const char *reas
     if (load->written_ms != 0)
         return;
     copy_text(load->kill_reason, sizeof load->kill_reason, reason);
-    live_requests_stop(load->run.context->live, load->run.live.id);
+    live_requests_stop(load->pipeline.context->live, load->pipeline.live.id);
     load_input_ready(load);
 }
 
 static bool has_slot(const struct load *load)
 {
-    const struct load_context *context = load->run.context;
+    const struct load_context *context = load->pipeline.context;
     const unsigned others = atomic_load(&context->active) - 1;
     unsigned held = 0, total = 0;
 
@@ -644,30 +647,31 @@ static bool has_slot(const struct load *load)
 
 static int admit(struct load *load)
 {
-    struct load_run *run = &load->run;
-    struct load_context *context = run->context;
+    struct load_pipeline *pipeline = &load->pipeline;
+    struct load_context *context = pipeline->context;
     const struct load_request *request = &load->request;
     bool may_be_large = request->size_hint == 0 || request->size_hint > LOAD_MEMORY_GUARANTEED / 8;
 
-    if (run->node == 0)
-        return tg_fail(&run->msg, TG_BUSY, "[INTERNAL_ERROR]node has not joined the cluster yet");
-    int err = has_slot(load) ? live_requests_begin(context->live, &run->live) : TG_LIMIT;
+    if (pipeline->node == 0)
+        return tg_fail(&pipeline->msg, TG_BUSY,
+                       "[INTERNAL_ERROR]node has not joined the cluster yet");
+    int err = has_slot(load) ? live_requests_begin(context->live, &pipeline->live) : TG_LIMIT;
     if (err == TG_CLOSED)
-        return tg_fail(&run->msg, err, "[INTERNAL_ERROR]node is shutting down");
+        return tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]node is shutting down");
     if (err != 0)
-        return tg_fail(&run->msg, err,
+        return tg_fail(&pipeline->msg, err,
                        "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
                        "raise loads_max");
     if (may_be_large &&
         memory_budget_share(context->memory,
                             memory_budget_user(context->memory, fair_share_user(request->user)),
                             0) <= LOAD_MEMORY_GUARANTEED) {
-        memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &run->msg);
-        return load_run_no_memory(run);
+        memory_budget_fail(context->memory, LOAD_MEMORY_GUARANTEED, &pipeline->msg);
+        return load_pipeline_no_memory(pipeline);
     }
     if (strlen(request->db) >= NAME_BYTES || strlen(request->table) >= NAME_BYTES) {
-        tg_fail(&run->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
-        return set_leader_error(load, TG_NOT_FOUND, run->msg.text);
+        tg_fail(&pipeline->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
+        return set_leader_error(load, TG_NOT_FOUND, pipeline->msg.text);
     }
     return 0;
 }
@@ -676,7 +680,7 @@ static void on_rejected(struct loop_call *post)
 {
     struct load *load = post->data;
 
-    finish(load, LOAD_FAIL, load->run.msg.text);
+    finish(load, LOAD_FAIL, load->pipeline.msg.text);
 }
 
 struct load *load_start(struct load_context *context, const struct load_request *request)
@@ -686,20 +690,20 @@ struct load *load_start(struct load_context *context, const struct load_request 
     load->request = *request;
     load->started_ms = clock_monotonic_ms(context->clock);
     load->state_deadline_ms = load->started_ms + request->options->timeout_ms;
-    load->run = (struct load_run){.context = context,
-                                  .request = &load->request,
-                                  .options = request->options,
-                                  .source = request->source,
-                                  .result = &load->result,
-                                  .partitioner = {.plan = &load->run.plan,
-                                                  .log = &load->run.log,
-                                                  .fetch = fetch_plan,
-                                                  .ctx = load},
-                                  .live = {.on_stop = on_stop, .data = &load->request},
-                                  .deadline_ms = load->state_deadline_ms};
-    load->run.node = atomic_load(&context->identity->node);
-    load->run.epoch = atomic_load(&context->identity->epoch);
-    msg_txn_begin_reply_init(&load->run.plan);
+    load->pipeline = (struct load_pipeline){.context = context,
+                                            .request = &load->request,
+                                            .options = request->options,
+                                            .source = request->source,
+                                            .result = &load->result,
+                                            .partitioner = {.plan = &load->pipeline.plan,
+                                                            .log = &load->pipeline.log,
+                                                            .fetch = fetch_plan,
+                                                            .ctx = load},
+                                            .live = {.on_stop = on_stop, .data = &load->request},
+                                            .deadline_ms = load->state_deadline_ms};
+    load->pipeline.node = atomic_load(&context->identity->node);
+    load->pipeline.epoch = atomic_load(&context->identity->epoch);
+    msg_txn_begin_reply_init(&load->pipeline.plan);
     atomic_fetch_add(&context->active, 1);
     load->result.err = admit(load);
     if (load->result.err == 0) {
@@ -725,7 +729,7 @@ void load_input_ready(struct load *load)
 
 void load_cancel(struct load *load)
 {
-    atomic_store(&load->run.canceled, true);
+    atomic_store(&load->pipeline.canceled, true);
     load_input_ready(load);
 }
 

@@ -11,7 +11,7 @@
 #include "common/format/decompressor.h"
 #include "participant/convert/row_rules.h"
 #include "participant/ingest/body_queue.h"
-#include "participant/ingest/load_run.h"
+#include "participant/ingest/load_pipeline.h"
 
 enum {
     LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
@@ -19,102 +19,103 @@ enum {
     LOAD_MEMORY_WAIT_MS = 5000
 };
 
-int load_run_check(struct load_run *run, struct tg_errmsg *msg)
+int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
 {
-    if (atomic_load(&run->live.stopped))
+    if (atomic_load(&pipeline->live.stopped))
         return tg_fail(msg, TG_CANCELED,
                        "[CANCELLED]the load was stopped: its transaction was aborted or the "
                        "participant is shutting down");
-    if (clock_monotonic_ms(run->context->clock) >= run->deadline_ms)
+    if (clock_monotonic_ms(pipeline->context->clock) >= pipeline->deadline_ms)
         return tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]load timed out after %" PRIu64 " ms",
-                       run->options->timeout_ms);
+                       pipeline->options->timeout_ms);
     return 0;
 }
 
-static int check_worker(struct load_run *run, struct tg_errmsg *msg)
+static int check_worker(struct load_pipeline *pipeline, struct tg_errmsg *msg)
 {
-    if (atomic_load(&run->canceled))
+    if (atomic_load(&pipeline->canceled))
         return tg_fail(msg, TG_CANCELED, "[CANCELLED]sender is gone");
-    return load_run_check(run, msg);
+    return load_pipeline_check(pipeline, msg);
 }
 
-int load_run_no_memory(struct load_run *run)
+int load_pipeline_no_memory(struct load_pipeline *pipeline)
 {
-    const struct tg_errmsg reason = run->msg;
+    const struct tg_errmsg reason = pipeline->msg;
 
-    atomic_fetch_add(&run->context->memory_refusals, 1);
-    return tg_fail(&run->msg, TG_NOMEM, "[INTERNAL_ERROR]%.400s", reason.text);
+    atomic_fetch_add(&pipeline->context->memory_refusals, 1);
+    return tg_fail(&pipeline->msg, TG_NOMEM, "[INTERNAL_ERROR]%.400s", reason.text);
 }
 
-static int internal_error(struct load_run *run, int err)
+static int internal_error(struct load_pipeline *pipeline, int err)
 {
-    if (run->tally.auto_values.err == TG_INVALID)
+    if (pipeline->tally.auto_values.err == TG_INVALID)
         return tg_fail(
-            &run->msg, err,
+            &pipeline->msg, err,
             "[DATA_QUALITY_ERROR]a row supplies an AUTO_INCREMENT key in the range that the load "
             "has generated for earlier rows; load the rows that have keys first");
-    if (run->tally.auto_values.err == TG_LIMIT)
-        return tg_fail(&run->msg, err,
+    if (pipeline->tally.auto_values.err == TG_LIMIT)
+        return tg_fail(&pipeline->msg, err,
                        "[INTERNAL_ERROR]the load has used all %" PRIu64
                        " AUTO_INCREMENT values available to it; split the load, or use a table "
                        "with a lower first value",
-                       run->plan.auto_end - run->plan.auto_first);
+                       pipeline->plan.auto_end - pipeline->plan.auto_first);
     return tg_fail(
-        &run->msg, err, "[INTERNAL_ERROR]%s",
+        &pipeline->msg, err, "[INTERNAL_ERROR]%s",
         err == TG_TOO_LARGE
             ? "too many rows for one tablet; split the load or use a table with more buckets"
             : tg_strerror(err));
 }
 
 /* Upper bound on the source's buffers, which do not shrink. */
-static size_t queue_memory(const struct load_run *run)
+static size_t queue_memory(const struct load_pipeline *pipeline)
 {
     const uint64_t max = (uint64_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
-    return (size_t)(run->source->received < max ? run->source->received : max);
+    return (size_t)(pipeline->source->received < max ? pipeline->source->received : max);
 }
 
 /* Returns this load's share of the memtable budget, in bytes. */
-static size_t memory_share(struct load_run *run)
+static size_t memory_share(struct load_pipeline *pipeline)
 {
-    unsigned active = atomic_load(&run->context->active);
-    uint64_t share = run->context->memory_total_bytes / (active > 0 ? active : 1);
+    unsigned active = atomic_load(&pipeline->context->active);
+    uint64_t share = pipeline->context->memory_total_bytes / (active > 0 ? active : 1);
 
-    if (share > run->context->memory_bytes)
-        share = run->context->memory_bytes;
+    if (share > pipeline->context->memory_bytes)
+        share = pipeline->context->memory_bytes;
     return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
 }
 
 /* Whether less than this many quarters of the loads' budget are free. */
-static bool is_short_of_memory(const struct load_run *run, unsigned quarters)
+static bool is_short_of_memory(const struct load_pipeline *pipeline, unsigned quarters)
 {
-    const struct memory_budget *memory = run->context->memory;
+    const struct memory_budget *memory = pipeline->context->memory;
 
     return memory != NULL && memory_budget_available(memory) < memory->limit / 4 * quarters;
 }
 
 /* Helpers cost memory, so they are used only while the node has plenty. */
-static struct thread_pool *available_helpers(const struct load_run *run)
+static struct thread_pool *available_helpers(const struct load_pipeline *pipeline)
 {
-    return is_short_of_memory(run, 2) ? NULL : run->context->helpers;
+    return is_short_of_memory(pipeline, 2) ? NULL : pipeline->context->helpers;
 }
 
 /* Works in smaller pieces while memory is short, before an allocation has to be refused. */
-static int adapt_to_memory(struct load_run *run)
+static int adapt_to_memory(struct load_pipeline *pipeline)
 {
-    struct tablet_router *router = &run->router;
-    const bool is_short = is_short_of_memory(run, 2);
+    struct tablet_router *router = &pipeline->router;
+    const bool is_short = is_short_of_memory(pipeline, 2);
 
-    run->msg.text[0] = 0;
-    replicator_limit_backlog(run->replicator, is_short ? 0 : memory_share(run) / 8);
-    int err = tablet_router_set_helpers(router, available_helpers(run));
+    pipeline->msg.text[0] = 0;
+    replicator_limit_backlog(pipeline->replicator, is_short ? 0 : memory_share(pipeline) / 8);
+    int err = tablet_router_set_helpers(router, available_helpers(pipeline));
     if (err == 0 && is_short)
         err = tablet_router_release(
-            router, is_short_of_memory(run, 1)
-                        ? MIN(memory_budget_available(run->context->memory) / 256, LOAD_SHARE_MIN)
-                        : memory_share(run));
-    if (err == 0 && !memory_charge_set(&run->queue_memory, queue_memory(run)))
+            router,
+            is_short_of_memory(pipeline, 1)
+                ? MIN(memory_budget_available(pipeline->context->memory) / 256, LOAD_SHARE_MIN)
+                : memory_share(pipeline));
+    if (err == 0 && !memory_charge_set(&pipeline->queue_memory, queue_memory(pipeline)))
         err = TG_NOMEM;
-    return err == 0 || run->msg.text[0] != 0 ? err : internal_error(run, err);
+    return err == 0 || pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
 }
 
 int load_check_size(const struct load_context *context, const struct load_options *options,
@@ -133,76 +134,78 @@ int load_check_size(const struct load_context *context, const struct load_option
 }
 
 /* Fills the parser's buffer and adds to *bytes. Sets *final at end of input. */
-static int fill(struct load_run *run, struct load_source *source, uint8_t *at, size_t space,
-                uint64_t *bytes, bool *final)
+static int fill(struct load_pipeline *pipeline, struct load_source *source, uint8_t *at,
+                size_t space, uint64_t *bytes, bool *final)
 {
-    uint64_t began = clock_monotonic_ms(run->context->clock);
+    uint64_t began = clock_monotonic_ms(pipeline->context->clock);
     int err = 0;
 
     while (space > 0 && !*final) {
         size_t n;
-        err = source->read(source, at, space, run->deadline_ms, &n, &run->msg);
+        err = source->read(source, at, space, pipeline->deadline_ms, &n, &pipeline->msg);
         if (err != 0)
             break;
         *final = n == 0;
         *bytes += n;
-        chunk_parser_filled(run->parser, n);
+        chunk_parser_filled(pipeline->parser, n);
         FAILPOINT("recv.mid_body");
         at += n;
         space -= n;
     }
-    run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
+    pipeline->result->read_ms += clock_monotonic_ms(pipeline->context->clock) - began;
     if (err == TG_CORRUPT) /* the client's bytes, not a node's */
-        run->result->err = TG_INVALID;
-    if (err != 0 || run->request->system)
+        pipeline->result->err = TG_INVALID;
+    if (err != 0 || pipeline->request->system)
         return err;
-    return load_check_size(run->context, run->options,
-                           *bytes > source->received ? *bytes : source->received, &run->msg);
+    return load_check_size(pipeline->context, pipeline->options,
+                           *bytes > source->received ? *bytes : source->received, &pipeline->msg);
 }
 
 /* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */
-static int check_quality(struct load_run *run, bool at_end)
+static int check_quality(struct load_pipeline *pipeline, bool at_end)
 {
-    uint64_t total = run->tally.total - run->tally.unselected;
-    uint64_t filtered = run->tally.filtered;
-    double ratio = run->options->max_filter_ratio;
+    uint64_t total = pipeline->tally.total - pipeline->tally.unselected;
+    uint64_t filtered = pipeline->tally.filtered;
+    double ratio = pipeline->options->max_filter_ratio;
 
     if (!at_end) {
         if (ratio > 0 || filtered <= ERROR_LOG_ROWS_MAX)
             return 0;
-        return tg_fail(&run->msg, TG_DATA_QUALITY,
+        return tg_fail(&pipeline->msg, TG_DATA_QUALITY,
                        "[DATA_QUALITY_ERROR]Encountered unqualified data, stop processing. Please "
                        "check if the source data matches the schema, and consider disabling strict "
                        "mode or increasing max_filter_ratio.");
     }
     if (total > 0 && (double)filtered / (double)total > ratio)
-        return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]too many filtered rows");
+        return tg_fail(&pipeline->msg, TG_DATA_QUALITY,
+                       "[DATA_QUALITY_ERROR]too many filtered rows");
     return 0;
 }
 
-static int route(struct load_run *run, const struct field_rows *rows, struct row_batch *batch)
+static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
+                 struct row_batch *batch)
 {
     uint32_t converted = batch->count;
-    int err = partitioner_run(&run->partitioner, batch, rows->lines, &run->msg);
+    int err = partitioner_run(&pipeline->partitioner, batch, rows->lines, &pipeline->msg);
 
-    run->tally.filtered += converted - batch->count;
+    pipeline->tally.filtered += converted - batch->count;
     if (err == 0)
-        err = replicator_follow_plan(run->replicator);
+        err = replicator_follow_plan(pipeline->replicator);
     if (err == 0)
-        err =
-            tablet_router_add(&run->router, batch, run->partitioner.partitions, memory_share(run));
-    if (err == TG_LIMIT && run->router.touched_count == LOAD_TABLETS_MAX)
+        err = tablet_router_add(&pipeline->router, batch, pipeline->partitioner.partitions,
+                                memory_share(pipeline));
+    if (err == TG_LIMIT && pipeline->router.touched_count == LOAD_TABLETS_MAX)
         return tg_fail(
-            &run->msg, TG_TOO_LARGE,
+            &pipeline->msg, TG_TOO_LARGE,
             "[INTERNAL_ERROR]the load writes more than %d tablets; split it by partition",
             LOAD_TABLETS_MAX);
     return err;
 }
 
 /* Below feature level 2 a rowset has one set of rules, so an omitted field would erase a value. */
-static int check_complete(struct load_run *run, const struct row_batch *batch)
+static int check_complete(struct load_pipeline *pipeline, const struct row_batch *batch)
 {
-    const struct row_mapping *m = &run->mapping;
+    const struct row_mapping *m = &pipeline->mapping;
 
     for (uint32_t i = 0; i < batch->count; i++) {
         const uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
@@ -211,7 +214,7 @@ static int check_complete(struct load_run *run, const struct row_batch *batch)
         for (const struct row_target *t = m->targets; t < m->targets + m->target_count; t++)
             if (row_rules_omits(&batch->columns[m->target_count], row, t) &&
                 (!deletes || t->rule == RULE_SEQUENCE))
-                return tg_fail(&run->msg, TG_UNSUPPORTED,
+                return tg_fail(&pipeline->msg, TG_UNSUPPORTED,
                                "[ANALYSIS_ERROR]a row of the partial update omits column '%s', "
                                "which needs feature level 2; upgrade all nodes, or give every row "
                                "the same fields and list them in the header 'columns'",
@@ -222,35 +225,38 @@ static int check_complete(struct load_run *run, const struct row_batch *batch)
 
 static int consume(void *ctx, const struct field_rows *rows, struct row_batch *batch)
 {
-    struct load_run *run = ctx;
-    int err = run->mapping.by_row && run->plan.feature_level < 2 ? check_complete(run, batch) : 0;
+    struct load_pipeline *pipeline = ctx;
+    int err = pipeline->mapping.by_row && pipeline->plan.feature_level < 2
+                  ? check_complete(pipeline, batch)
+                  : 0;
 
     if (err == 0)
-        err = route(run, rows, batch);
+        err = route(pipeline, rows, batch);
     if (err == 0 && rows->broken)
-        return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
+        return tg_fail(&pipeline->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
     if (err == 0)
-        err = adapt_to_memory(run);
+        err = adapt_to_memory(pipeline);
     if (err == 0)
-        err = check_quality(run, false);
-    return err != 0 ? err : check_worker(run, &run->msg);
+        err = check_quality(pipeline, false);
+    return err != 0 ? err : check_worker(pipeline, &pipeline->msg);
 }
 
 /* An error in the rows before a failed read is the one to report, however far the read was ahead. */
-static int fail_read(struct load_run *run, int read_err)
+static int fail_read(struct load_pipeline *pipeline, int read_err)
 {
-    const struct tg_errmsg reason = run->msg;
+    const struct tg_errmsg reason = pipeline->msg;
 
-    run->msg.text[0] = 0;
-    int err = chunk_parser_drain(run->parser);
+    pipeline->msg.text[0] = 0;
+    int err = chunk_parser_drain(pipeline->parser);
     if (err != 0)
         return err;
-    run->msg = reason;
+    pipeline->msg = reason;
     return read_err;
 }
 
-static int read_chunks(struct load_run *run, struct load_source *body, struct load_source *text)
+static int read_chunks(struct load_pipeline *pipeline, struct load_source *body,
+                       struct load_source *text)
 {
     uint64_t bytes = 0;
     bool final = false;
@@ -260,78 +266,79 @@ static int read_chunks(struct load_run *run, struct load_source *body, struct lo
         uint8_t *at;
         size_t space;
 
-        err = chunk_parser_buffer(run->parser, &at, &space);
+        err = chunk_parser_buffer(pipeline->parser, &at, &space);
         if (err == 0)
-            err = adapt_to_memory(run);
+            err = adapt_to_memory(pipeline);
         if (err != 0)
             return err;
-        err = fill(run, text, at, space, &bytes, &final);
+        err = fill(pipeline, text, at, space, &bytes, &final);
         if (err != 0)
-            return fail_read(run, err);
-        run->msg.text[0] = 0;
-        struct thread_pool *helpers = available_helpers(run);
+            return fail_read(pipeline, err);
+        pipeline->msg.text[0] = 0;
+        struct thread_pool *helpers = available_helpers(pipeline);
         bool ahead = !final && (body->is_ahead == NULL || body->is_ahead(body));
-        err = chunk_parser_parse(run->parser, ahead ? helpers : NULL, final);
+        err = chunk_parser_parse(pipeline->parser, ahead ? helpers : NULL, final);
         if (helpers == NULL)
-            chunk_parser_shrink(run->parser);
+            chunk_parser_shrink(pipeline->parser);
     }
     return err;
 }
 
-static int read_file(struct load_run *run, const struct load_file *file)
+static int read_file(struct load_pipeline *pipeline, const struct load_file *file)
 {
     const struct chunk_parser_options options = {
-        .load = run->options,
+        .load = pipeline->options,
         .file = file,
-        .mapping = &run->mapping,
-        .schema = run->table_schema.column_count > 0 ? &run->table_schema : &run->plan.schema,
-        .now_us = run->now_us,
-        .chunk_bytes = run->context->chunk_bytes,
-        .text_bytes_max = run->context->body_bytes_max,
-        .tally = &run->tally,
-        .stop = &run->canceled,
+        .mapping = &pipeline->mapping,
+        .schema = pipeline->table_schema.column_count > 0 ? &pipeline->table_schema
+                                                          : &pipeline->plan.schema,
+        .now_us = pipeline->now_us,
+        .chunk_bytes = pipeline->context->chunk_bytes,
+        .text_bytes_max = pipeline->context->body_bytes_max,
+        .tally = &pipeline->tally,
+        .stop = &pipeline->canceled,
         .consume = consume,
-        .ctx = run,
-        .msg = &run->msg};
+        .ctx = pipeline,
+        .msg = &pipeline->msg};
     struct decompressor *decompressor = NULL;
 
-    run->msg.text[0] = 0; /* to detect whether a callee set a message */
-    int err = chunk_parser_open(&options, &run->parser);
+    pipeline->msg.text[0] = 0; /* to detect whether a callee set a message */
+    int err = chunk_parser_open(&options, &pipeline->parser);
     if (err == 0 && file->compression != LOAD_PLAIN)
-        err = decompressor_open(file->compression, file->body, run->context->body_bytes_max,
+        err = decompressor_open(file->compression, file->body, pipeline->context->body_bytes_max,
                                 &decompressor);
     struct load_source *text =
         decompressor != NULL ? decompressor_source(decompressor) : file->body;
     if (err == 0 && text->accept != NULL)
         text->accept(text);
     if (err == 0)
-        err = read_chunks(run, file->body, text);
-    chunk_parser_close(run->parser);
-    run->parser = NULL;
+        err = read_chunks(pipeline, file->body, text);
+    chunk_parser_close(pipeline->parser);
+    pipeline->parser = NULL;
     decompressor_close(decompressor);
-    return err == 0 || run->msg.text[0] != 0 ? err : internal_error(run, err);
+    return err == 0 || pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
 }
 
-static int read_files(struct load_run *run)
+static int read_files(struct load_pipeline *pipeline)
 {
     for (;;) {
         struct load_file file = {0};
-        int err = run->source->next_file(run->source, &file, &run->msg);
+        int err = pipeline->source->next_file(pipeline->source, &file, &pipeline->msg);
 
-        run->log.input = file.name;
+        pipeline->log.input = file.name;
         if (err == 0 && file.body == NULL)
             return 0;
         if (err == 0)
-            err = read_file(run, &file);
+            err = read_file(pipeline, &file);
         if (err != 0)
-            return tg_wrap(&run->msg, err, "could not load \"%.200s\"", file.name);
+            return tg_wrap(&pipeline->msg, err, "could not load \"%.200s\"", file.name);
     }
 }
 
 static int emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content)
 {
-    struct load_run *run = ctx;
-    return replicator_piece(run->replicator, bucket, offset, content, &run->msg);
+    struct load_pipeline *pipeline = ctx;
+    return replicator_piece(pipeline->replicator, bucket, offset, content, &pipeline->msg);
 }
 
 static bool must_stop(void *ctx, struct tg_errmsg *msg)
@@ -339,170 +346,173 @@ static bool must_stop(void *ctx, struct tg_errmsg *msg)
     return check_worker(ctx, msg) != 0;
 }
 
-static int seal(struct load_run *run)
+static int seal(struct load_pipeline *pipeline)
 {
-    struct tablet_router *router = &run->router;
+    struct tablet_router *router = &pipeline->router;
     int err = tablet_router_finish(router);
 
     if (err != 0)
-        return run->msg.text[0] != 0 ? err : internal_error(run, err);
+        return pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
     if (router->touched_count == 0)
         return 0;
     const struct rowset_meta **metas = calloc(router->touched_count, sizeof(struct rowset_meta *));
     if (metas == NULL)
-        return internal_error(run, TG_NOMEM);
+        return internal_error(pipeline, TG_NOMEM);
     for (uint32_t i = 0; i < router->touched_count; i++)
         metas[i] = tablet_router_meta(router, router->touched[i]);
-    err =
-        replicator_seal(run->replicator, router->touched, metas, router->touched_count, &run->msg);
+    err = replicator_seal(pipeline->replicator, router->touched, metas, router->touched_count,
+                          &pipeline->msg);
     free(metas);
     return err;
 }
 
-static int open_output(struct load_run *run)
+static int open_output(struct load_pipeline *pipeline)
 {
-    struct replicator_options options = {.calls = run->context->calls,
-                                         .clock = run->context->clock,
-                                         .plan = &run->plan,
-                                         .node = run->node,
-                                         .epoch = run->epoch,
+    struct replicator_options options = {.calls = pipeline->context->calls,
+                                         .clock = pipeline->context->clock,
+                                         .plan = &pipeline->plan,
+                                         .node = pipeline->node,
+                                         .epoch = pipeline->epoch,
                                          .stopped = must_stop,
-                                         .ctx = run};
-    int err = tablet_router_init(&run->router, &run->plan, emit, run);
+                                         .ctx = pipeline};
+    int err = tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
 
-    return err != 0 ? err : replicator_open(&options, &run->replicator);
+    return err != 0 ? err : replicator_open(&options, &pipeline->replicator);
 }
 
 /* The memtables and rowsets take this load's rules from the plan's schema. */
-static int apply_rules(struct load_run *run)
+static int apply_rules(struct load_pipeline *pipeline)
 {
-    struct schema *schema = &run->plan.schema;
+    struct schema *schema = &pipeline->plan.schema;
 
     for (uint32_t i = 0; i < schema->column_count; i++) {
-        const struct row_target *target = &run->mapping.targets[i];
-        const bool by_row = target->is_optional && run->plan.feature_level >= 2;
+        const struct row_target *target = &pipeline->mapping.targets[i];
+        const bool by_row = target->is_optional && pipeline->plan.feature_level >= 2;
         const uint8_t rule = by_row ? (uint8_t)RULE_BY_ROW : target->rule;
 
-        if (schema->columns[i].rule != rule && run->table_schema.column_count == 0 &&
-            schema_copy(schema, &run->table_schema) != 0)
+        if (schema->columns[i].rule != rule && pipeline->table_schema.column_count == 0 &&
+            schema_copy(schema, &pipeline->table_schema) != 0)
             return TG_NOMEM;
         schema->columns[i].rule = rule;
         schema->has_row_rules |= by_row;
     }
-    schema->keeps_added = run->options->partial || schema->key_model == KEY_AGGREGATE;
+    schema->keeps_added = pipeline->options->partial || schema->key_model == KEY_AGGREGATE;
     return 0;
 }
 
-static int set_zones(struct load_run *run)
+static int set_zones(struct load_pipeline *pipeline)
 {
-    const struct load_request *request = run->request;
+    const struct load_request *request = pipeline->request;
     struct tg_errmsg reason;
 
     if (request->system || request->copy != NULL) /* they convert no times */
         return 0;
-    int err = load_options_set_zones(request->options, &run->plan.zones, &reason);
-    return err != 0 ? tg_fail(&run->msg, err, "[INTERNAL_ERROR]%.400s", reason.text) : 0;
+    int err = load_options_set_zones(request->options, &pipeline->plan.zones, &reason);
+    return err != 0 ? tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]%.400s", reason.text) : 0;
 }
 
-static int prepare(struct load_run *run)
+static int prepare(struct load_pipeline *pipeline)
 {
-    run->now_us = clock_wall_us(run->context->clock);
-    int err = set_zones(run);
+    pipeline->now_us = clock_wall_us(pipeline->context->clock);
+    int err = set_zones(pipeline);
 
     if (err == 0)
-        err = row_mapping_build(&run->plan.schema, run->options, run->now_us, &run->mapping,
-                                &run->msg);
+        err = row_mapping_build(&pipeline->plan.schema, pipeline->options, pipeline->now_us,
+                                &pipeline->mapping, &pipeline->msg);
     if (err != 0)
         return err;
-    err = apply_rules(run);
-    if (err == 0 && (err = partitioner_open(&run->partitioner, run->options->partitions,
-                                            &run->msg)) == TG_INVALID)
+    err = apply_rules(pipeline);
+    if (err == 0 && (err = partitioner_open(&pipeline->partitioner, pipeline->options->partitions,
+                                            &pipeline->msg)) == TG_INVALID)
         return err;
     if (err == 0)
-        err = open_output(run);
-    return err == 0 ? 0 : internal_error(run, err);
+        err = open_output(pipeline);
+    return err == 0 ? 0 : internal_error(pipeline, err);
 }
 
-static int scan_keys(struct load_run *run)
+static int scan_keys(struct load_pipeline *pipeline)
 {
-    const struct key_scan scan = {run->request->db, run->request->table, run->plan.table,
-                                  &run->live.stopped, &run->tally.auto_values};
+    const struct key_scan scan = {pipeline->request->db, pipeline->request->table,
+                                  pipeline->plan.table, &pipeline->live.stopped,
+                                  &pipeline->tally.auto_values};
     struct tg_errmsg reason = {{0}};
-    int err = run->context->scan_keys(run->context->scan_data, &scan, &reason);
+    int err = pipeline->context->scan_keys(pipeline->context->scan_data, &scan, &reason);
 
     return err == 0
                ? 0
-               : tg_fail(&run->msg, TG_BUSY,
+               : tg_fail(&pipeline->msg, TG_BUSY,
                          "[INTERNAL_ERROR]could not read the AUTO_INCREMENT keys that the table "
                          "already has: %.300s; retry later",
                          reason.text[0] != 0 ? reason.text : tg_strerror(err));
 }
 
-static int write_rows(struct load_run *run)
+static int write_rows(struct load_pipeline *pipeline)
 {
-    const struct load_file whole = {.body = run->source,
-                                    .compression = run->options->compression,
-                                    .size_hint = run->request->size_hint};
-    int err = prepare(run);
+    const struct load_file whole = {.body = pipeline->source,
+                                    .compression = pipeline->options->compression,
+                                    .size_hint = pipeline->request->size_hint};
+    int err = prepare(pipeline);
 
-    if (err == 0 && run->plan.must_scan_keys)
-        err = scan_keys(run);
+    if (err == 0 && pipeline->plan.must_scan_keys)
+        err = scan_keys(pipeline);
     if (err == 0)
-        err = run->source->next_file != NULL ? read_files(run) : read_file(run, &whole);
+        err = pipeline->source->next_file != NULL ? read_files(pipeline)
+                                                  : read_file(pipeline, &whole);
     if (err == 0)
-        err = check_quality(run, true);
-    if ((err == 0 || err == TG_DATA_QUALITY) && run->tally.total > 0)
-        run->report.schema_id = run->plan.schema.id;
-    return err == 0 ? seal(run) : err;
+        err = check_quality(pipeline, true);
+    if ((err == 0 || err == TG_DATA_QUALITY) && pipeline->tally.total > 0)
+        pipeline->report.schema_id = pipeline->plan.schema.id;
+    return err == 0 ? seal(pipeline) : err;
 }
 
 static int add_copied(void *data, const struct vector *columns, uint32_t rows)
 {
-    struct load_run *run = data;
+    struct load_pipeline *pipeline = data;
     const struct row_batch batch = {.columns = (struct vector *)columns,
-                                    .column_count = schema_stored_count(&run->plan.schema),
+                                    .column_count = schema_stored_count(&pipeline->plan.schema),
                                     .rows = rows,
                                     .count = rows};
-    int err = tablet_router_add(&run->router, &batch, NULL, memory_share(run));
+    int err = tablet_router_add(&pipeline->router, &batch, NULL, memory_share(pipeline));
 
     if (err == 0)
-        err = adapt_to_memory(run);
-    return err != 0 ? err : check_worker(run, &run->msg);
+        err = adapt_to_memory(pipeline);
+    return err != 0 ? err : check_worker(pipeline, &pipeline->msg);
 }
 
-static int copy_rows(struct load_run *run)
+static int copy_rows(struct load_pipeline *pipeline)
 {
-    for (uint32_t i = 0; i < run->plan.schema.column_count; i++)
-        run->plan.schema.columns[i].rule = RULE_REPLACE;
-    run->msg.text[0] = 0;
-    int err = run->plan.partitions.count == 1 ? open_output(run) : TG_INVALID;
+    for (uint32_t i = 0; i < pipeline->plan.schema.column_count; i++)
+        pipeline->plan.schema.columns[i].rule = RULE_REPLACE;
+    pipeline->msg.text[0] = 0;
+    int err = pipeline->plan.partitions.count == 1 ? open_output(pipeline) : TG_INVALID;
 
     if (err == 0)
-        err = replicator_follow_plan(run->replicator);
+        err = replicator_follow_plan(pipeline->replicator);
     if (err == 0)
-        err = run->request->copy(run->request->data, &run->plan.schema, add_copied, run, &run->msg);
+        err = pipeline->request->copy(pipeline->request->data, &pipeline->plan.schema, add_copied,
+                                      pipeline, &pipeline->msg);
     if (err != 0)
-        return run->msg.text[0] != 0 ? err : internal_error(run, err);
-    return seal(run);
+        return pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
+    return seal(pipeline);
 }
 
-static int make_report(struct load_run *run, struct msg_load_done *message)
+static int make_report(struct load_pipeline *pipeline, struct msg_load_done *message)
 {
-    struct tablet_router *router = &run->router;
+    struct tablet_router *router = &pipeline->router;
 
     message->rows = router->rows;
-    message->auto_used = run->tally.auto_values.next - run->plan.auto_first;
-    message->bytes = run->source->received;
+    message->auto_used = pipeline->tally.auto_values.next - pipeline->plan.auto_first;
+    message->bytes = pipeline->source->received;
     message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
     if (message->tablets == NULL ||
-        auto_values_report(&run->tally.auto_values, &message->auto_report) != 0)
-        return internal_error(run, TG_NOMEM);
+        auto_values_report(&pipeline->tally.auto_values, &message->auto_report) != 0)
+        return internal_error(pipeline, TG_NOMEM);
     for (uint32_t i = 0; i < router->touched_count; i++) {
         uint32_t bucket = router->touched[i];
         const struct rowset_meta *meta = tablet_router_meta(router, bucket);
         message->tablets[message->tablet_count++] =
             (struct load_report_tablet){.tablet = meta->tablet,
-                                        .sealed = replicator_sealed(run->replicator, bucket),
+                                        .sealed = replicator_sealed(pipeline->replicator, bucket),
                                         .rows = meta->rows,
                                         .bytes = meta->bytes,
                                         .digest = meta->digest};
@@ -510,45 +520,45 @@ static int make_report(struct load_run *run, struct msg_load_done *message)
     return 0;
 }
 
-int load_body_run(struct load_run *run)
+int load_body_run(struct load_pipeline *pipeline)
 {
-    struct load_result *result = run->result;
+    struct load_result *result = pipeline->result;
 
-    TG_CHECK(!loop_is_current_thread(run->context->loop));
-    error_log_init(&run->log, run->context->errors);
-    run->tally = (struct row_tally){.log = &run->log, .report = &result->conversions};
-    auto_values_init(&run->tally.auto_values, &run->plan.schema, run->plan.auto_first,
-                     run->plan.auto_end);
+    TG_CHECK(!loop_is_current_thread(pipeline->context->loop));
+    error_log_init(&pipeline->log, pipeline->context->errors);
+    pipeline->tally = (struct row_tally){.log = &pipeline->log, .report = &result->conversions};
+    auto_values_init(&pipeline->tally.auto_values, &pipeline->plan.schema,
+                     pipeline->plan.auto_first, pipeline->plan.auto_end);
     struct memory_account *account = memory_account_open(
-        &(struct memory_account_options){.budget = run->context->memory,
-                                         .user = fair_share_user(run->request->user),
+        &(struct memory_account_options){.budget = pipeline->context->memory,
+                                         .user = fair_share_user(pipeline->request->user),
                                          .small_bytes = LOAD_SMALL_BYTES,
                                          .guaranteed_bytes = LOAD_MEMORY_GUARANTEED,
                                          .wait_ms = LOAD_MEMORY_WAIT_MS,
-                                         .stop = {&run->canceled, &run->live.stopped}});
+                                         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
     memory_account_enter(account);
-    int err = run->request->copy != NULL ? copy_rows(run) : write_rows(run);
+    int err = pipeline->request->copy != NULL ? copy_rows(pipeline) : write_rows(pipeline);
     memory_account_enter(NULL);
-    if (memory_account_explain(account, err, &run->msg))
-        load_run_no_memory(run);
+    if (memory_account_explain(account, err, &pipeline->msg))
+        load_pipeline_no_memory(pipeline);
     if (err == 0)
-        err = make_report(run, &run->report);
+        err = make_report(pipeline, &pipeline->report);
 
-    const char *file = error_log_finish(&run->log);
+    const char *file = error_log_finish(&pipeline->log);
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
-    snprintf(result->first_error, sizeof result->first_error, "%s", run->log.first);
-    result->total_rows = run->tally.total;
-    result->unselected_rows = run->tally.unselected;
-    result->filtered_rows = run->tally.filtered;
-    result->bytes = run->source->received;
+    snprintf(result->first_error, sizeof result->first_error, "%s", pipeline->log.first);
+    result->total_rows = pipeline->tally.total;
+    result->unselected_rows = pipeline->tally.unselected;
+    result->filtered_rows = pipeline->tally.filtered;
+    result->bytes = pipeline->source->received;
 
-    (void)memory_charge_set(&run->queue_memory, 0);
-    replicator_close(run->replicator);
-    partitioner_close(&run->partitioner);
-    tablet_router_close(&run->router);
-    row_mapping_close(&run->mapping);
-    schema_close(&run->table_schema);
-    error_log_close(&run->log);
+    (void)memory_charge_set(&pipeline->queue_memory, 0);
+    replicator_close(pipeline->replicator);
+    partitioner_close(&pipeline->partitioner);
+    tablet_router_close(&pipeline->router);
+    row_mapping_close(&pipeline->mapping);
+    schema_close(&pipeline->table_schema);
+    error_log_close(&pipeline->log);
     memory_account_close(account);
     return err;
 }

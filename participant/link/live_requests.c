@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 
 struct live_requests {
     pthread_mutex_t lock;

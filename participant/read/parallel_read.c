@@ -10,7 +10,7 @@ enum { THREADS_MAX = 8, SMALL_READ_ROWS = 32768 };
 
 struct worker {
     struct parallel_read *shared;
-    struct thread_pool_job job;
+    struct thread_pool_item work;
     struct completion done;
     struct read_stats stats;
     uint64_t rows;
@@ -39,7 +39,7 @@ static void start_helpers(const struct worker *w)
         (w->rows < SMALL_READ_ROWS && w->stats.rows_examined < SMALL_READ_ROWS))
         return;
     while (p->worker_count < THREADS_MAX && p->worker_count < p->read->tablet_count &&
-           thread_pool_try_run(p->context->helpers, &p->workers[p->worker_count].job) == 0)
+           thread_pool_try_run(p->context->helpers, &p->workers[p->worker_count].work) == 0)
         p->worker_count++;
 }
 
@@ -103,7 +103,7 @@ int parallel_read_run(const struct table_reader_context *context, const struct t
     TG_CHECK(read->limit == 0 && read->examined_max == 0);
     for (struct worker *w = p.workers; w < p.workers + THREADS_MAX; w++)
         *w = (struct worker){
-            .shared = &p, .job = {.run = read_tablets, .data = w}, .done = COMPLETION_INIT};
+            .shared = &p, .work = {.run = read_tablets, .data = w}, .done = COMPLETION_INIT};
     read_tablets(&p.workers[0]);
     for (unsigned i = 0; i < p.worker_count; i++)
         completion_wait(&p.workers[i].done);

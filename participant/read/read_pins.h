@@ -16,8 +16,8 @@
 
 #include <pthread.h>
 
-#include "common/proto/msg_member.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_register.h"
 
 /* Part of a read. It starts zeroed and must not move while it is pinned. */
 struct read_pins_entry {

@@ -41,12 +41,12 @@ struct read_service {
     struct read_pins *pins;
     struct thread_pool *main_pool;
     struct thread_pool *express_pool;
-    struct thread_pool_job express_work; /* steals one read */
+    struct thread_pool_item express_work; /* steals one read */
     atomic_bool express_queued;
     atomic_uint refs; /* the owner, each batch, and turn_end while it is armed */
     struct loop_turn_hook turn_end;
-    struct read_job *resolved; /* in this turn; loop only */
-    struct read_job *gets;     /* that wait for a batch; loop only */
+    struct read_work *resolved; /* in this turn; loop only */
+    struct read_work *gets;     /* that wait for a batch; loop only */
     unsigned get_count;
     struct batch *running;     /* the batch that they wait for, or NULL */
     struct point_cache points; /* loop only */
@@ -54,9 +54,9 @@ struct read_service {
 };
 
 /* Owned by the loop until it is submitted to a pool. */
-struct read_job {
+struct read_work {
     struct read_service *service;
-    struct memory_budget *memory; /* the service's, which the job may outlive */
+    struct memory_budget *memory; /* the service's, which the work item may outlive */
     const struct read_request *request;
     struct read_sink sink;
     read_done *done;
@@ -71,98 +71,99 @@ struct read_job {
     unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
-    struct thread_pool_job work;
+    struct thread_pool_item item;
     bool express;
     bool blocked;
     bool succeeded, fast; /* in a batch */
     struct buf rest;
-    struct read_job *prev, *next;
+    struct read_work *prev, *next;
 };
 
 struct batch {
     struct read_service *service;
     struct loop_timer *timer; /* ends the wait for it; created when the first get waits */
-    struct read_job *jobs;
-    struct thread_pool_job work;
+    struct read_work *items;
+    struct thread_pool_item item;
     struct loop_call post;
 };
 
-static void discard_database(struct read_job *job)
+static void discard_database(struct read_work *work)
 {
-    if (job->database.table_count == 0)
+    if (work->database.table_count == 0)
         return;
-    for (uint32_t i = 0; job->table_pins != NULL && i < job->database.table_count; i++)
-        read_pins_release(&job->table_pins[i]);
-    free(job->table_pins);
-    job->table_pins = NULL;
-    msg_read_database_reply_close(&job->database);
+    for (uint32_t i = 0; work->table_pins != NULL && i < work->database.table_count; i++)
+        read_pins_release(&work->table_pins[i]);
+    free(work->table_pins);
+    work->table_pins = NULL;
+    msg_read_database_reply_close(&work->database);
 }
 
-static void discard_point(struct read_job *job)
+static void discard_point(struct read_work *work)
 {
-    if (job->point_bytes > 0)
-        (void)memory_budget_resize(job->memory, job->sink.user, &job->point_bytes, 0);
-    discard_database(job);
-    if (job->cached != NULL)
-        point_cache_release(job->cached);
+    if (work->point_bytes > 0)
+        (void)memory_budget_resize(work->memory, work->sink.user, &work->point_bytes, 0);
+    discard_database(work);
+    if (work->cached != NULL)
+        point_cache_release(work->cached);
     else
-        msg_read_point_reply_close(&job->point);
-    job->cached = NULL;
-    msg_read_point_reply_init(&job->point);
+        msg_read_point_reply_close(&work->point);
+    work->cached = NULL;
+    msg_read_point_reply_init(&work->point);
 }
 
-static void finish(struct read_job *job, int err, const char *message)
+static void finish(struct read_work *work, int err, const char *message)
 {
-    TG_CHECK(job->poll_timer == NULL && !job->blocked);
-    read_pins_release(&job->pin);
-    discard_database(job);
-    job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
-    buf_close(&job->rest);
-    discard_point(job);
-    free(job);
+    TG_CHECK(work->poll_timer == NULL && !work->blocked);
+    read_pins_release(&work->pin);
+    discard_database(work);
+    work->done(work->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &work->rest);
+    buf_close(&work->rest);
+    discard_point(work);
+    free(work);
 }
 
 /* ---- Scheduling ---- */
 
-static void enqueue(struct read_job *job, void (*run)(void *data))
+static void enqueue(struct read_work *work, void (*run)(void *data))
 {
-    job->express = false;
-    job->work.run = run;
-    int err = thread_pool_submit(job->service->main_pool, &job->work);
+    work->express = false;
+    work->item.run = run;
+    int err = thread_pool_submit(work->service->main_pool, &work->item);
     if (err != 0)
-        finish(job, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
+        finish(work, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
 }
 
-static int run_read(struct read_job *job, bool *overflow, struct tg_errmsg *msg)
+static int run_read(struct read_work *work, bool *overflow, struct tg_errmsg *msg)
 {
-    const struct table_reader_context *context = &job->service->context;
-    const struct read_request *request = job->request;
+    const struct table_reader_context *context = &work->service->context;
+    const struct read_request *request = work->request;
 
     if (request->kind != READ_CHANGES)
-        return read_output_run(context, request, &job->point, &job->sink, &job->rest, overflow,
+        return read_output_run(context, request, &work->point, &work->sink, &work->rest, overflow,
                                msg);
     if (!request->of_database)
-        return feed_run_table(context, request, &job->point, &job->sink, &job->rest, overflow, msg);
-    return feed_run_database(context, request, &job->database, &job->sink, &job->rest, overflow,
+        return feed_run_table(context, request, &work->point, &work->sink, &work->rest, overflow,
+                              msg);
+    return feed_run_database(context, request, &work->database, &work->sink, &work->rest, overflow,
                              msg);
 }
 
 static void execute(void *data)
 {
-    struct read_job *job = data;
+    struct read_work *work = data;
     struct tg_errmsg msg = {{0}};
     bool overflow = false;
-    struct read_memory memory =
-        read_memory_begin(&job->service->context, job->sink.user, job->sink.stop, !job->express);
-    int err = run_read(job, job->express ? &overflow : NULL, &msg);
+    struct read_memory memory = read_memory_begin(&work->service->context, work->sink.user,
+                                                  work->sink.stop, !work->express);
+    int err = run_read(work, work->express ? &overflow : NULL, &msg);
 
-    if (err == 0 && !job->express && job->sink.drain != NULL)
-        err = job->sink.drain(job->sink.data);
+    if (err == 0 && !work->express && work->sink.drain != NULL)
+        err = work->sink.drain(work->sink.data);
     read_memory_end(memory, err, &msg);
-    if (overflow || (job->express && err == TG_NOMEM))
-        enqueue(job, execute);
+    if (overflow || (work->express && err == TG_NOMEM))
+        enqueue(work, execute);
     else
-        finish(job, err, msg.text);
+        finish(work, err, msg.text);
 }
 
 /* Marks the queued reads that the express pool has not tried yet. */
@@ -183,47 +184,47 @@ static void run_express(void *data)
     struct read_service *service = data;
 
     atomic_store(&service->express_queued, false);
-    struct thread_pool_job *work = thread_pool_steal(service->main_pool, execute_stealable);
-    if (work == NULL)
+    struct thread_pool_item *item = thread_pool_steal(service->main_pool, execute_stealable);
+    if (item == NULL)
         return;
     wake_express(service); /* more may be waiting */
-    struct read_job *job = work->data;
-    job->express = true;
-    execute(job);
+    struct read_work *work = item->data;
+    work->express = true;
+    execute(work);
 }
 
-static void schedule(struct read_job *job)
+static void schedule(struct read_work *work)
 {
-    struct read_service *service = job->service;
+    struct read_service *service = work->service;
 
     /* A stopped read must not use the pools, which may be closed. */
-    if (atomic_load(job->sink.stop)) {
-        finish(job, TG_CANCELED, "");
-    } else if (thread_pool_try_run(service->main_pool, &job->work) != 0) {
-        enqueue(job, execute_stealable);
+    if (atomic_load(work->sink.stop)) {
+        finish(work, TG_CANCELED, "");
+    } else if (thread_pool_try_run(service->main_pool, &work->item) != 0) {
+        enqueue(work, execute_stealable);
         wake_express(service);
     }
 }
 
-bool read_job_set_blocked(struct read_job *job, bool blocked)
+bool read_work_set_blocked(struct read_work *work, bool blocked)
 {
-    TG_CHECK(!job->express && !loop_is_current_thread(job->service->loop));
-    if (blocked != job->blocked)
-        thread_pool_set_blocked(job->service->main_pool, blocked);
-    job->blocked = blocked;
-    return thread_pool_is_exhausted(job->service->main_pool) ||
-           memory_budget_is_contended(job->memory);
+    TG_CHECK(!work->express && !loop_is_current_thread(work->service->loop));
+    if (blocked != work->blocked)
+        thread_pool_set_blocked(work->service->main_pool, blocked);
+    work->blocked = blocked;
+    return thread_pool_is_exhausted(work->service->main_pool) ||
+           memory_budget_is_contended(work->memory);
 }
 
 /* ---- Batches ---- */
 
-static struct read_job *pop(struct read_job **jobs)
+static struct read_work *pop(struct read_work **items)
 {
-    struct read_job *job = *jobs;
+    struct read_work *work = *items;
 
-    if (job != NULL)
-        DL_DELETE(*jobs, job);
-    return job;
+    if (work != NULL)
+        DL_DELETE(*items, work);
+    return work;
 }
 
 static void release(struct read_service *service)
@@ -256,12 +257,12 @@ static void end_batch(struct loop_call *post)
     struct batch *batch = post->data;
 
     stop_waiting(batch);
-    for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
-        get_speed_record(&batch->service->speed, job->point.table, job->fast);
-        if (job->succeeded)
-            finish(job, 0, "");
+    for (struct read_work *work; (work = pop(&batch->items)) != NULL;) {
+        get_speed_record(&batch->service->speed, work->point.table, work->fast);
+        if (work->succeeded)
+            finish(work, 0, "");
         else
-            schedule(job);
+            schedule(work);
     }
     loop_timer_close(batch->timer);
     release(batch->service);
@@ -277,16 +278,16 @@ static void run_gets(struct batch *batch)
     struct read_memory memory = read_memory_begin(&local, 0, NULL, false);
 
     local.peers = NULL;
-    for (struct read_job *job = batch->jobs; job != NULL && now_us <= deadline_us;
-         job = job->next) {
+    for (struct read_work *work = batch->items; work != NULL && now_us <= deadline_us;
+         work = work->next) {
         struct tg_errmsg ignored = {{0}};
         const uint64_t began_us = now_us;
         bool overflow = false;
 
-        job->succeeded = read_output_run(&local, job->request, &job->point, &job->sink, &job->rest,
-                                         &overflow, &ignored) == 0;
+        work->succeeded = read_output_run(&local, work->request, &work->point, &work->sink,
+                                          &work->rest, &overflow, &ignored) == 0;
         now_us = clock_monotonic_us(clock_system());
-        job->fast = now_us - began_us <= GET_FAST_US;
+        work->fast = now_us - began_us <= GET_FAST_US;
     }
     read_memory_end(memory, 0, NULL);
 }
@@ -305,19 +306,19 @@ static void start_batch(struct read_service *service)
     bool active = false, on_loop = service->get_count <= LOOP_GETS_MAX;
 
     *batch = (struct batch){.service = service,
-                            .jobs = service->gets,
-                            .work = {.run = run_batch, .data = batch},
+                            .items = service->gets,
+                            .item = {.run = run_batch, .data = batch},
                             .post = {.run = end_batch, .data = batch}};
     atomic_fetch_add(&service->refs, 1);
     service->gets = NULL;
     service->get_count = 0;
-    for (const struct read_job *job = batch->jobs; job != NULL; job = job->next) {
-        active = active || !atomic_load(job->sink.stop);
-        on_loop = on_loop && get_speed_is_fast(&service->speed, job->point.table);
+    for (const struct read_work *work = batch->items; work != NULL; work = work->next) {
+        active = active || !atomic_load(work->sink.stop);
+        on_loop = on_loop && get_speed_is_fast(&service->speed, work->point.table);
     }
     if (active && !on_loop &&
-        (thread_pool_try_run(service->express_pool, &batch->work) == 0 ||
-         thread_pool_try_run(service->main_pool, &batch->work) == 0)) {
+        (thread_pool_try_run(service->express_pool, &batch->item) == 0 ||
+         thread_pool_try_run(service->main_pool, &batch->item) == 0)) {
         service->running = batch;
         return;
     }
@@ -337,22 +338,22 @@ static bool wait_for(struct batch *batch)
 
 /* They may be slow, and must not delay a batch of gets or the loop. A row TTL is a condition too, and
  * any condition is compared with the expressions of the indexes. */
-static bool binds_expressions(const struct read_job *job)
+static bool binds_expressions(const struct read_work *work)
 {
-    return job->request->where.root != NULL ||
-           (job->point.schema.ttl.column != 0 && job->point.indexes.count > 0);
+    return work->request->where.root != NULL ||
+           (work->point.schema.ttl.column != 0 && work->point.indexes.count > 0);
 }
 
 static void on_turn_end(struct loop_turn_hook *hook)
 {
     struct read_service *service = hook->data;
 
-    for (struct read_job *job; (job = pop(&service->resolved)) != NULL;) {
-        if (job->request->kind != READ_GET || binds_expressions(job)) {
-            schedule(job);
+    for (struct read_work *work; (work = pop(&service->resolved)) != NULL;) {
+        if (work->request->kind != READ_GET || binds_expressions(work)) {
+            schedule(work);
             continue;
         }
-        DL_APPEND(service->gets, job);
+        DL_APPEND(service->gets, work);
         if (++service->get_count == BATCH_GETS_MAX)
             start_batch(service);
     }
@@ -361,185 +362,186 @@ static void on_turn_end(struct loop_turn_hook *hook)
     release(service);
 }
 
-static void schedule_after_turn(struct read_job *job)
+static void schedule_after_turn(struct read_work *work)
 {
-    DL_APPEND(job->service->resolved, job);
-    arm_turn_end(job->service);
+    DL_APPEND(work->service->resolved, work);
+    arm_turn_end(work->service);
 }
 
 /* ---- Resolution ---- */
 
-static void resolve(struct read_job *job);
+static void resolve(struct read_work *work);
 
 static void on_poll_timer(void *data)
 {
-    struct read_job *job = data;
+    struct read_work *work = data;
 
-    loop_timer_close(job->poll_timer);
-    job->poll_timer = NULL;
-    if (atomic_load(job->sink.stop))
-        finish(job, TG_CANCELED, "");
+    loop_timer_close(work->poll_timer);
+    work->poll_timer = NULL;
+    if (atomic_load(work->sink.stop))
+        finish(work, TG_CANCELED, "");
     else
-        resolve(job);
+        resolve(work);
 }
 
-static bool should_poll(const struct read_job *job)
+static bool should_poll(const struct read_work *work)
 {
-    return job->request->kind == READ_CHANGES && job->request->bound.at == READ_LATEST &&
-           job->point.version <= job->point.after && job->database.table_count == 0 &&
-           loop_now_ms(job->service->loop) < job->poll_deadline_ms;
+    return work->request->kind == READ_CHANGES && work->request->bound.at == READ_LATEST &&
+           work->point.version <= work->point.after && work->database.table_count == 0 &&
+           loop_now_ms(work->service->loop) < work->poll_deadline_ms;
 }
 
-static void poll_later(struct read_job *job)
+static void poll_later(struct read_work *work)
 {
-    discard_point(job);
-    job->poll_timer = loop_timer_open(job->service->loop, on_poll_timer, job);
-    if (job->poll_timer == NULL)
-        finish(job, TG_NOMEM, "");
+    discard_point(work);
+    work->poll_timer = loop_timer_open(work->service->loop, on_poll_timer, work);
+    if (work->poll_timer == NULL)
+        finish(work, TG_NOMEM, "");
     else
-        loop_timer_start(job->poll_timer, POLL_MS, 0);
+        loop_timer_start(work->poll_timer, POLL_MS, 0);
 }
 
-static bool pin(struct read_job *job)
+static bool pin(struct read_work *work)
 {
-    struct read_pins *pins = job->service->pins;
-    bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
+    struct read_pins *pins = work->service->pins;
+    bool with_history = work->request->kind == READ_CHANGES || work->request->include_deleted;
 
-    if (!job->request->of_database)
-        return read_pins_acquire(pins, &job->point, with_history,
-                                 job->snapshot != NULL ? &job->snapshot->pin : &job->pin);
-    if (job->database.table_count > 0)
-        job->table_pins = tg_must_calloc(job->database.table_count, sizeof *job->table_pins);
-    for (uint32_t i = 0; i < job->database.table_count; i++)
-        if (!read_pins_acquire(pins, &job->database.tables[i].point, true, &job->table_pins[i]))
+    if (!work->request->of_database)
+        return read_pins_acquire(pins, &work->point, with_history,
+                                 work->snapshot != NULL ? &work->snapshot->pin : &work->pin);
+    if (work->database.table_count > 0)
+        work->table_pins = tg_must_calloc(work->database.table_count, sizeof *work->table_pins);
+    for (uint32_t i = 0; i < work->database.table_count; i++)
+        if (!read_pins_acquire(pins, &work->database.tables[i].point, true, &work->table_pins[i]))
             return false;
     return true;
 }
 
 /* A point is stale only if a heartbeat response with a later epoch overtook it. */
-static void pin_and_schedule(struct read_job *job)
+static void pin_and_schedule(struct read_work *work)
 {
-    if (pin(job)) {
-        if (job->snapshot != NULL) {
-            job->snapshot->point = job->point;
-            msg_read_point_reply_init(&job->point);
-            finish(job, 0, "");
+    if (pin(work)) {
+        if (work->snapshot != NULL) {
+            work->snapshot->point = work->point;
+            msg_read_point_reply_init(&work->point);
+            finish(work, 0, "");
             return;
         }
-        schedule_after_turn(job);
-    } else if (++job->stale_points < STALE_POINTS_MAX) {
-        discard_point(job);
-        resolve(job);
+        schedule_after_turn(work);
+    } else if (++work->stale_points < STALE_POINTS_MAX) {
+        discard_point(work);
+        resolve(work);
     } else {
-        finish(job, TG_STALE,
+        finish(work, TG_STALE,
                "could not pin the version: the coordinator's responses are stale; retry later");
     }
 }
 
-static void describe(const struct read_job *job, struct msg_read_point *message)
+static void describe(const struct read_work *work, struct msg_read_point *message)
 {
-    read_request_point(job->request, message);
-    message->read_epoch = read_pins_epoch(job->service->pins);
-    message->wants_lease = job->snapshot == NULL && !message->with_changes &&
+    read_request_point(work->request, message);
+    message->read_epoch = read_pins_epoch(work->service->pins);
+    message->wants_lease = work->snapshot == NULL && !message->with_changes &&
                            (message->bound.at == READ_VERSION || message->bound.at == READ_TIME);
 }
 
-static void accept_point(struct read_job *job, size_t bytes)
+static void accept_point(struct read_work *work, size_t bytes)
 {
     struct msg_read_point message;
 
-    if (!memory_budget_resize(job->memory, job->sink.user, &job->point_bytes,
+    if (!memory_budget_resize(work->memory, work->sink.user, &work->point_bytes,
                               bytes * POINT_EXPANSION)) {
         struct tg_errmsg msg;
 
-        finish(job, memory_budget_fail(job->memory, bytes * POINT_EXPANSION, &msg), msg.text);
+        finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), msg.text);
         return;
     }
-    describe(job, &message);
+    describe(work, &message);
     if (message.wants_lease)
-        job->cached =
-            point_cache_add(&job->service->points, &message, &job->point, bytes, job->asked_us);
-    pin_and_schedule(job);
+        work->cached =
+            point_cache_add(&work->service->points, &message, &work->point, bytes, work->asked_us);
+    pin_and_schedule(work);
 }
 
 static void on_resolved(void *data, const struct rpc_reply *reply)
 {
-    struct read_job *job = data;
+    struct read_work *work = data;
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
-    bool of_database = job->request->of_database;
-    table_id token_table = of_database ? 0 : job->request->token.id;
-    db_id token_database = of_database ? job->request->token.id : 0;
+    bool of_database = work->request->of_database;
+    table_id token_table = of_database ? 0 : work->request->token.id;
+    db_id token_database = of_database ? work->request->token.id : 0;
     int err = reply->err;
 
     if (err == 0)
-        err = of_database ? msg_read_database_reply_decode(reply->header, &job->database)
-                          : msg_read_point_reply_decode(reply->header, &job->point);
-    if (atomic_load(job->sink.stop))
-        finish(job, TG_CANCELED, "");
+        err = of_database ? msg_read_database_reply_decode(reply->header, &work->database)
+                          : msg_read_point_reply_decode(reply->header, &work->point);
+    if (atomic_load(work->sink.stop))
+        finish(work, TG_CANCELED, "");
     else if (err == TG_NOT_YET && token_table != 0)
-        finish(job, err,
+        finish(work, err,
                "the token is ahead of the table; it may belong to another table or a dropped one");
     else if (err != 0)
-        finish(job, err, reply->message);
-    else if (token_table != 0 && token_table != job->point.table)
-        finish(job, TG_INVALID,
+        finish(work, err, reply->message);
+    else if (token_table != 0 && token_table != work->point.table)
+        finish(work, TG_INVALID,
                "the token belongs to another table or a dropped one; restart with after=earliest");
-    else if (token_database != 0 && token_database != job->database.database)
+    else if (token_database != 0 && token_database != work->database.database)
         finish(
-            job, TG_INVALID,
+            work, TG_INVALID,
             "the token belongs to another database or a dropped one; restart with after=earliest");
-    else if (should_poll(job))
-        poll_later(job);
+    else if (should_poll(work))
+        poll_later(work);
     else
-        accept_point(job, reply->header.len);
+        accept_point(work, reply->header.len);
 }
 
-static void resolve(struct read_job *job)
+static void resolve(struct read_work *work)
 {
-    struct leader_client *leader = job->service->leader;
-    uint16_t type = job->request->of_database ? MSG_READ_DATABASE : MSG_READ_POINT;
+    struct leader_client *leader = work->service->leader;
+    uint16_t type = work->request->of_database ? MSG_READ_DATABASE : MSG_READ_POINT;
     struct msg_read_point message;
     struct buf head = BUF_INIT;
 
-    TG_CHECK(loop_is_current_thread(job->service->loop));
-    describe(job, &message);
-    job->asked_us = clock_monotonic_us(clock_system());
+    TG_CHECK(loop_is_current_thread(work->service->loop));
+    describe(work, &message);
+    work->asked_us = clock_monotonic_us(clock_system());
     if (message.wants_lease)
-        job->cached = point_cache_find(&job->service->points, &message, job->asked_us, &job->point);
-    if (job->cached != NULL && pin(job)) {
-        schedule_after_turn(job);
+        work->cached =
+            point_cache_find(&work->service->points, &message, work->asked_us, &work->point);
+    if (work->cached != NULL && pin(work)) {
+        schedule_after_turn(work);
         return;
     }
-    discard_point(job);
+    discard_point(work);
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
     if (message.local || message.bound.at != READ_LATEST)
-        leader_client_call_any(leader, type, &head, RESOLVE_TIMEOUT_MS, on_resolved, job);
+        leader_client_call_any(leader, type, &head, RESOLVE_TIMEOUT_MS, on_resolved, work);
     else
-        leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
+        leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, work);
 }
 
-static struct read_job *start(struct read_service *service, const struct read_request *request,
-                              const struct read_sink *sink, struct read_snapshot *snapshot,
-                              read_done *done)
+static struct read_work *start(struct read_service *service, const struct read_request *request,
+                               const struct read_sink *sink, struct read_snapshot *snapshot,
+                               read_done *done)
 {
-    struct read_job *job = tg_must_malloc(sizeof *job);
+    struct read_work *work = tg_must_malloc(sizeof *work);
 
-    *job = (struct read_job){.service = service,
-                             .memory = service->context.memory,
-                             .request = request,
-                             .sink = *sink,
-                             .done = done,
-                             .snapshot = snapshot,
-                             .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
-                             .work = {.run = execute, .data = job, .user = sink->user}};
-    msg_read_point_reply_init(&job->point);
-    resolve(job);
-    return job;
+    *work = (struct read_work){.service = service,
+                               .memory = service->context.memory,
+                               .request = request,
+                               .sink = *sink,
+                               .done = done,
+                               .snapshot = snapshot,
+                               .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
+                               .item = {.run = execute, .data = work, .user = sink->user}};
+    msg_read_point_reply_init(&work->point);
+    resolve(work);
+    return work;
 }
 
-struct read_job *read_start(struct read_service *service, const struct read_request *request,
-                            const struct read_sink *sink, read_done *done)
+struct read_work *read_start(struct read_service *service, const struct read_request *request,
+                             const struct read_sink *sink, read_done *done)
 {
     return start(service, request, sink, NULL, done);
 }
@@ -572,7 +574,7 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
     if (s == NULL)
         return TG_NOMEM;
     *s = (struct read_service){.loop = loop, .leader = leader, .context = *context, .pins = pins};
-    s->express_work = (struct thread_pool_job){.run = run_express, .data = s};
+    s->express_work = (struct thread_pool_item){.run = run_express, .data = s};
     s->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = s};
     atomic_init(&s->refs, 1);
     int err = thread_pool_open(&options, &s->express_pool);

@@ -14,7 +14,7 @@
 enum { READ_QUEUE_MAX = 4096 /* reads waiting for a thread; more fail with TG_BUSY */ };
 
 struct read_service;
-struct read_job;
+struct read_work;
 
 /* Called once with the sink's data, on the loop or a worker, never from within read_start(). On
  * success, rest is the end of the output; the callee may take its memory. */
@@ -29,9 +29,9 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
  * still on the loop complete later without using the service. Any thread; accepts NULL. */
 void read_service_close(struct read_service *service);
 
-/* Copies sink and borrows request. The job is valid until done is called. Loop only. */
-struct read_job *read_start(struct read_service *service, const struct read_request *request,
-                            const struct read_sink *sink, read_done *done);
+/* Copies sink and borrows request. The work item is valid until done is called. Loop only. */
+struct read_work *read_start(struct read_service *service, const struct read_request *request,
+                             const struct read_sink *sink, read_done *done);
 
 /* A pinned version, for callers that run read_output_run() themselves. It starts zeroed and must not
  * move. */
@@ -48,6 +48,6 @@ void read_snapshot_close(struct read_snapshot *snapshot);
 
 /* A sink's write calls this periodically with true while it waits for a slow consumer, then once
  * with false. Returns true if other reads are waiting for the thread or its memory. */
-bool read_job_set_blocked(struct read_job *job, bool blocked);
+bool read_work_set_blocked(struct read_work *work, bool blocked);
 
 #endif

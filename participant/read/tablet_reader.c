@@ -31,15 +31,15 @@ struct cached {
     uint64_t since_ms;
 };
 
-struct job {
-    struct thread_pool_job work;
+struct work {
+    struct thread_pool_item work;
     struct tablet_reader_pool *pool;
     struct msg_read_tablet message;
     tablet_reader_done *done;
     void *data;
     uint64_t call; /* the message's */
     atomic_bool stop;
-    struct job *prev, *next;
+    struct work *prev, *next;
 };
 
 struct tablet_reader_pool {
@@ -49,7 +49,7 @@ struct tablet_reader_pool {
     struct thread_pool *threads;
     atomic_bool closing;
     pthread_mutex_t lock;   /* protects the fields below */
-    struct job *jobs;       /* queued or running */
+    struct work *items;     /* queued or running */
     unsigned encoder_count; /* encoders not in use; there is one per thread */
     struct block_encoder *encoders[RUNNING_MAX];
     unsigned cached_count;
@@ -225,22 +225,23 @@ static int read_block(struct tablet_scan *cursor, const struct msg_read_tablet *
     return err;
 }
 
-static int read_job(struct tablet_reader_pool *pool, struct job *job, struct block_encoder *encoder,
-                    struct msg_read_tablet_reply *reply, struct buf *payload, struct tg_errmsg *msg)
+static int read_work(struct tablet_reader_pool *pool, struct work *work,
+                     struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
+                     struct buf *payload, struct tg_errmsg *msg)
 {
     struct cached cached = {0};
     struct digest key;
 
     if (atomic_load(&pool->closing))
         return tg_fail(msg, TG_CLOSED, "node is shutting down");
-    if (atomic_load(&job->stop))
+    if (atomic_load(&work->stop))
         return tg_fail(msg, TG_CANCELED, "read was canceled");
-    if (job->message.column_count == 0 || job->message.column_count > COLUMNS_MAX + 2)
+    if (work->message.column_count == 0 || work->message.column_count > COLUMNS_MAX + 2)
         return tg_fail(msg, TG_INVALID, "column count must be between 1 and %d", COLUMNS_MAX + 2);
-    int err = key_of(&job->message, &key);
-    if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
-        cached.message = job->message;
-        memset(&job->message, 0, sizeof job->message);
+    int err = key_of(&work->message, &key);
+    if (err == 0 && (work->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
+        cached.message = work->message;
+        memset(&work->message, 0, sizeof work->message);
         cached.account =
             memory_account_open(&(struct memory_account_options){.budget = pool->memory,
                                                                  .user = cached.message.user,
@@ -248,13 +249,13 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
                                                                  .wait_ms = MEMORY_WAIT_MS,
                                                                  .stop = {&pool->closing}});
     } else if (err == 0) {
-        cached.message.row_limit = job->message.row_limit;
+        cached.message.row_limit = work->message.row_limit;
     }
     memory_account_enter(cached.account);
     if (err == 0 && cached.cursor == NULL)
         err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     if (err == 0) {
-        tablet_scan_watch(cached.cursor, &job->stop);
+        tablet_scan_watch(cached.cursor, &work->stop);
         err = read_block(cached.cursor, &cached.message, encoder, reply, payload, msg);
         tablet_scan_watch(cached.cursor, NULL);
     }
@@ -276,23 +277,23 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
 
 /* ---- Thread pool ---- */
 
-static void run_job(void *data)
+static void run_work(void *data)
 {
-    struct job *job = data;
-    struct tablet_reader_pool *pool = job->pool;
+    struct work *work = data;
+    struct tablet_reader_pool *pool = work->pool;
     struct msg_read_tablet_reply reply = {0};
     struct buf payload = BUF_INIT;
     struct tg_errmsg msg = {{0}};
-    tablet_id tablet = job->message.tablet;
+    tablet_id tablet = work->message.tablet;
 
     pthread_mutex_lock(&pool->lock);
     TG_CHECK(pool->encoder_count > 0);
     struct block_encoder *encoder = pool->encoders[--pool->encoder_count];
     pthread_mutex_unlock(&pool->lock);
-    int err = read_job(pool, job, encoder, &reply, &payload, &msg);
+    int err = read_work(pool, work, encoder, &reply, &payload, &msg);
     pthread_mutex_lock(&pool->lock);
     pool->encoders[pool->encoder_count++] = encoder;
-    DL_DELETE(pool->jobs, job);
+    DL_DELETE(pool->items, work);
     pthread_mutex_unlock(&pool->lock);
 
     if (err == TG_CANCELED && atomic_load(&pool->closing))
@@ -303,14 +304,14 @@ static void run_job(void *data)
         if (err != TG_BEHIND && err != TG_CLOSED && err != TG_CANCELED)
             log_warn("read", "could not serve peer tablet=%lu error=%s reason=%s", tablet,
                      tg_err_name(err), log_quote(msg.text));
-        job->done(job->data, err, msg.text[0] != 0 ? msg.text : tg_strerror(err), NULL, NULL);
+        work->done(work->data, err, msg.text[0] != 0 ? msg.text : tg_strerror(err), NULL, NULL);
     } else {
-        job->done(job->data, 0, "", &reply, &payload);
+        work->done(work->data, 0, "", &reply, &payload);
     }
     msg_read_tablet_reply_close(&reply);
     buf_close(&payload);
-    msg_read_tablet_close(&job->message);
-    free(job);
+    msg_read_tablet_close(&work->message);
+    free(work);
 }
 
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
@@ -347,8 +348,8 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
         return;
     atomic_store(&pool->closing, true);
     pthread_mutex_lock(&pool->lock);
-    for (struct job *job = pool->jobs; job != NULL; job = job->next)
-        atomic_store(&job->stop, true);
+    for (struct work *work = pool->items; work != NULL; work = work->next)
+        atomic_store(&work->stop, true);
     pthread_mutex_unlock(&pool->lock);
     thread_pool_close(pool->threads);
     for (unsigned i = 0; i < pool->encoder_count; i++)
@@ -362,26 +363,26 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
 void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet *message,
                          tablet_reader_done *done, void *data)
 {
-    struct job *job = calloc(1, sizeof *job);
+    struct work *work = calloc(1, sizeof *work);
 
-    if (job != NULL) {
-        *job = (struct job){.work = {.run = run_job, .data = job, .user = message->user},
-                            .pool = pool,
-                            .message = *message,
-                            .done = done,
-                            .data = data,
-                            .call = message->call};
+    if (work != NULL) {
+        *work = (struct work){.work = {.run = run_work, .data = work, .user = message->user},
+                              .pool = pool,
+                              .message = *message,
+                              .done = done,
+                              .data = data,
+                              .call = message->call};
         memset(message, 0, sizeof *message);
         pthread_mutex_lock(&pool->lock);
-        DL_APPEND(pool->jobs, job);
+        DL_APPEND(pool->items, work);
         pthread_mutex_unlock(&pool->lock);
-        if (thread_pool_submit(pool->threads, &job->work) == 0)
+        if (thread_pool_submit(pool->threads, &work->work) == 0)
             return;
         pthread_mutex_lock(&pool->lock);
-        DL_DELETE(pool->jobs, job);
+        DL_DELETE(pool->items, work);
         pthread_mutex_unlock(&pool->lock);
-        *message = job->message;
-        free(job);
+        *message = work->message;
+        free(work);
     }
     msg_read_tablet_close(message);
     done(data, TG_BUSY, "too many reads from other nodes are waiting", NULL, NULL);
@@ -390,8 +391,8 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
 void tablet_reader_cancel(struct tablet_reader_pool *pool, uint64_t call)
 {
     pthread_mutex_lock(&pool->lock);
-    for (struct job *job = pool->jobs; job != NULL && call != 0; job = job->next)
-        if (job->call == call)
-            atomic_store(&job->stop, true);
+    for (struct work *work = pool->items; work != NULL && call != 0; work = work->next)
+        if (work->call == call)
+            atomic_store(&work->stop, true);
     pthread_mutex_unlock(&pool->lock);
 }

@@ -43,7 +43,7 @@ struct clone_source {
 };
 
 struct request {
-    struct thread_pool_job job;
+    struct thread_pool_item work;
     struct clone_source *source;
     uint16_t type;
     union {
@@ -359,14 +359,14 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
         done(data, TG_NOMEM, &none, &none);
         return;
     }
-    *r = (struct request){.job = {.run = handle_request, .data = r},
+    *r = (struct request){.work = {.run = handle_request, .data = r},
                           .source = source,
                           .type = type,
                           .done = done,
                           .data = data};
     int err = record_decode(message_find(type)->request, header, &r->ref);
     if (err == 0)
-        err = r->ref.source == node ? thread_pool_submit(source->pool, &r->job) : TG_FENCED;
+        err = r->ref.source == node ? thread_pool_submit(source->pool, &r->work) : TG_FENCED;
     if (err != 0)
         finish(r, err);
 }

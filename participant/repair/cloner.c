@@ -12,12 +12,12 @@
 #include "common/base/thread_pool.h"
 #include "participant/repair/tablet_verify.h"
 
-enum job_state { JOB_FREE, JOB_ACTIVE, JOB_FINISHED };
+enum work_state { WORK_FREE, WORK_ACTIVE, WORK_FINISHED };
 
-struct job {
-    struct thread_pool_job work;
+struct work {
+    struct thread_pool_item work;
     struct cloner *cloner;
-    enum job_state state;
+    enum work_state state;
     uint64_t sequence; /* when it finished; the oldest result is evicted first */
     struct msg_clone request;
     struct clone_tablet *clone; /* while it runs */
@@ -34,7 +34,7 @@ struct cloner {
     struct thread_pool *pool;
     pthread_mutex_t lock; /* protects everything below */
     uint64_t last_sequence;
-    struct job jobs[CLONER_JOBS_MAX];
+    struct work items[CLONER_WORK_MAX];
     struct unfinished {
         tablet_id tablet;
         uint64_t expires_ms;
@@ -47,40 +47,40 @@ struct cloner {
     uint64_t evicted_ms;         /* newest timestamp evicted from `recent` */
 };
 
-/* ---- the job table; requires the lock ---- */
+/* ---- the work item table; requires the lock ---- */
 
-static struct job *find_job(struct cloner *cloner, tablet_id tablet)
+static struct work *find_work(struct cloner *cloner, tablet_id tablet)
 {
-    for (unsigned i = 0; i < CLONER_JOBS_MAX; i++)
-        if (cloner->jobs[i].state != JOB_FREE && cloner->jobs[i].request.tablet == tablet)
-            return &cloner->jobs[i];
+    for (unsigned i = 0; i < CLONER_WORK_MAX; i++)
+        if (cloner->items[i].state != WORK_FREE && cloner->items[i].request.tablet == tablet)
+            return &cloner->items[i];
     return NULL;
 }
 
-static struct job *oldest(struct cloner *cloner, enum job_state state)
+static struct work *oldest(struct cloner *cloner, enum work_state state)
 {
-    struct job *found = NULL;
+    struct work *found = NULL;
 
-    for (unsigned i = 0; i < CLONER_JOBS_MAX; i++) {
-        struct job *job = &cloner->jobs[i];
+    for (unsigned i = 0; i < CLONER_WORK_MAX; i++) {
+        struct work *work = &cloner->items[i];
 
-        if (job->state == state && (found == NULL || job->sequence < found->sequence))
-            found = job;
+        if (work->state == state && (found == NULL || work->sequence < found->sequence))
+            found = work;
     }
     return found;
 }
 
-static void run_job(void *data);
+static void run_work(void *data);
 
-static void begin_job(struct cloner *cloner, struct job *job, const struct msg_clone *message)
+static void begin_work(struct cloner *cloner, struct work *work, const struct msg_clone *message)
 {
-    TG_CHECK(job->state != JOB_ACTIVE);
-    *job = (struct job){.work = {.run = run_job, .data = job},
-                        .cloner = cloner,
-                        .state = JOB_ACTIVE,
-                        .request = *message};
-    /* Cannot fail: the threads are running, and the queue is as large as the job table. */
-    int err = thread_pool_submit(cloner->pool, &job->work);
+    TG_CHECK(work->state != WORK_ACTIVE);
+    *work = (struct work){.work = {.run = run_work, .data = work},
+                          .cloner = cloner,
+                          .state = WORK_ACTIVE,
+                          .request = *message};
+    /* Cannot fail: the threads are running, and the queue is as large as the work item table. */
+    int err = thread_pool_submit(cloner->pool, &work->work);
     TG_CHECK(err == 0);
 }
 
@@ -119,25 +119,25 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
         return TG_CLOSED;
     pthread_mutex_lock(&cloner->lock);
     record_request(cloner, message->tablet);
-    struct job *job = find_job(cloner, message->tablet);
-    if (job == NULL) {
-        job = oldest(cloner, JOB_FREE);
-        if (job == NULL)
-            job = oldest(cloner, JOB_FINISHED);
-        if (job == NULL)
+    struct work *work = find_work(cloner, message->tablet);
+    if (work == NULL) {
+        work = oldest(cloner, WORK_FREE);
+        if (work == NULL)
+            work = oldest(cloner, WORK_FINISHED);
+        if (work == NULL)
             err = TG_BUSY;
         else
-            begin_job(cloner, job, message);
-    } else if (job->state == JOB_FINISHED && job->request.round != message->round) {
-        begin_job(cloner, job, message);
-    } else if (job->state != JOB_FINISHED && job->request.replace == message->replace &&
-               job->request.loss_generation == message->loss_generation) {
-        job->request.round = message->round; /* a new leader requested the same work */
+            begin_work(cloner, work, message);
+    } else if (work->state == WORK_FINISHED && work->request.round != message->round) {
+        begin_work(cloner, work, message);
+    } else if (work->state != WORK_FINISHED && work->request.replace == message->replace &&
+               work->request.loss_generation == message->loss_generation) {
+        work->request.round = message->round; /* a new leader requested the same work */
     }
     if (err == 0) {
-        *reply = job->reply;
-        if (job->clone != NULL)
-            reply->bytes = atomic_load(&job->clone->bytes);
+        *reply = work->reply;
+        if (work->clone != NULL)
+            reply->bytes = atomic_load(&work->clone->bytes);
     }
     pthread_mutex_unlock(&cloner->lock);
     return err;
@@ -240,10 +240,10 @@ static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
     clone->stop = &cloner->stop;
 }
 
-static void run_job(void *data)
+static void run_work(void *data)
 {
-    struct job *job = data;
-    struct cloner *cloner = job->cloner;
+    struct work *work = data;
+    struct cloner *cloner = work->cloner;
     struct clone_tablet clone;
     struct msg_clone_reply reply;
 
@@ -251,16 +251,16 @@ static void run_job(void *data)
         return;
     init_clone(cloner, &clone);
     pthread_mutex_lock(&cloner->lock);
-    TG_CHECK(job->state == JOB_ACTIVE && job->clone == NULL);
-    clone.request = job->request;
-    job->clone = &clone;
+    TG_CHECK(work->state == WORK_ACTIVE && work->clone == NULL);
+    clone.request = work->request;
+    work->clone = &clone;
     pthread_mutex_unlock(&cloner->lock);
     run_round(cloner, &clone, &reply);
     pthread_mutex_lock(&cloner->lock);
-    job->clone = NULL;
-    job->reply = reply;
-    job->state = JOB_FINISHED;
-    job->sequence = ++cloner->last_sequence;
+    work->clone = NULL;
+    work->reply = reply;
+    work->state = WORK_FINISHED;
+    work->sequence = ++cloner->last_sequence;
     pthread_mutex_unlock(&cloner->lock);
 }
 
@@ -302,7 +302,7 @@ int cloner_open(const struct cloner_options *options, struct cloner **cloner)
     struct cloner *c = calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
                                                      .threads_max = CLONER_THREADS,
-                                                     .queue_max = CLONER_JOBS_MAX,
+                                                     .queue_max = CLONER_WORK_MAX,
                                                      .on_idle = on_idle,
                                                      .data = c};
 

@@ -9,7 +9,7 @@
 
 enum {
     CLONER_THREADS = 2,
-    CLONER_JOBS_MAX = 64,         /* queued, running or finished */
+    CLONER_WORK_MAX = 64,         /* queued, running or finished */
     CLONER_RECENT_MAX = 256,      /* tablets whose last request time is remembered */
     CLONER_UNFINISHED_MAX = 8,    /* interrupted snapshot clones kept for the next round... */
     CLONER_UNFINISHED_MS = 20000, /* ...which the leader starts within half this time */
@@ -32,7 +32,7 @@ int cloner_open(const struct cloner_options *options, struct cloner **cloner);
 void cloner_close(struct cloner *cloner);
 
 /* Starts a round, or reports the progress of one already started (see msg_clone.h). Does not block.
- * Errors: TG_BUSY (CLONER_JOBS_MAX unfinished jobs), TG_CLOSED. */
+ * Errors: TG_BUSY (CLONER_WORK_MAX unfinished work items), TG_CLOSED. */
 int cloner_request(struct cloner *cloner, const struct msg_clone *message,
                    struct msg_clone_reply *reply);
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true

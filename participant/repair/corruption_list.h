@@ -7,7 +7,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/tablet/tablet_set.h"
 
 struct corruption_list {

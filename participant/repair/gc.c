@@ -12,7 +12,7 @@
 #include "participant/store/rowset_drop.h"
 
 struct drop {
-    struct thread_pool_job job;
+    struct thread_pool_item work;
     struct gc *gc;
     bool tablet; /* whether id is a tablet or a transaction */
     uint64_t id;
@@ -103,8 +103,8 @@ static bool enqueue(struct gc *gc, bool tablet, uint64_t id)
     struct drop *drop = queued ? NULL : malloc(sizeof *drop);
     if (drop != NULL) {
         *drop = (struct drop){
-            .job = {.run = run_drop, .data = drop}, .gc = gc, .tablet = tablet, .id = id};
-        queued = thread_pool_submit(gc->pool, &drop->job) == 0;
+            .work = {.run = run_drop, .data = drop}, .gc = gc, .tablet = tablet, .id = id};
+        queued = thread_pool_submit(gc->pool, &drop->work) == 0;
         if (queued)
             HASH_ADD(hh, gc->pending[tablet], id, sizeof id, drop);
         else

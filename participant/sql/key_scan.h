@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_SQL_KEY_SCAN_H
 #define TG_PARTICIPANT_SQL_KEY_SCAN_H
 
-#include "participant/sql/sql_job.h"
+#include "participant/sql/sql_work.h"
 
 /* A load_scan_keys whose data is a struct sql_resources. */
 int key_scan_run(void *resources, const struct key_scan *scan, struct tg_errmsg *msg);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hand-over between a job's worker and the loop. */
+/* The hand-over between a work item's worker and the loop. */
 #include "participant/sql/sql_cursor.h"
 
 #include <stdio.h>
@@ -18,16 +18,16 @@ int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool 
     return thread_pool_open(&options, pool);
 }
 
-/* A stopped job's chunk is dropped, because it ends with an error anyway. */
+/* A stopped work item's chunk is dropped, because it ends with an error anyway. */
 void sql_cursor_poll(struct sql_cursor *c)
 {
     const bool is_last = c->worker == WORKER_FINISHED;
-    const bool is_wanted = is_last ? !c->is_canceled : !atomic_load(&c->job.stop);
+    const bool is_wanted = is_last ? !c->is_canceled : !atomic_load(&c->work.stop);
 
     if (c->worker == WORKER_RUNNING || (is_wanted && !c->ops->take(c, is_last)))
         return;
     if (is_last) {
-        dml_context_close(&c->job.ctx); /* the last output is charged until now */
+        dml_context_close(&c->work.ctx); /* the last output is charged until now */
         c->ops->destroy(c);
     } else {
         c->worker = WORKER_RUNNING;
@@ -49,25 +49,25 @@ static void on_finished(struct loop_call *post)
 
     c->worker = WORKER_FINISHED;
     process_remove(&c->process);
-    if (c->job.ctx.err == TG_CANCELED && c->kill_reason[0] != 0)
-        tg_fail(&c->job.ctx.msg, TG_CANCELED, "%s", c->kill_reason);
+    if (c->work.ctx.err == TG_CANCELED && c->kill_reason[0] != 0)
+        tg_fail(&c->work.ctx.msg, TG_CANCELED, "%s", c->kill_reason);
     sql_cursor_poll(c);
 }
 
 static void post_finished(struct sql_cursor *c)
 {
     c->post = (struct loop_call){.run = on_finished, .data = c};
-    loop_post(c->job.node->loop, &c->post);
+    loop_post(c->work.node->loop, &c->post);
 }
 
-/* A job that still waits for a thread ends without one. */
-static void stop_job(struct sql_cursor *c)
+/* A work item that still waits for a thread ends without one. */
+static void stop_work(struct sql_cursor *c)
 {
-    sql_job_cancel(&c->job);
+    sql_work_cancel(&c->work);
     if (c->worker == WORKER_RUNNING && !atomic_load(&c->has_started) &&
-        thread_pool_withdraw(c->pool, &c->work)) {
+        thread_pool_withdraw(c->pool, &c->item)) {
         atomic_store(&c->has_started, true);
-        dml_check(&c->job.ctx, 0);
+        dml_check(&c->work.ctx, 0);
         post_finished(c);
     }
     sql_cursor_poll(c);
@@ -76,46 +76,46 @@ static void stop_job(struct sql_cursor *c)
 void sql_cursor_cancel(struct sql_cursor *c)
 {
     c->is_canceled = true;
-    stop_job(c);
+    stop_work(c);
 }
 
-static void kill_job(struct process *process, bool query_only, const char *reason)
+static void kill_work(struct process *process, bool query_only, const char *reason)
 {
     struct sql_cursor *c = process->data;
 
     (void)query_only;
     snprintf(c->kill_reason, sizeof c->kill_reason, "%s", reason);
-    stop_job(c);
+    stop_work(c);
 }
 
 static void describe(const struct process *process, struct process_row *row)
 {
     const struct sql_cursor *c = process->data;
 
-    PROCESS_ROW_SET(row->db, c->job.ctx.session->db);
+    PROCESS_ROW_SET(row->db, c->work.ctx.session->db);
     PROCESS_ROW_SET(row->state, !atomic_load(&c->has_started) ? "queued"
                                 : c->worker == WORKER_WAITING ? "sending"
                                                               : "running");
     c->ops->describe(c, row);
 }
 
-static const struct process_ops PROCESS_OPS = {describe, kill_job};
+static const struct process_ops PROCESS_OPS = {describe, kill_work};
 
 void sql_cursor_yield(struct sql_cursor *c)
 {
     c->taken = (struct completion)COMPLETION_INIT;
     c->post = (struct loop_call){.run = on_chunk, .data = c};
-    loop_post(c->job.node->loop, &c->post);
+    loop_post(c->work.node->loop, &c->post);
     thread_pool_set_blocked(c->pool, true);
     completion_wait(&c->taken);
     thread_pool_set_blocked(c->pool, false);
-    dml_check(&c->job.ctx, 0);
+    dml_check(&c->work.ctx, 0);
 }
 
 static void run(void *data)
 {
     struct sql_cursor *c = data;
-    struct dml_context *ctx = &c->job.ctx;
+    struct dml_context *ctx = &c->work.ctx;
 
     atomic_store(&c->has_started, true);
     ctx->env.now_us = clock_wall_us(clock_system());
@@ -131,16 +131,16 @@ int sql_cursor_start(struct sql_cursor *c, const struct sql_cursor_ops *ops,
                      const struct sql_session *session)
 {
     *c =
-        (struct sql_cursor){.job = {.node = node,
-                                    .ctx = {.session = session,
-                                            .memory = node->memory,
-                                            .stop = &c->job.stop,
-                                            .memory_wait_ms = MEMORY_WAIT_MS}},
+        (struct sql_cursor){.work = {.node = node,
+                                     .ctx = {.session = session,
+                                             .memory = node->memory,
+                                             .stop = &c->work.stop,
+                                             .memory_wait_ms = MEMORY_WAIT_MS}},
                             .ops = ops,
                             .pool = pool,
-                            .work = {.run = run, .data = c, .user = fair_share_user(session->user)},
+                            .item = {.run = run, .data = c, .user = fair_share_user(session->user)},
                             .process = {.ops = &PROCESS_OPS, .data = c, .user = session->user}};
-    const int err = thread_pool_submit(pool, &c->work);
+    const int err = thread_pool_submit(pool, &c->item);
     if (err == 0)
         process_add(guard_processes(node->guard), &c->process);
     return err;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A job whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
- * until that is taken, so the two share the job and the output without locks. */
+/* A work item whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
+ * until that is taken, so the two share the work item and the output without locks. */
 #ifndef TG_PARTICIPANT_SQL_SQL_CURSOR_H
 #define TG_PARTICIPANT_SQL_SQL_CURSOR_H
 
 #include "common/base/thread_pool.h"
-#include "participant/sql/sql_job.h"
+#include "participant/sql/sql_work.h"
 
 struct sql_cursor;
 
@@ -23,11 +23,11 @@ struct sql_cursor_ops {
 
 /* The first member of its owner's struct. */
 struct sql_cursor {
-    struct sql_job job;
+    struct sql_work work;
     /* Private. */
     const struct sql_cursor_ops *ops;
     struct thread_pool *pool;
-    struct thread_pool_job work;
+    struct thread_pool_item item;
     struct loop_call post;
     struct completion taken;
     struct process process; /* listed until the worker has finished */

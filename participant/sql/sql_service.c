@@ -84,9 +84,9 @@ static bool send_output(struct sql_cursor *base, bool is_last)
         reply.column_count = c->encoder.column_count;
         c->has_sent_columns = true;
     }
-    reply.err = c->base.job.ctx.err;
+    reply.err = c->base.work.ctx.err;
     if (reply.err != 0)
-        memcpy(reply.message, c->base.job.ctx.msg.text, sizeof reply.message);
+        memcpy(reply.message, c->base.work.ctx.msg.text, sizeof reply.message);
     respond(c, &reply, reply.err == 0 ? &c->encoder.rows : NULL);
     if (is_last)
         unlist(c);
@@ -96,7 +96,7 @@ static bool send_output(struct sql_cursor *base, bool is_last)
 static void destroy(struct sql_cursor *base)
 {
     struct rpc_cursor *c = (struct rpc_cursor *)base;
-    const int err = base->job.ctx.err;
+    const int err = base->work.ctx.err;
     const struct metric_label label = {"status", err == 0             ? "success"
                                                  : err == TG_CANCELED ? "canceled"
                                                                       : "fail"};
@@ -104,7 +104,7 @@ static void destroy(struct sql_cursor *base)
     metric_add(metric_counter("tidegate_sql_statements_total",
                               "finished SELECT, INSERT and DELETE statements", &label, 1),
                1);
-    (void)charge_text(c, base->job.node->memory, 0);
+    (void)charge_text(c, base->work.node->memory, 0);
     result_encoder_close(&c->encoder);
     msg_sql_open_close(&c->open);
     free(c);
@@ -142,9 +142,9 @@ static void run_query(struct rpc_cursor *c, const struct dml_statement *statemen
     struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
 
     for (uint32_t i = 0; i < statement->table_count; i++)
-        sql_table_open(&c->base.job, &statement->tables[i], &tables[i], &descriptions[i]);
-    if (sql_job_choose_zone(&c->base.job, tables, statement->table_count))
-        dml_run_query(&c->base.job.ctx, statement, descriptions, &output);
+        sql_table_open(&c->base.work, &statement->tables[i], &tables[i], &descriptions[i]);
+    if (sql_work_choose_zone(&c->base.work, tables, statement->table_count))
+        dml_run_query(&c->base.work.ctx, statement, descriptions, &output);
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);
 }
@@ -152,21 +152,21 @@ static void run_query(struct rpc_cursor *c, const struct dml_statement *statemen
 static void run_statement(struct sql_cursor *base)
 {
     struct rpc_cursor *c = (struct rpc_cursor *)base;
-    struct dml_context *ctx = &c->base.job.ctx;
+    struct dml_context *ctx = &c->base.work.ctx;
     struct dml_statement statement = {0};
     struct memory_charge text = {0};
     const size_t text_bytes = c->open_bytes;
 
     /* Only within their accounts does it show that statements wait for each other's memory. */
-    (void)charge_text(c, base->job.node->memory, 0);
+    (void)charge_text(c, base->work.node->memory, 0);
     if (dml_charge(ctx, &text, text_bytes) &&
-        sql_job_parse(&c->base.job, buf_slice(&c->open.text), &statement)) {
+        sql_work_parse(&c->base.work, buf_slice(&c->open.text), &statement)) {
         if (statement.kind == DML_INSERT)
             ctx->env.random = random_system();
         if (statement.kind == DML_SELECT)
             run_query(c, &statement);
         else
-            sql_write(&c->base.job, &statement, c->open.id, &c->last);
+            sql_write(&c->base.work, &statement, c->open.id, &c->last);
     }
     dml_statement_close(&statement);
     (void)memory_charge_set(&text, 0);
@@ -183,7 +183,7 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
         return TG_NOMEM;
     c->service = service;
     c->encoder =
-        (struct result_encoder){.ctx = &c->base.job.ctx, .flush = hand_over_chunk, .data = c};
+        (struct result_encoder){.ctx = &c->base.work.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);
     int err = c->timer != NULL ? msg_sql_open_decode(header, &c->open) : TG_NOMEM;
     if (err == 0 && !charge_text(c, service->node.memory, header.len))

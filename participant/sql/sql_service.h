@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_SQL_SQL_SERVICE_H
 #define TG_PARTICIPANT_SQL_SQL_SERVICE_H
 
-#include "participant/sql/sql_job.h"
+#include "participant/sql/sql_work.h"
 
 struct sql_service;
 

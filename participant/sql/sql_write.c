@@ -18,7 +18,7 @@
 enum { ATTEMPTS_MAX = 8, FIRST_BACKOFF_US = 10000 };
 
 struct write {
-    struct sql_job *job;
+    struct sql_work *work;
     struct dml_context *ctx;
     const struct dml_statement *statement;
     const char *label;
@@ -262,23 +262,23 @@ static void load(struct write *w, struct msg_sql_reply *reply)
     int err = load_options_parse(header, w, w->label, &options, &msg);
     if (err != 0)
         dml_fail(w->ctx, err, "%s", reason_of(msg.text));
-    else if (sql_job_load(w->job, request, buf_slice(&w->csv), &result))
+    else if (sql_work_load(w->work, request, buf_slice(&w->csv), &result))
         report(w, &result, reply);
     load_options_close(&options);
 }
 
-static void attempt(struct sql_job *job, const struct dml_statement *statement, const char *label,
+static void attempt(struct sql_work *work, const struct dml_statement *statement, const char *label,
                     struct msg_sql_reply *reply)
 {
-    struct write w = {.job = job,
-                      .ctx = &job->ctx,
+    struct write w = {.work = work,
+                      .ctx = &work->ctx,
                       .statement = statement,
                       .label = label,
                       .schema = &w.table.snapshot.point.schema};
     struct dml_table table;
 
-    if (sql_table_open(job, &statement->tables[0], &w.table, &table) &&
-        sql_job_choose_zone(job, &w.table, 1)) {
+    if (sql_table_open(work, &statement->tables[0], &w.table, &table) &&
+        sql_work_choose_zone(work, &w.table, 1)) {
         if (statement->kind == DML_INSERT)
             format_values(&w);
         else
@@ -294,15 +294,16 @@ static void attempt(struct sql_job *job, const struct dml_statement *statement, 
     buf_close(&w.csv);
 }
 
-bool sql_write(struct sql_job *job, const struct dml_statement *statement,
+bool sql_write(struct sql_work *work, const struct dml_statement *statement,
                const char *default_label, struct msg_sql_reply *reply)
 {
     reply->visible = true;
     for (unsigned n = 1;; n++) {
-        attempt(job, statement, statement->label[0] != 0 ? statement->label : default_label, reply);
-        if (job->ctx.err != TG_CONFLICT || n == ATTEMPTS_MAX)
-            return job->ctx.err == 0;
-        job->ctx.err = 0;
+        attempt(work, statement, statement->label[0] != 0 ? statement->label : default_label,
+                reply);
+        if (work->ctx.err != TG_CONFLICT || n == ATTEMPTS_MAX)
+            return work->ctx.err == 0;
+        work->ctx.err = 0;
         /* Random, so that concurrent DELETEs stop meeting. */
         usleep((useconds_t)(random_u64(random_system()) % ((uint64_t)FIRST_BACKOFF_US << n)));
     }

@@ -3,11 +3,11 @@
 #ifndef TG_PARTICIPANT_SQL_SQL_WRITE_H
 #define TG_PARTICIPANT_SQL_SQL_WRITE_H
 
-#include "participant/sql/sql_job.h"
+#include "participant/sql/sql_work.h"
 
 /* Blocks. On success, fills in the reply's members for writes. Nothing was written after a failure,
  * unless the error is TG_UNKNOWN_OUTCOME. */
-bool sql_write(struct sql_job *job, const struct dml_statement *statement,
+bool sql_write(struct sql_work *work, const struct dml_statement *statement,
                const char *default_label, struct msg_sql_reply *reply);
 
 #endif

@@ -49,7 +49,7 @@ void changelog_change_close(struct changelog_change *change)
     buf_close(&change->marked);
 }
 
-struct job {
+struct work {
     struct store *store;
     struct changelog_change *change;
     const struct pack_entry *kept;
@@ -60,51 +60,51 @@ struct job {
     struct checkpoint checkpoint;
 };
 
-static void subtract_bytes(struct job *job, uint64_t bytes)
+static void subtract_bytes(struct work *work, uint64_t bytes)
 {
-    job->checkpoint.bytes -= bytes < job->checkpoint.bytes ? bytes : job->checkpoint.bytes;
+    work->checkpoint.bytes -= bytes < work->checkpoint.bytes ? bytes : work->checkpoint.bytes;
 }
 
 /* ---- rowsets ---- */
 
 /* Yields a zeroed value if the record is missing or corrupt. */
-static struct rowset_value get_rowset(const struct job *job, rowset_id rowset)
+static struct rowset_value get_rowset(const struct work *work, rowset_id rowset)
 {
     struct store_key key;
     struct slice bytes;
     struct rowset_value value;
 
-    store_key_rowset(&key, job->change->tablet, rowset);
-    if (lmdb_txn_get(job->txn, job->store->db_rowset, store_key_slice(&key), &bytes) &&
+    store_key_rowset(&key, work->change->tablet, rowset);
+    if (lmdb_txn_get(work->txn, work->store->db_rowset, store_key_slice(&key), &bytes) &&
         rowset_value_peek(store_key_slice(&key), bytes, &value) == 0)
         return value;
     return (struct rowset_value){0};
 }
 
-static void delete_rowset(struct job *job, txn_id txn, rowset_id rowset)
+static void delete_rowset(struct work *work, txn_id txn, rowset_id rowset)
 {
     struct dropped_rowset dropped = {
-        .txn = txn, .tablet = job->change->tablet, .rowset = rowset, .extents = true};
+        .txn = txn, .tablet = work->change->tablet, .rowset = rowset, .extents = true};
     struct store_key key;
 
-    if (get_rowset(job, rowset).is_inline) {
+    if (get_rowset(work, rowset).is_inline) {
         store_key_rowset(&key, dropped.tablet, rowset);
-        lmdb_txn_delete(job->txn, job->store->db_rowset, store_key_slice(&key));
+        lmdb_txn_delete(work->txn, work->store->db_rowset, store_key_slice(&key));
         /* An interrupted repair may have staged it again. */
         store_key_staged(&key, txn, rowset, dropped.tablet);
-        lmdb_txn_delete(job->txn, job->store->db_staged, store_key_slice(&key));
+        lmdb_txn_delete(work->txn, work->store->db_staged, store_key_slice(&key));
     } else {
-        rowset_drop_mark(job->store, job->txn, &dropped);
-        buf_append(&job->change->marked, &dropped, sizeof dropped);
+        rowset_drop_mark(work->store, work->txn, &dropped);
+        buf_append(&work->change->marked, &dropped, sizeof dropped);
     }
-    rowset_cache_remove(job->store->cache, dropped.tablet, rowset);
+    rowset_cache_remove(work->store->cache, dropped.tablet, rowset);
 }
 
 /* ---- version records ---- */
 
-static MDB_dbi database_of(const struct job *job, enum entry_kind kind)
+static MDB_dbi database_of(const struct work *work, enum entry_kind kind)
 {
-    return kind == ENTRY_EXTERNAL ? job->store->db_external : job->store->db_version;
+    return kind == ENTRY_EXTERNAL ? work->store->db_external : work->store->db_version;
 }
 
 static int compare_version(const void *key, const void *item)
@@ -124,21 +124,21 @@ static bool has_rowset(const struct pack_entry *entry, rowset_id rowset)
 }
 
 /* Deletes the record at the cursor and its rowsets, as far as they are not kept. */
-static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t version,
+static void delete_record(struct work *work, struct lmdb_cursor *cursor, version_t version,
                           enum entry_kind kind)
 {
     const struct pack_entry *kept =
-        job->kept_count == 0
+        work->kept_count == 0
             ? NULL
-            : bsearch(&version, job->kept, job->kept_count, sizeof *kept, compare_version);
+            : bsearch(&version, work->kept, work->kept_count, sizeof *kept, compare_version);
     struct publish_rowset rowsets[LOADS_PER_TXN_MAX]; /* a write invalidates the value */
     struct version_value value;
 
     if (version_value_decode(cursor->key, cursor->value, &value) != 0) {
         value = (struct version_value){0};
-        job->change->may_leak = true;
-        rowset_drop_mark_leaked(job->store, job->txn, job->change->tablet);
-    } else if (kept != NULL && kept->kind == kind && job->change->kind != CHANGE_REPLACE) {
+        work->change->may_leak = true;
+        rowset_drop_mark_leaked(work->store, work->txn, work->change->tablet);
+    } else if (kept != NULL && kept->kind == kind && work->change->kind != CHANGE_REPLACE) {
         return;
     }
     for (uint32_t i = 0; i < value.rowset_count; i++)
@@ -146,21 +146,21 @@ static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t
     lmdb_cursor_delete(cursor);
     for (uint32_t i = 0; i < value.rowset_count; i++)
         if (!has_rowset(kept, rowsets[i].rowset))
-            delete_rowset(job, value.txn, rowsets[i].rowset);
+            delete_rowset(work, value.txn, rowsets[i].rowset);
     if (kept == NULL)
-        job->change->freed_bytes += value.bytes;
-    if (kind == ENTRY_EXTERNAL && job->change->kind != CHANGE_REPLACE)
-        subtract_bytes(job, value.bytes);
+        work->change->freed_bytes += value.bytes;
+    if (kind == ENTRY_EXTERNAL && work->change->kind != CHANGE_REPLACE)
+        subtract_bytes(work, value.bytes);
 }
 
-static void delete_records(struct job *job, enum entry_kind kind)
+static void delete_records(struct work *work, enum entry_kind kind)
 {
-    const struct changelog_change *change = job->change;
+    const struct changelog_change *change = work->change;
     struct lmdb_cursor cursor;
     struct store_key key;
     uint64_t at[2];
 
-    if (!lmdb_cursor_open(&cursor, job->txn, database_of(job, kind)))
+    if (!lmdb_cursor_open(&cursor, work->txn, database_of(work, kind)))
         return;
     store_key_version(&key, change->tablet, change->after);
     for (bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
@@ -168,69 +168,69 @@ static void delete_records(struct job *job, enum entry_kind kind)
          at[1] <= change->until;
          found = lmdb_cursor_next(&cursor))
         if (at[1] > change->after)
-            delete_record(job, &cursor, at[1], kind);
+            delete_record(work, &cursor, at[1], kind);
     lmdb_cursor_close(&cursor);
 }
 
-static void put_record(struct job *job, const struct pack_entry *entry)
+static void put_record(struct work *work, const struct pack_entry *entry)
 {
     const struct publish_bind *bind = &entry->bind;
     const struct version_value value = {.replace = bind->replace,
                                         .parent = bind->parent,
                                         .prev = bind->prev,
                                         .txn = bind->txn,
-                                        .table = job->tablet.table,
+                                        .table = work->tablet.table,
                                         .bytes = bind->bytes,
                                         .rowset_count = bind->rowset_count};
-    MDB_dbi database = database_of(job, entry->kind);
+    MDB_dbi database = database_of(work, entry->kind);
     struct store_key key;
     struct slice present;
     struct buf bytes = BUF_INIT;
 
-    TG_CHECK(bind->version > job->change->after && bind->version <= job->checkpoint.version);
-    store_key_version(&key, job->change->tablet, bind->version);
-    if (lmdb_txn_get(job->txn, database, store_key_slice(&key), &present))
+    TG_CHECK(bind->version > work->change->after && bind->version <= work->checkpoint.version);
+    store_key_version(&key, work->change->tablet, bind->version);
+    if (lmdb_txn_get(work->txn, database, store_key_slice(&key), &present))
         return;
     if (entry->kind == ENTRY_EXTERNAL)
-        job->checkpoint.bytes += bind->bytes;
+        work->checkpoint.bytes += bind->bytes;
     version_value_encode(store_key_slice(&key), &value, bind->rowsets, &bytes);
-    lmdb_txn_put_buf(job->txn, database, store_key_slice(&key), &bytes);
+    lmdb_txn_put_buf(work->txn, database, store_key_slice(&key), &bytes);
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
-        struct rowset_value rowset = get_rowset(job, bind->rowsets[i].rowset);
+        struct rowset_value rowset = get_rowset(work, bind->rowsets[i].rowset);
 
-        if (!digest_equal(&rowset.digest, &bind->rowsets[i].digest) && job->txn->err == 0)
-            job->txn->err = TG_NOT_FOUND;
-        store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, job->change->tablet);
-        lmdb_txn_delete(job->txn, job->store->db_staged, store_key_slice(&key));
+        if (!digest_equal(&rowset.digest, &bind->rowsets[i].digest) && work->txn->err == 0)
+            work->txn->err = TG_NOT_FOUND;
+        store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, work->change->tablet);
+        lmdb_txn_delete(work->txn, work->store->db_staged, store_key_slice(&key));
     }
 }
 
 /* ---- the transaction ---- */
 
-/* Reads job->tablet and checks the change's conditions. Writes nothing. */
-static int check(struct job *job)
+/* Reads work item->tablet and checks the change's conditions. Writes nothing. */
+static int check(struct work *work)
 {
-    const struct changelog_change *change = job->change;
+    const struct changelog_change *change = work->change;
     const struct checkpoint *before = &change->before;
     struct checkpoint stored;
     struct store_key key;
     struct slice bytes;
 
     store_key_tablet(&key, change->tablet);
-    bool exists = lmdb_txn_get(job->txn, job->store->db_tablet, store_key_slice(&key), &bytes);
-    if (!exists || tablet_value_decode(store_key_slice(&key), bytes, &job->tablet) != 0)
-        job->tablet = (struct tablet_value){.state = TABLET_LIVE,
-                                            .table = change->table,
-                                            .partition = STORE_PARTITION,
-                                            .schema = 1};
-    if (job->tablet.state == TABLET_DROPPING || (!exists && change->kind < CHANGE_TRUNCATE))
+    bool exists = lmdb_txn_get(work->txn, work->store->db_tablet, store_key_slice(&key), &bytes);
+    if (!exists || tablet_value_decode(store_key_slice(&key), bytes, &work->tablet) != 0)
+        work->tablet = (struct tablet_value){.state = TABLET_LIVE,
+                                             .table = change->table,
+                                             .partition = STORE_PARTITION,
+                                             .schema = 1};
+    if (work->tablet.state == TABLET_DROPPING || (!exists && change->kind < CHANGE_TRUNCATE))
         return TG_STALE;
-    if (change->kind == CHANGE_MAINTAIN && open_table_is_held(job->store->open, change->tablet))
+    if (change->kind == CHANGE_MAINTAIN && open_table_is_held(work->store->open, change->tablet))
         return TG_BUSY;
     if (change->kind == CHANGE_REPLACE)
         return 0;
     /* A corrupt checkpoint is rewritten from memory, unless it was already corrupt at startup. */
-    if (checkpoint_get(job->store, job->txn, change->tablet, &stored) != 0)
+    if (checkpoint_get(work->store, work->txn, change->tablet, &stored) != 0)
         return before->version == 0 ? TG_CORRUPT : 0;
     return stored.version == before->version && stored.trimmed == before->trimmed &&
                    stored.resident == before->resident && stored.series == before->series
@@ -238,71 +238,73 @@ static int check(struct job *job)
                : TG_STALE;
 }
 
-static void delete_packs(struct job *job, version_t after, version_t until)
+static void delete_packs(struct work *work, version_t after, version_t until)
 {
-    uint64_t bytes = pack_delete(job->store, job->txn, job->change->tablet, job->checkpoint.series,
-                                 after, until);
+    uint64_t bytes = pack_delete(work->store, work->txn, work->change->tablet,
+                                 work->checkpoint.series, after, until);
 
-    subtract_bytes(job, bytes);
-    job->change->freed_bytes += bytes;
+    subtract_bytes(work, bytes);
+    work->change->freed_bytes += bytes;
 }
 
-static void update_packs(struct job *job)
+static void update_packs(struct work *work)
 {
-    const struct changelog_change *change = job->change;
+    const struct changelog_change *change = work->change;
     const struct encoded_pack *packs = (const void *)change->packs.data;
-    uint64_t series = job->checkpoint.series;
+    uint64_t series = work->checkpoint.series;
 
     /* Staged packs are missing if the tablet was dropped meanwhile. */
     if (change->kind == CHANGE_REPLACE &&
-        pack_switch_series(job->store, job->txn, change->tablet, series) != job->checkpoint.bytes &&
-        job->txn->err == 0)
-        job->txn->err = TG_STALE;
+        pack_switch_series(work->store, work->txn, change->tablet, series) !=
+            work->checkpoint.bytes &&
+        work->txn->err == 0)
+        work->txn->err = TG_STALE;
     for (size_t i = 0; i < change->packs.len / sizeof *packs; i++) {
-        delete_packs(job, packs[i].prev, packs[i].last);
-        job->checkpoint.bytes += pack_put(job->store, job->txn, change->tablet, series, &packs[i]);
+        delete_packs(work, packs[i].prev, packs[i].last);
+        work->checkpoint.bytes +=
+            pack_put(work->store, work->txn, change->tablet, series, &packs[i]);
     }
-    delete_packs(job, 0, job->checkpoint.trimmed);
-    delete_packs(job, job->checkpoint.version, UINT64_MAX);
+    delete_packs(work, 0, work->checkpoint.trimmed);
+    delete_packs(work, work->checkpoint.version, UINT64_MAX);
 }
 
-static void put_tablet_and_manifest(struct job *job)
+static void put_tablet_and_manifest(struct work *work)
 {
-    const struct buf *manifest = &job->change->manifest;
+    const struct buf *manifest = &work->change->manifest;
     struct store_key key;
     struct buf bytes = BUF_INIT;
 
-    store_key_tablet(&key, job->change->tablet);
-    job->tablet.last = version_last_recorded(job->store, job->txn, job->change->tablet);
-    tablet_value_encode(store_key_slice(&key), &job->tablet, &bytes);
-    lmdb_txn_put_buf(job->txn, job->store->db_tablet, store_key_slice(&key), &bytes);
+    store_key_tablet(&key, work->change->tablet);
+    work->tablet.last = version_last_recorded(work->store, work->txn, work->change->tablet);
+    tablet_value_encode(store_key_slice(&key), &work->tablet, &bytes);
+    lmdb_txn_put_buf(work->txn, work->store->db_tablet, store_key_slice(&key), &bytes);
     if (manifest->len == 0) {
-        lmdb_txn_delete(job->txn, job->store->db_manifest, store_key_slice(&key));
+        lmdb_txn_delete(work->txn, work->store->db_manifest, store_key_slice(&key));
         return;
     }
     record_value_encode(store_key_slice(&key), slice_of(manifest->data, manifest->len), &bytes);
-    lmdb_txn_put_buf(job->txn, job->store->db_manifest, store_key_slice(&key), &bytes);
+    lmdb_txn_put_buf(work->txn, work->store->db_manifest, store_key_slice(&key), &bytes);
 }
 
 static int apply_change(void *data, struct lmdb_txn *txn)
 {
-    struct job *job = data;
+    struct work *work = data;
 
-    job->txn = txn;
-    job->checkpoint = job->change->checkpoint;
-    job->change->freed_bytes = 0;
-    buf_clear(&job->change->marked);
-    int err = check(job);
+    work->txn = txn;
+    work->checkpoint = work->change->checkpoint;
+    work->change->freed_bytes = 0;
+    buf_clear(&work->change->marked);
+    int err = check(work);
     if (err != 0)
         return err;
-    update_packs(job);
-    delete_records(job, ENTRY_EXTERNAL);
-    delete_records(job, ENTRY_RESIDENT);
-    for (size_t i = 0; i < job->kept_count; i++)
-        put_record(job, &job->kept[i]);
-    checkpoint_put(job->store, txn, job->change->tablet, &job->checkpoint);
-    if (job->change->kind >= CHANGE_TRUNCATE)
-        put_tablet_and_manifest(job);
+    update_packs(work);
+    delete_records(work, ENTRY_EXTERNAL);
+    delete_records(work, ENTRY_RESIDENT);
+    for (size_t i = 0; i < work->kept_count; i++)
+        put_record(work, &work->kept[i]);
+    checkpoint_put(work->store, txn, work->change->tablet, &work->checkpoint);
+    if (work->change->kind >= CHANGE_TRUNCATE)
+        put_tablet_and_manifest(work);
     FAILPOINT("changelog.before_commit");
     return txn->err;
 }
@@ -310,10 +312,10 @@ static int apply_change(void *data, struct lmdb_txn *txn)
 int changelog_store_apply(struct store *store, struct changelog_change *change)
 {
     const struct encoded_pack *packs = (const void *)change->packs.data;
-    struct job job = {.store = store,
-                      .change = change,
-                      .kept = (const void *)change->kept.data,
-                      .kept_count = change->kept.len / sizeof(struct pack_entry)};
+    struct work work = {.store = store,
+                        .change = change,
+                        .kept = (const void *)change->kept.data,
+                        .kept_count = change->kept.len / sizeof(struct pack_entry)};
     size_t bytes = change->manifest.len + RECORD_BYTES;
 
     if (change->manifest.err != 0)
@@ -323,9 +325,9 @@ int changelog_store_apply(struct store *store, struct changelog_change *change)
     for (size_t i = 0; i < change->packs.len / sizeof *packs; i++)
         bytes += packs[i].bytes.len;
     int err =
-        store_writer_run(store->meta_writer, change->packs.len == 0, bytes, apply_change, &job);
+        store_writer_run(store->meta_writer, change->packs.len == 0, bytes, apply_change, &work);
     if (err == 0)
-        change->checkpoint = job.checkpoint;
+        change->checkpoint = work.checkpoint;
     return err;
 }
 

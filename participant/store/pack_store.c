@@ -220,7 +220,7 @@ int pack_store_new_series(struct store *store, tablet_id tablet, uint64_t *serie
     return txn.err;
 }
 
-struct series_job {
+struct series_work {
     struct store *store;
     tablet_id tablet;
     uint64_t series;
@@ -230,58 +230,58 @@ struct series_job {
 
 static int apply_stage(void *data, struct lmdb_txn *txn)
 {
-    struct series_job *job = data;
+    struct series_work *work = data;
 
-    job->bytes = pack_put(job->store, txn, job->tablet, job->series, job->pack);
+    work->bytes = pack_put(work->store, txn, work->tablet, work->series, work->pack);
     return txn->err;
 }
 
 int pack_store_stage(struct store *store, tablet_id tablet, uint64_t series,
                      const struct encoded_pack *pack, uint64_t *bytes)
 {
-    struct series_job job = {.store = store, .tablet = tablet, .series = series, .pack = pack};
-    int err = store_writer_run(store->meta_writer, false, pack->bytes.len, apply_stage, &job);
+    struct series_work work = {.store = store, .tablet = tablet, .series = series, .pack = pack};
+    int err = store_writer_run(store->meta_writer, false, pack->bytes.len, apply_stage, &work);
 
     if (err == 0)
-        *bytes += job.bytes;
+        *bytes += work.bytes;
     return err;
 }
 
 static int apply_drop_series(void *data, struct lmdb_txn *txn)
 {
-    const struct series_job *job = data;
+    const struct series_work *work = data;
     struct checkpoint checkpoint;
 
-    if (checkpoint_get(job->store, txn, job->tablet, &checkpoint) == 0 &&
-        checkpoint.series != job->series)
-        pack_delete(job->store, txn, job->tablet, job->series, 0, UINT64_MAX);
+    if (checkpoint_get(work->store, txn, work->tablet, &checkpoint) == 0 &&
+        checkpoint.series != work->series)
+        pack_delete(work->store, txn, work->tablet, work->series, 0, UINT64_MAX);
     return txn->err;
 }
 
 int pack_store_drop_series(struct store *store, tablet_id tablet, uint64_t series)
 {
-    struct series_job job = {.store = store, .tablet = tablet, .series = series};
+    struct series_work work = {.store = store, .tablet = tablet, .series = series};
 
-    return store_writer_run(store->meta_writer, true, 0, apply_drop_series, &job);
+    return store_writer_run(store->meta_writer, true, 0, apply_drop_series, &work);
 }
 
 static int apply_drop_staged(void *data, struct lmdb_txn *txn)
 {
-    struct series_job job = {.store = data};
+    struct series_work work = {.store = data};
     struct lmdb_cursor cursor;
     struct store_key key;
     uint64_t at[KEY_NUMBERS];
 
-    if (!lmdb_cursor_open(&cursor, txn, job.store->db_pack))
+    if (!lmdb_cursor_open(&cursor, txn, work.store->db_pack))
         return txn->err;
     store_key_tablet(&key, 0);
     while (lmdb_cursor_seek(&cursor, store_key_slice(&key)) &&
            slice_compare(cursor.key, store_key_slice(&key)) > 0 &&
            store_key_parse(cursor.key, KEY_NUMBERS, at) == 0) {
-        job.tablet = at[KEY_TABLET];
-        job.series = at[KEY_SERIES];
-        apply_drop_series(&job, txn);
-        store_key_pack(&key, job.tablet, job.series, UINT64_MAX, UINT64_MAX);
+        work.tablet = at[KEY_TABLET];
+        work.series = at[KEY_SERIES];
+        apply_drop_series(&work, txn);
+        store_key_pack(&key, work.tablet, work.series, UINT64_MAX, UINT64_MAX);
     }
     lmdb_cursor_close(&cursor);
     return txn->err;

@@ -16,10 +16,10 @@
 #include "participant/store/store_keys.h"
 
 enum {
-    DROP_ROWSETS = 256,        /* per meta transaction */
-    DROP_EXTENTS = 256,        /* per block transaction */
-    DROP_RECORDS = 4096,       /* changelog records per transaction */
-    DROP_JOB_BYTES = 64 * 1024 /* estimated write size of one step */
+    DROP_ROWSETS = 256,         /* per meta transaction */
+    DROP_EXTENTS = 256,         /* per block transaction */
+    DROP_RECORDS = 4096,        /* changelog records per transaction */
+    DROP_WORK_BYTES = 64 * 1024 /* estimated write size of one step */
 };
 
 struct drop {
@@ -70,7 +70,7 @@ static int drop_extents(struct store *store, const struct dropped_rowset *victim
         struct extent_drop self = {
             .store = store, .class = (enum block_class)i, .victims = victims, .count = count};
         while (err == 0 && self.count > 0) {
-            err = store_writer_run(store->block_writer[i], true, DROP_JOB_BYTES, apply_extents,
+            err = store_writer_run(store->block_writer[i], true, DROP_WORK_BYTES, apply_extents,
                                    &self);
             self.victims += self.finished;
             self.count -= self.finished;
@@ -223,7 +223,7 @@ static int delete_marked(struct drop *drop)
     if (err == 0)
         err = drop_extents(drop->store, drop->victims, drop->count);
     if (err == 0 && drop->count > 0)
-        err = store_writer_run(drop->store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked,
+        err = store_writer_run(drop->store->meta_writer, true, DROP_WORK_BYTES, apply_delete_marked,
                                drop);
     return err;
 }
@@ -245,7 +245,7 @@ int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims
 static int drop_batch(struct drop *drop)
 {
     struct store *store = drop->store;
-    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark, drop);
+    int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark, drop);
     if (err != 0)
         return err;
     for (uint32_t i = 0; i < drop->count; i++)
@@ -326,12 +326,13 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
         open_rowset_release(open);
     }
     pthread_mutex_lock(&store->drop_lock);
-    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark_one, drop);
+    int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_one, drop);
     rowset_cache_remove(store->cache, tablet, rowset);
     if (err == 0)
         err = drop_extents(store, drop->victims, 1);
     if (err == 0)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
+        err =
+            store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_delete_marked, drop);
     pthread_mutex_unlock(&store->drop_lock);
     free(drop);
     return err;
@@ -460,7 +461,7 @@ static int drop_rowsets(struct tablet_drop *self)
             rowset_cache_remove(store->cache, drop->victims[i].tablet, drop->victims[i].rowset);
         err = drop_extents(store, drop->victims, drop->count);
         if (err == 0)
-            err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_drop_rowsets,
+            err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_drop_rowsets,
                                    drop);
         if (err == 0)
             err = find_rowsets(self);
@@ -475,12 +476,12 @@ int rowset_drop_tablet(struct store *store, tablet_id tablet)
         return TG_NOMEM;
     self.drop->store = store;
     pthread_mutex_lock(&store->drop_lock);
-    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark_tablet, &self);
+    int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_tablet, &self);
     if (err == 0)
         err = drop_rowsets(&self);
     do {
         if (err == 0)
-            err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_drop_versions,
+            err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_drop_versions,
                                    &self);
     } while (err == 0 && self.more);
     pthread_mutex_unlock(&store->drop_lock);
@@ -570,7 +571,7 @@ int rowset_drop_leaked(struct store *store, tablet_id tablet)
             err = rowset_drop_one(store, list[i].txn, tablet, list[i].rowset);
     free(list);
     if (err == 0)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_unmark_leaked,
+        err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_unmark_leaked,
                                &(struct leak){store, tablet});
     return err;
 }

@@ -294,15 +294,15 @@ int open_table_txns(struct open_table *table, txn_id after, txn_id **txns, uint3
 }
 
 /* ---- the staged record, written before any extent ---- */
-struct staged_job {
-    struct store_job job; /* must be first */
+struct staged_work {
+    struct store_work work; /* must be first */
     struct store *store;
     struct open_rowset *open;
 };
 
-static int staged_apply(struct store_job *job, struct lmdb_txn *txn)
+static int staged_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct staged_job *self = (struct staged_job *)job;
+    struct staged_work *self = (struct staged_work *)work;
     struct open_rowset *open = self->open;
     struct store_key key;
     struct slice existing;
@@ -316,9 +316,9 @@ static int staged_apply(struct store_job *job, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static void staged_done(struct store_job *job, int err)
+static void staged_done(struct store_work *work, int err)
 {
-    struct staged_job *self = (struct staged_job *)job;
+    struct staged_work *self = (struct staged_work *)work;
     struct open_rowset *open = self->open;
     pthread_mutex_lock(&open->lock);
     if (err == 0)
@@ -336,15 +336,15 @@ static int submit_staged(struct store *store, struct open_rowset *open)
 {
     if (open->staged != STAGED_UNWRITTEN)
         return 0;
-    struct staged_job *self = calloc(1, sizeof *self);
+    struct staged_work *self = calloc(1, sizeof *self);
     if (self == NULL)
         return TG_NOMEM;
-    self->job = (struct store_job){
+    self->work = (struct store_work){
         .bytes = STAGED_RECORD_BYTES, .apply = staged_apply, .done = staged_done};
     self->store = store;
     self->open = open;
     atomic_fetch_add(&open->refs, 1);
-    int err = store_writer_submit(store->meta_writer, &self->job);
+    int err = store_writer_submit(store->meta_writer, &self->work);
     if (err != 0) {
         atomic_fetch_sub(&open->refs, 1); /* never the last reference */
         free(self);
@@ -355,8 +355,8 @@ static int submit_staged(struct store *store, struct open_rowset *open)
 }
 
 /* ---- extents ---- */
-struct extent_job {
-    struct store_job job; /* must be first */
+struct extent_work {
+    struct store_work work; /* must be first */
     struct store *store;
     struct open_rowset *open;
     enum block_class class;
@@ -376,9 +376,9 @@ static int wait_staged(struct open_rowset *open)
     return err;
 }
 
-static int extent_apply(struct store_job *job, struct lmdb_txn *txn)
+static int extent_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct extent_job *self = (struct extent_job *)job;
+    struct extent_work *self = (struct extent_work *)work;
     int err = wait_staged(self->open);
     if (err != 0)
         return err;
@@ -389,9 +389,9 @@ static int extent_apply(struct store_job *job, struct lmdb_txn *txn)
     return 0;
 }
 
-static void extent_done(struct store_job *job, int err)
+static void extent_done(struct store_work *work, int err)
 {
-    struct extent_job *self = (struct extent_job *)job;
+    struct extent_work *self = (struct extent_work *)work;
     struct open_rowset *open = self->open;
     struct open_waiter *waiter = NULL;
     pthread_mutex_lock(&open->lock);
@@ -415,7 +415,7 @@ static void extent_done(struct store_job *job, int err)
 static int submit_extent(struct store *store, struct open_rowset *open, struct buf *bytes)
 {
     TG_CHECK(bytes->len > 0 && bytes->len <= EXTENT_256K_BYTES);
-    struct extent_job *self = calloc(1, sizeof *self);
+    struct extent_work *self = calloc(1, sizeof *self);
     int err = self == NULL ? TG_NOMEM : submit_staged(store, open);
     if (err != 0) {
         buf_close(bytes);
@@ -423,7 +423,7 @@ static int submit_extent(struct store *store, struct open_rowset *open, struct b
         return err;
     }
     size_t len = bytes->len;
-    self->job = (struct store_job){.bytes = len, .apply = extent_apply, .done = extent_done};
+    self->work = (struct store_work){.bytes = len, .apply = extent_apply, .done = extent_done};
     self->store = store;
     self->open = open;
     self->class = len > EXTENT_64K_BYTES ? BLOCKS_256K : BLOCKS_64K;
@@ -432,7 +432,7 @@ static int submit_extent(struct store *store, struct open_rowset *open, struct b
     *bytes = (struct buf)BUF_INIT;
     atomic_fetch_add(&open->refs, 1);
     open->pending++;
-    err = store_writer_submit(store->block_writer[self->class], &self->job);
+    err = store_writer_submit(store->block_writer[self->class], &self->work);
     if (err != 0) {
         open->pending--;
         atomic_fetch_sub(&open->refs, 1);

@@ -33,9 +33,9 @@ struct seal_item {
 };
 
 /* `waiting` counts the items with extents in flight, plus one while items are being started. The
- * thread that decrements it to 0 submits the job, or fails the call if an item failed. */
+ * thread that decrements it to 0 submits the work item, or fails the call if an item failed. */
 struct seal_call {
-    struct store_job job; /* must be first */
+    struct store_work work; /* must be first */
     struct store *store;
     atomic_uint waiting;
     atomic_int err;
@@ -118,9 +118,9 @@ static void write_item(struct store *store, struct seal_item *item, struct lmdb_
                  slice_of(item->record.data, item->record.len));
 }
 
-static int seal_apply(struct store_job *job, struct lmdb_txn *txn)
+static int seal_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct seal_call *call = (struct seal_call *)job;
+    struct seal_call *call = (struct seal_call *)work;
     TG_CHECK(atomic_load(&call->waiting) == 0 && atomic_load(&call->err) == 0);
     for (uint32_t i = 0; i < call->count; i++) {
         int err = check_item(call, &call->items[i], txn);
@@ -150,9 +150,9 @@ static void end_call(struct seal_call *call, int err)
     free(call);
 }
 
-static void seal_done(struct store_job *job, int err)
+static void seal_done(struct store_work *work, int err)
 {
-    end_call((struct seal_call *)job, err);
+    end_call((struct seal_call *)work, err);
 }
 
 static void count_down(struct seal_call *call)
@@ -161,7 +161,7 @@ static void count_down(struct seal_call *call)
         return;
     int err = atomic_load(&call->err);
     if (err == 0)
-        err = store_writer_submit(call->store->meta_writer, &call->job);
+        err = store_writer_submit(call->store->meta_writer, &call->work);
     if (err != 0)
         end_call(call, err);
 }
@@ -274,7 +274,7 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         done(data, TG_NOMEM);
         return;
     }
-    call->job = (struct store_job){.apply = seal_apply, .done = seal_done};
+    call->work = (struct store_work){.apply = seal_apply, .done = seal_done};
     call->store = store;
     call->done = done;
     call->data = data;
@@ -293,7 +293,7 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         item->is_empty = meta->bytes == 0 && digest_equal(&meta->digest, &empty_digest);
         call->count = i + 1;
         record_error(call, start_item(item, meta));
-        call->job.bytes += item->record.len + STORE_KEY_MAX * 4;
+        call->work.bytes += item->record.len + STORE_KEY_MAX * 4;
     }
     count_down(call);
 }

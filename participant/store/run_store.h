@@ -13,7 +13,7 @@ enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait 
 
 enum run_flags {
     RUN_FINISH = 1,
-    RUN_RECLAIMS = 2 /* the job frees space, so it may use space that loads cannot */
+    RUN_RECLAIMS = 2 /* the work item frees space, so it may use space that loads cannot */
 };
 
 /* Returns TG_NOSPACE unless `bytes` can be written and, without RUN_RECLAIMS, leave ample space for

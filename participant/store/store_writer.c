@@ -15,7 +15,7 @@
 #include "common/base/metrics.h"
 #include "participant/store/disk_reserve.h"
 
-/* Pages of the map reserved for essential jobs. LMDB is copy-on-write, so even deleting from a full
+/* Pages of the map reserved for essential work items. LMDB is copy-on-write, so even deleting from a full
  * map needs free pages. */
 enum { RESERVE_SHARE = 32, RESERVE_PAGES_MIN = 48, RESERVE_PAGES_MAX = 16 * 1024 };
 
@@ -28,23 +28,23 @@ struct store_writer {
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t work;
-    struct store_job *first;
-    struct store_job **last;
-    uint64_t bytes; /* of queued and running jobs */
+    struct store_work *first;
+    struct store_work **last;
+    uint64_t bytes; /* of queued and running work items */
     struct store_waiter *waiters;
     bool stopping;
     struct metric *commit_duration;
     struct timespec check_at; /* next check for stale readers; writer thread only */
 };
 
-/* Dequeues as many jobs as fit in one transaction, and at least one. */
-static struct store_job *take_batch(struct store_writer *writer)
+/* Dequeues as many work items as fit in one transaction, and at least one. */
+static struct store_work *take_batch(struct store_writer *writer)
 {
     TG_CHECK(writer->first != NULL);
-    struct store_job *batch = writer->first;
-    struct store_job *end = batch;
+    struct store_work *batch = writer->first;
+    struct store_work *end = batch;
     size_t bytes = batch->bytes;
-    for (uint32_t jobs = 1; end->next != NULL && jobs < STORE_WRITER_BATCH_JOBS; jobs++) {
+    for (uint32_t items = 1; end->next != NULL && items < STORE_WRITER_BATCH_MAX; items++) {
         if (bytes + end->next->bytes > STORE_WRITER_BATCH_BYTES)
             break;
         end = end->next;
@@ -65,7 +65,7 @@ static uint64_t reserve_pages(uint64_t total)
     return reserve < RESERVE_PAGES_MAX ? reserve : RESERVE_PAGES_MAX;
 }
 
-/* Computes how many bytes non-essential jobs may write before reaching the map's reserve or the
+/* Computes how many bytes non-essential work items may write before reaching the map's reserve or the
  * disk's floor. Free pages inside the file count as available. */
 static int available_space(struct store_writer *writer, uint64_t *available,
                            struct lmdb_pages *pages)
@@ -102,17 +102,17 @@ static void log_no_space(const struct store_writer *writer, uint64_t wanted, uin
 }
 
 /* Like available_space, but reclaims fresh pages if needed. They become usable only after another
- * commit, which would never happen if every job were rejected for lack of space. Essential jobs
+ * commit, which would never happen if every work item were rejected for lack of space. Essential work items
  * count too, or they would grow the file into the disk reserve, which is never given back. */
-static int reclaim_space(struct store_writer *writer, const struct store_job *list,
+static int reclaim_space(struct store_writer *writer, const struct store_work *list,
                          uint64_t *available)
 {
     struct lmdb_pages pages;
     uint64_t wanted = 0;
     uint64_t total = 0;
-    for (const struct store_job *job = list; job != NULL; job = job->next) {
-        wanted += job->essential ? 0 : job->bytes;
-        total += job->bytes;
+    for (const struct store_work *work = list; work != NULL; work = work->next) {
+        wanted += work->essential ? 0 : work->bytes;
+        total += work->bytes;
     }
     int err = available_space(writer, available, &pages);
     if (err == 0 && *available < total && pages.fresh >= ADVANCE_PAGES_MIN &&
@@ -123,9 +123,9 @@ static int reclaim_space(struct store_writer *writer, const struct store_job *li
     return err;
 }
 
-/* Runs the jobs in one transaction. On success each job's result is in job->err; on failure nothing
+/* Runs the work items in one transaction. On success each work item's result is in work item->err; on failure nothing
  * was written. */
-static int commit_list(struct store_writer *writer, struct store_job *list)
+static int commit_list(struct store_writer *writer, struct store_work *list)
 {
     struct lmdb_txn txn;
     uint64_t available;
@@ -134,13 +134,13 @@ static int commit_list(struct store_writer *writer, struct store_job *list)
         err = lmdb_txn_write(writer->env, &txn);
     if (err != 0)
         return err;
-    for (struct store_job *job = list; job != NULL && txn.err == 0; job = job->next) {
-        if (!job->essential && job->bytes > available) {
-            job->err = TG_NOSPACE;
+    for (struct store_work *work = list; work != NULL && txn.err == 0; work = work->next) {
+        if (!work->essential && work->bytes > available) {
+            work->err = TG_NOSPACE;
             continue;
         }
-        available -= job->essential ? 0 : job->bytes;
-        job->err = job->apply(job, &txn);
+        available -= work->essential ? 0 : work->bytes;
+        work->err = work->apply(work, &txn);
     }
     if (txn.err == 0)
         txn.err = FAILPOINT_ERROR("part.rowset_written_before_fsync", TG_NOSPACE);
@@ -150,23 +150,23 @@ static int commit_list(struct store_writer *writer, struct store_job *list)
     return err;
 }
 
-/* Runs a single job. An essential job that runs out of space may consume the reserve file. */
-static void commit_one(struct store_writer *writer, struct store_job *job)
+/* Runs a single work item. An essential work item that runs out of space may consume the reserve file. */
+static void commit_one(struct store_writer *writer, struct store_work *work)
 {
     struct disk_reserve *disk = writer->env->disk;
-    int err = commit_list(writer, job);
+    int err = commit_list(writer, work);
     struct lmdb_pages pages;
     if (err == TG_NOSPACE && lmdb_env_pages(writer->env, true, &pages) == 0)
-        log_no_space(writer, job->bytes, 0, &pages);
-    if (err == TG_NOSPACE && job->essential && disk != NULL && disk_reserve_release(disk))
-        err = commit_list(writer, job);
+        log_no_space(writer, work->bytes, 0, &pages);
+    if (err == TG_NOSPACE && work->essential && disk != NULL && disk_reserve_release(disk))
+        err = commit_list(writer, work);
     if (err != 0)
-        job->err = err;
+        work->err = err;
 }
 
-/* One job can fail the whole transaction, for example by filling the map. Retry each job separately
+/* One work item can fail the whole transaction, for example by filling the map. Retry each work item separately
  * so that the others still succeed. */
-static void commit_batch(struct store_writer *writer, struct store_job *batch)
+static void commit_batch(struct store_writer *writer, struct store_work *batch)
 {
     if (batch->next == NULL) {
         commit_one(writer, batch);
@@ -177,19 +177,19 @@ static void commit_batch(struct store_writer *writer, struct store_job *batch)
         return;
     log_warn("store", "batch_failed environment=%s reason=%s", writer->env->name,
              log_quote(tg_strerror(err)));
-    for (struct store_job *job = batch; job != NULL; job = job->next) {
-        struct store_job *next = job->next;
-        job->next = NULL;
-        commit_one(writer, job);
-        job->next = next;
+    for (struct store_work *work = batch; work != NULL; work = work->next) {
+        struct store_work *next = work->next;
+        work->next = NULL;
+        commit_one(writer, work);
+        work->next = next;
     }
 }
 
-static void complete_batch(struct store_writer *writer, struct store_job *batch)
+static void complete_batch(struct store_writer *writer, struct store_work *batch)
 {
     uint64_t bytes = 0;
-    for (struct store_job *job = batch; job != NULL; job = job->next)
-        bytes += job->bytes;
+    for (struct store_work *work = batch; work != NULL; work = work->next)
+        bytes += work->bytes;
     pthread_mutex_lock(&writer->lock);
     TG_CHECK(writer->bytes >= bytes);
     writer->bytes -= bytes;
@@ -200,7 +200,7 @@ static void complete_batch(struct store_writer *writer, struct store_job *batch)
     }
     pthread_mutex_unlock(&writer->lock);
     while (batch != NULL) {
-        struct store_job *next = batch->next;
+        struct store_work *next = batch->next;
         batch->done(batch, batch->err);
         batch = next;
     }
@@ -237,7 +237,7 @@ static void *writer_main(void *data)
         while (writer->first == NULL && !writer->stopping);
         if (writer->first == NULL)
             break;
-        struct store_job *batch = take_batch(writer);
+        struct store_work *batch = take_batch(writer);
         pthread_mutex_unlock(&writer->lock);
         commit_batch(writer, batch);
         complete_batch(writer, batch);
@@ -285,20 +285,20 @@ void store_writer_stop(struct store_writer *writer)
     free(writer);
 }
 
-int store_writer_submit(struct store_writer *writer, struct store_job *job)
+int store_writer_submit(struct store_writer *writer, struct store_work *work)
 {
     int err = 0;
-    job->next = NULL;
-    job->err = 0;
+    work->next = NULL;
+    work->err = 0;
     pthread_mutex_lock(&writer->lock);
     if (writer->stopping) {
         err = TG_CLOSED;
-    } else if (!job->essential && writer->bytes > writer->queue_bytes * STORE_WRITER_HARD_FACTOR) {
+    } else if (!work->essential && writer->bytes > writer->queue_bytes * STORE_WRITER_HARD_FACTOR) {
         err = TG_BUSY;
     } else {
-        *writer->last = job;
-        writer->last = &job->next;
-        writer->bytes += job->bytes;
+        *writer->last = work;
+        writer->last = &work->next;
+        writer->bytes += work->bytes;
         pthread_cond_signal(&writer->work);
     }
     pthread_mutex_unlock(&writer->lock);
@@ -317,33 +317,33 @@ bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter
     return full;
 }
 
-struct run_job {
-    struct store_job job; /* must be first */
+struct run_work {
+    struct store_work work; /* must be first */
     int (*apply)(void *data, struct lmdb_txn *txn);
     void *data;
     struct completion completion;
 };
 
-static int run_apply(struct store_job *job, struct lmdb_txn *txn)
+static int run_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct run_job *self = (struct run_job *)job;
+    struct run_work *self = (struct run_work *)work;
     return self->apply(self->data, txn);
 }
 
-static void run_done(struct store_job *job, int err)
+static void run_done(struct store_work *work, int err)
 {
-    completion_signal(&((struct run_job *)job)->completion, err);
+    completion_signal(&((struct run_work *)work)->completion, err);
 }
 
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data)
 {
     TG_CHECK(!pthread_equal(writer->thread, pthread_self())); /* would deadlock */
-    struct run_job self = {
-        .job = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
+    struct run_work self = {
+        .work = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
         .apply = apply,
         .data = data,
         .completion = COMPLETION_INIT};
-    int err = store_writer_submit(writer, &self.job);
+    int err = store_writer_submit(writer, &self.work);
     return err != 0 ? err : completion_wait(&self.completion);
 }

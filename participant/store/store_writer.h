@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An environment's only writer thread. It applies all queued jobs, up to a size limit, in one LMDB
+/* An environment's only writer thread. It applies all queued work items, up to a size limit, in one LMDB
  * transaction with one sync (group commit). There is no timer: the next group accumulates during
  * the current sync. */
 #ifndef TG_PARTICIPANT_STORE_STORE_WRITER_H
@@ -12,35 +12,36 @@
 #include "participant/store/lmdb_txn.h"
 
 enum {
-    STORE_WRITER_BATCH_BYTES = 16 * 1024 * 1024, /* per transaction, unless one job is larger */
-    STORE_WRITER_BATCH_JOBS = 16 * 1024,
+    STORE_WRITER_BATCH_BYTES =
+        16 * 1024 * 1024, /* per transaction, unless one work item is larger */
+    STORE_WRITER_BATCH_MAX = 16 * 1024,
     STORE_WRITER_HARD_FACTOR = 8 /* TG_BUSY beyond this multiple of queue_bytes */
 };
 
 /* Owned by the caller; must stay valid until `done` is called. */
-struct store_job {
+struct store_work {
     size_t bytes;   /* estimated write size */
     bool essential; /* frees space or completes committed work, so it may use the reserves */
-    /* Runs on the writer thread, in a transaction shared with other jobs. If it returns an error,
+    /* Runs on the writer thread, in a transaction shared with other work items. If it returns an error,
      * it must either have changed nothing or have set txn->err. With txn->err set, the transaction
-     * is aborted and each of its jobs is applied again separately. */
-    int (*apply)(struct store_job *job, struct lmdb_txn *txn);
+     * is aborted and each of its work items is applied again separately. */
+    int (*apply)(struct store_work *work, struct lmdb_txn *txn);
     /* Runs on the writer thread in submission order; err 0 means durable. Must not wait for this
      * writer. */
-    void (*done)(struct store_job *job, int err);
-    struct store_job *next; /* private */
-    int err;                /* private */
+    void (*done)(struct store_work *work, int err);
+    struct store_work *next; /* private */
+    int err;                 /* private */
 };
 
 struct store_writer;
 
 /* queue_bytes is the backpressure threshold of store_writer_wait_capacity. */
 int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_writer **writer);
-/* Completes all queued jobs and joins the thread. Accepts NULL. */
+/* Completes all queued work items and joins the thread. Accepts NULL. */
 void store_writer_stop(struct store_writer *writer);
 
 /* Does not block. Returns 0, TG_BUSY or TG_CLOSED; `done` is called only after 0. */
-int store_writer_submit(struct store_writer *writer, struct store_job *job);
+int store_writer_submit(struct store_writer *writer, struct store_work *work);
 
 /* Notified when fewer than queue_bytes are queued. Must stay valid until `ready` is called. */
 struct store_waiter {
@@ -50,7 +51,7 @@ struct store_waiter {
 /* Registers the waiter and returns true if the queue is full. Otherwise `ready` is not called. */
 bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter);
 
-/* Submits a job and blocks until it is durable. See struct store_job for the arguments. */
+/* Submits a work item and blocks until it is durable. See struct store_work for the arguments. */
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data);
 

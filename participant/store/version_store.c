@@ -14,8 +14,8 @@
 
 enum { BIND_BYTES = 160, BIND_ROWSET_BYTES = 96 };
 
-struct bind_job {
-    struct store_job job; /* must be first */
+struct bind_work {
+    struct store_work work; /* must be first */
     struct store *store;
     struct publish_bind *binds;
     uint32_t count;
@@ -30,8 +30,8 @@ struct bind_job {
 
 /* Reads the tablet record. If it is missing or corrupt, derives it from the version records and
  * sets *rebuilt. */
-static int read_tablet(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
-                       struct tablet_value *value, bool *rebuilt)
+static int read_tablet(struct bind_work *self, struct lmdb_txn *txn,
+                       const struct publish_bind *bind, struct tablet_value *value, bool *rebuilt)
 {
     struct store_key key;
     struct slice bytes;
@@ -68,7 +68,7 @@ static bool same_version(const struct version_value *value, const struct publish
 
 /* Determines whether the bind's i-th rowset is sealed. If the staged or version record is corrupt,
  * falls back to the rowset record, which exists from seal to drop. */
-static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
+static void read_staged(struct bind_work *self, struct lmdb_txn *txn,
                         const struct publish_bind *bind, uint32_t i, bool corrupt)
 {
     struct store_key key;
@@ -111,7 +111,7 @@ static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct 
     return same || err == TG_EXPIRED;
 }
 
-static int read_facts(struct bind_job *self, struct lmdb_txn *txn, struct publish_bind *bind,
+static int read_facts(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
                       struct bind_facts *facts)
 {
     TG_CHECK(bind->rowset_count <= LOADS_PER_TXN_MAX);
@@ -155,7 +155,7 @@ static int read_facts(struct bind_job *self, struct lmdb_txn *txn, struct publis
 
 /* Deletes the staged records of the bind's sealed rowsets. Also needed for a version that is
  * already bound, because a repair may have staged its rowsets again. */
-static int unstage(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind)
+static int unstage(struct bind_work *self, struct lmdb_txn *txn, const struct publish_bind *bind)
 {
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         struct store_key key;
@@ -167,7 +167,7 @@ static int unstage(struct bind_job *self, struct lmdb_txn *txn, const struct pub
     return txn->err;
 }
 
-static int write_version(struct bind_job *self, struct lmdb_txn *txn,
+static int write_version(struct bind_work *self, struct lmdb_txn *txn,
                          const struct publish_bind *bind)
 {
     TG_CHECK(bind->version > bind->prev);
@@ -189,7 +189,7 @@ static int write_version(struct bind_job *self, struct lmdb_txn *txn,
     return txn->err;
 }
 
-static int write_tablet(struct bind_job *self, struct lmdb_txn *txn, tablet_id tablet,
+static int write_tablet(struct bind_work *self, struct lmdb_txn *txn, tablet_id tablet,
                         const struct tablet_value *value)
 {
     struct buf bytes = BUF_INIT;
@@ -200,7 +200,7 @@ static int write_tablet(struct bind_job *self, struct lmdb_txn *txn, tablet_id t
     return txn->err;
 }
 
-static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, struct publish_bind *bind,
+static int apply_bind(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
                       uint8_t *status)
 {
     struct tablet_value tablet;
@@ -228,9 +228,9 @@ static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, struct publis
     return err != 0 ? err : unstage(self, txn, bind);
 }
 
-static int bind_apply(struct store_job *job, struct lmdb_txn *txn)
+static int bind_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct bind_job *self = (struct bind_job *)job;
+    struct bind_work *self = (struct bind_work *)work;
     for (uint32_t i = 0; i < self->count; i++) {
         int err = apply_bind(self, txn, &self->binds[i], &self->status[i]);
         if (err != 0) {
@@ -243,9 +243,9 @@ static int bind_apply(struct store_job *job, struct lmdb_txn *txn)
     return 0;
 }
 
-static void bind_done(struct store_job *job, int err)
+static void bind_done(struct store_work *work, int err)
 {
-    struct bind_job *self = (struct bind_job *)job;
+    struct bind_work *self = (struct bind_work *)work;
     if (err != 0)
         memset(self->status, PUBLISH_FAILED, self->count);
     self->done(self->data, err);
@@ -256,11 +256,11 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data)
 {
-    struct bind_job *self = calloc(1, sizeof *self);
+    struct bind_work *self = calloc(1, sizeof *self);
     if (self == NULL)
         return TG_NOMEM;
     /* The transaction is already committed, so binding may use the reserves. */
-    self->job = (struct store_job){.essential = true, .apply = bind_apply, .done = bind_done};
+    self->work = (struct store_work){.essential = true, .apply = bind_apply, .done = bind_done};
     self->store = store;
     self->binds = binds;
     self->count = count;
@@ -270,8 +270,8 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
     self->done = done;
     self->data = data;
     for (uint32_t i = 0; i < count; i++)
-        self->job.bytes += BIND_BYTES + (size_t)binds[i].rowset_count * BIND_ROWSET_BYTES;
-    int err = store_writer_submit(store->meta_writer, &self->job);
+        self->work.bytes += BIND_BYTES + (size_t)binds[i].rowset_count * BIND_ROWSET_BYTES;
+    int err = store_writer_submit(store->meta_writer, &self->work);
     if (err != 0)
         free(self);
     return err;

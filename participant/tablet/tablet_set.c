@@ -145,7 +145,7 @@ static void schedule_manifest_deletion(struct tablet_set *set, tablet_id tablet)
     part_pin_release(tablet_set_new_part(set, tablet));
 }
 
-/* Invalidates running jobs. That includes a trim that waits for readers: it may never be retried, so
+/* Invalidates running work items. That includes a trim that waits for readers: it may never be retried, so
  * its manifest must not keep the old runs. */
 static void next_generation(struct tablet_set *set, struct tablet *tablet)
 {

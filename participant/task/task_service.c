@@ -20,7 +20,7 @@ struct entry {
     struct rpc_request *poll;
     uint64_t polled_ms;
     bool ended;
-    struct thread_pool_job job;
+    struct thread_pool_item job;
     struct loop_call post;
     struct entry *prev, *next;
 };

@@ -31,7 +31,7 @@ static void apply_commands(struct cursor *cursor)
 {
     struct state_builder builder;
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     TG_CHECK(state_builder_db(&builder, "d") == 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 2, .replication = 3};
     TG_CHECK(state_builder_table(&builder, &table) == 0);

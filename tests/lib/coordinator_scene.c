@@ -13,7 +13,7 @@ void coordinator_scene_open(struct coordinator_scene *scene)
     struct state_builder builder;
 
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     TG_CHECK(state_builder_db(&builder, "d") == 0);
     TG_CHECK(state_builder_table(
                  &builder, &(struct state_builder_table){
@@ -54,7 +54,7 @@ const struct table *coordinator_scene_table(const struct coordinator_scene *scen
 
 static uint64_t epoch_of(const struct coordinator_scene *scene, node_id node)
 {
-    return members_find(&coordinator_scene_state(scene)->members, node)->epoch;
+    return participants_find(&coordinator_scene_state(scene)->participants, node)->epoch;
 }
 
 void coordinator_scene_begin(const struct coordinator_scene *scene, node_id node, uint64_t request,

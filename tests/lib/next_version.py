@@ -58,11 +58,13 @@ def macro(name):
 
 # file -> {pattern: text to insert after its first match}
 INSERTIONS = {
-    "common/proto/msg_member.h": {
+    "common/proto/msg_register.h": {
         r"FEATURE_LEVEL_MAX = ": "1 + ",
         macro("MSG_HEARTBEAT_FIELDS"): " F(ADDED(BOOL), next)",
     },
-    "participant/link/membership.c": {r"(?=msg_heartbeat_encode\()": "m->heartbeat.next = true, "},
+    "participant/link/registration.c": {
+        r"(?=msg_heartbeat_encode\()": "m->heartbeat.next = true, "
+    },
     "coordinator/apply/command.h": {
         macro("COMMAND_CLUSTER_INIT_FIELDS"): " F(SINCE(FEATURE_LEVEL_MAX, BOOL), next)",
         macro("COMMANDS"): " X(NEXT, 999, recover, apply_next, FEATURE_LEVEL_MAX)",

@@ -122,16 +122,16 @@ void state_builder_close(struct state_builder *builder)
     buf_close(&builder->log);
 }
 
-void state_builder_members(struct state_builder *builder, node_id first, node_id last)
+void state_builder_participants(struct state_builder *builder, node_id first, node_id last)
 {
     for (node_id node = first; node <= last; node++) {
-        struct command command = {.type = COMMAND_MEMBER_REGISTER};
-        struct msg_register *message = &command.member.message;
+        struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+        struct msg_register *message = &command.participant.message;
         message->requested_id = node;
         message->new_nonce = builder->next_nonce++;
         /* A dropped participant returns with a new directory. */
         snprintf(message->node_uuid, sizeof message->node_uuid, "%08u-0000-4000-8000-%012u",
-                 builder->state.members.dropped_count, node);
+                 builder->state.participants.dropped_count, node);
         snprintf(message->http, sizeof message->http, "127.0.0.1:%u", 8039 + node);
         snprintf(message->rpc, sizeof message->rpc, "127.0.0.1:%u", 8059 + node);
         TG_CHECK(state_builder_apply(builder, &command) == 0);
@@ -140,8 +140,9 @@ void state_builder_members(struct state_builder *builder, node_id first, node_id
 
 uint64_t state_builder_epoch(const struct state_builder *builder, node_id node)
 {
-    const struct member *member = members_find(&builder->state.members, node);
-    return member == NULL ? 0 : member->epoch;
+    const struct participant_info *participant =
+        participants_find(&builder->state.participants, node);
+    return participant == NULL ? 0 : participant->epoch;
 }
 
 int state_builder_name(struct state_builder *builder, enum command_type type, const char *db,
@@ -197,9 +198,9 @@ int state_builder_table(struct state_builder *builder, const struct state_builde
     create->occ = table->occ;
     if (table->partitions != NULL)
         add_partitions(table, &create->partitions);
-    const struct members *members = &builder->state.members;
-    for (uint32_t i = 0; i < members->count; i++)
-        create->candidates[create->candidate_count++] = members->list[i].node;
+    const struct participants *participants = &builder->state.participants;
+    for (uint32_t i = 0; i < participants->count; i++)
+        create->candidates[create->candidate_count++] = participants->list[i].node;
     int err = state_builder_apply(builder, &command);
     command_close(&command);
     return err;
@@ -352,8 +353,8 @@ int state_builder_evict(struct state_builder *builder, txn_id txn)
 txn_id state_builder_load(struct state_builder *builder, const char *db, const char *table,
                           const char *label)
 {
-    TG_CHECK(builder->state.members.count > 0);
-    node_id node = builder->state.members.list[0].node;
+    TG_CHECK(builder->state.participants.count > 0);
+    node_id node = builder->state.participants.list[0].node;
     TG_CHECK(state_builder_begin(builder, node, db, table, label, false) == 0);
     txn_id txn = builder->last.txn;
     TG_CHECK(state_builder_done(builder, txn, builder->last.rowset, UINT64_MAX, 7) == 0);
@@ -397,7 +398,7 @@ static void check_table(const struct state *state, const struct table *table)
             TG_CHECK(replica->node != 0 || (!replica->lagging && !replica->catching_up));
             if (replica->node == 0)
                 continue;
-            TG_CHECK(members_find(&state->members, replica->node) != NULL);
+            TG_CHECK(participants_find(&state->participants, replica->node) != NULL);
             TG_CHECK(tablet_slot(tablet, replica->node) == (int)j);
             TG_CHECK(replica->lagging || !replica->joining);
             TG_CHECK(replica->lagging == (replica->first_missing != 0));

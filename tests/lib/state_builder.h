@@ -23,7 +23,7 @@ struct state_builder {
     struct buf log;            /* batches: length (u64le), bytes */
 };
 
-/* An initialised cluster without members, at feature level 1. */
+/* An initialised cluster without participants, at feature level 1. */
 void state_builder_init(struct state_builder *builder);
 /* The same for a cluster that is formed at another level. */
 void state_builder_init_at(struct state_builder *builder, uint32_t feature_level);
@@ -40,7 +40,7 @@ void state_builder_replay(struct slice log, struct state *state);
 void state_builder_restore(struct state_builder *builder);
 
 /* Participants `first`..`last` register with fresh directories. */
-void state_builder_members(struct state_builder *builder, node_id first, node_id last);
+void state_builder_participants(struct state_builder *builder, node_id first, node_id last);
 uint64_t state_builder_epoch(const struct state_builder *builder, node_id node);
 int state_builder_db(struct state_builder *builder, const char *db);
 
@@ -58,7 +58,7 @@ struct state_builder_table {
     const char *partitions;
     uint32_t partition_buckets[STATE_BUILDER_PARTITIONS_MAX];
 };
-/* T(k INT, v VARCHAR(20)) DUPLICATE KEY(k), on all members. */
+/* T(k INT, v VARCHAR(20)) DUPLICATE KEY(k), on all participants. */
 int state_builder_table(struct state_builder *builder, const struct state_builder_table *table);
 struct table *state_builder_find(struct state_builder *builder, const char *db, const char *table);
 int state_builder_name(struct state_builder *builder, enum command_type type, const char *db,

@@ -42,9 +42,10 @@ static bool have_applied_all(const struct sim_check *check, const struct state *
 /* Whether draining participants are empty and every tablet has its target replica count. */
 static bool have_moved_all(const struct state *state)
 {
-    const struct members *members = &state->members;
-    for (uint32_t i = 0; i < members->count; i++)
-        if (members->list[i].draining && move_replica_count(state, members->list[i].node) > 0)
+    const struct participants *participants = &state->participants;
+    for (uint32_t i = 0; i < participants->count; i++)
+        if (participants->list[i].draining &&
+            move_replica_count(state, participants->list[i].node) > 0)
             return false;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
@@ -64,7 +65,7 @@ bool sim_check_is_settled(const struct sim_check *check)
 {
     const struct state *state = newest_state(check);
     const struct table *first = sim_check_find_table(check, 0);
-    return state != NULL && first != NULL && rebucket_job(first) == NULL &&
+    return state != NULL && first != NULL && rebucket_action(first) == NULL &&
            state->txns.open.first == NULL && state->txns.publishing.first == NULL &&
            state->catalog.lagging_count == 0 &&
            coordinators_changing(&state->coordinators) == NULL && have_applied_all(check, state) &&
@@ -127,12 +128,12 @@ static void report_unsettled(struct sim_check *check)
                                    (unsigned long)tablet->id, tablet_lagging(tablet),
                                    tablet_catching_up(tablet));
     trace_lagging(check, state);
-    for (uint32_t i = 0; i < state->members.count && at + 64 < sizeof text; i++)
-        if (state->members.list[i].draining)
+    for (uint32_t i = 0; i < state->participants.count && at + 64 < sizeof text; i++)
+        if (state->participants.list[i].draining)
             at += (size_t)snprintf(text + at, sizeof text - at,
                                    "; draining participant %u has %u replicas",
-                                   state->members.list[i].node,
-                                   move_replica_count(state, state->members.list[i].node));
+                                   state->participants.list[i].node,
+                                   move_replica_count(state, state->participants.list[i].node));
     const struct coordinator_record *changing = coordinators_changing(&state->coordinators);
     if (changing != NULL)
         at += (size_t)snprintf(text + at, sizeof text - at, "; coordinator %lu has status %d",

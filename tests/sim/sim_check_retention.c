@@ -111,7 +111,7 @@ static const char *check_table(const struct sim_check *check, const struct table
     const char *problem = NULL;
     if (table->retention.hold_count > 0)
         return "a hold did not expire";
-    if (table->retention.job_count > 0)
+    if (table->retention.action_count > 0)
         return "a requested job did not complete";
     if (policy.seconds < RETENTION_SECONDS_DEFAULT &&
         model->readable.horizon + policy.versions <= table->visible)

@@ -13,7 +13,7 @@
 #include "coordinator/archive/txn_archiver.h"
 #include "coordinator/consensus/raft_core.h"
 #include "coordinator/health/health.h"
-#include "coordinator/health/participants.h"
+#include "coordinator/health/participant_calls.h"
 #include "coordinator/membership/members_daemon.h"
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
@@ -35,7 +35,7 @@ enum {
 };
 
 struct sim_coordinator {
-    struct participants transport; /* must be first; the daemons' RPC interface */
+    struct participant_calls transport; /* must be first; the daemons' RPC interface */
     struct sim_net *net;
     unsigned i;
     struct sim_participant *participants;
@@ -109,9 +109,9 @@ static void sim_outgoing_send(struct sim_outgoing call, node_id node, uint16_t t
                  header, &none, timeout_us, on_participant_response, copy);
 }
 
-static void sim_publish_start(struct participants *participants, node_id node, const char *address,
-                              const struct msg_publish *message, uint64_t timeout_ms,
-                              participants_publish_done *done, void *data)
+static void sim_publish_start(struct participant_calls *participants, node_id node,
+                              const char *address, const struct msg_publish *message,
+                              uint64_t timeout_ms, participants_publish_done *done, void *data)
 {
     struct buf header = BUF_INIT;
     (void)timeout_ms;
@@ -122,9 +122,9 @@ static void sim_publish_start(struct participants *participants, node_id node, c
                       node, MSG_PUBLISH, &header, PUBLISH_TIMEOUT_US);
 }
 
-static void sim_clone_start(struct participants *participants, node_id node, const char *address,
-                            const struct msg_clone *message, uint64_t timeout_ms,
-                            participants_clone_done *done, void *data)
+static void sim_clone_start(struct participant_calls *participants, node_id node,
+                            const char *address, const struct msg_clone *message,
+                            uint64_t timeout_ms, participants_clone_done *done, void *data)
 {
     struct buf header = BUF_INIT;
     (void)timeout_ms;
@@ -135,8 +135,8 @@ static void sim_clone_start(struct participants *participants, node_id node, con
         node, MSG_CLONE, &header, PUBLISH_TIMEOUT_US);
 }
 
-static void sim_task_start(struct participants *participants, node_id node, const char *address,
-                           const struct msg_task *message, uint64_t timeout_ms,
+static void sim_task_start(struct participant_calls *participants, node_id node,
+                           const char *address, const struct msg_task *message, uint64_t timeout_ms,
                            participants_task_done *done, void *data)
 {
     struct buf header = BUF_INIT;
@@ -275,7 +275,7 @@ static void note_lost_pins(struct sim_coordinator *coordinator)
     uint64_t now_ms = clock_monotonic_ms(&coordinator->clock.clock);
     for (node_id node = 1; node <= SIM_PARTICIPANTS && sim_coordinator_is_leader(coordinator);
          node++)
-        if (members_find(&coordinator->core.state.members, node) == NULL ||
+        if (participants_find(&coordinator->core.state.participants, node) == NULL ||
             !health_is_alive(&coordinator->health, node, now_ms))
             coordinator->participants[node - 1].pins_lost_us = coordinator->net->world.now_us;
 }

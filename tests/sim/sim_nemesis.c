@@ -340,7 +340,7 @@ static void add_coordinator(struct sim_nemesis *nemesis, struct sim_coordinator 
     sim_coordinator_admin(leader, &command);
 }
 
-/* Drops a random member, sometimes killing it at the same time. */
+/* Drops a random participant, sometimes killing it at the same time. */
 static void drop_coordinator(struct sim_nemesis *nemesis, struct sim_coordinator *leader)
 {
     const struct coordinators *list = &sim_coordinator_state(leader)->coordinators;

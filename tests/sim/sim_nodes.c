@@ -66,10 +66,10 @@ static void drop(struct sim_nodes *nodes, node_id node)
 }
 
 /* MUTANT_DROPS_REPLICAS: bypasses the safety checks. */
-static void drop_unchecked(struct sim_nodes *nodes, const struct member *member)
+static void drop_unchecked(struct sim_nodes *nodes, const struct participant_info *participant)
 {
     struct command command = {.type = COMMAND_NODE_DROP,
-                              .node = {.node = member->node, .epoch = member->epoch}};
+                              .node = {.node = participant->node, .epoch = participant->epoch}};
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
         if (sim_coordinator_is_leader(nodes->coordinators[i])) {
             sim_coordinator_admin(nodes->coordinators[i], &command);
@@ -78,15 +78,15 @@ static void drop_unchecked(struct sim_nodes *nodes, const struct member *member)
 }
 
 /* The draining participant, or NULL. */
-static const struct member *draining(const struct state *state)
+static const struct participant_info *draining(const struct state *state)
 {
-    for (uint32_t i = 0; i < state->members.count; i++)
-        if (state->members.list[i].draining)
-            return &state->members.list[i];
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        if (state->participants.list[i].draining)
+            return &state->participants.list[i];
     return NULL;
 }
 
-/* Whether a drained participant is finally dropped or stays as an empty member. */
+/* Whether a drained participant is finally dropped or stays as an empty participant. */
 static bool drops_drained_nodes(const struct sim_nodes *nodes)
 {
     return nodes->net->options->seed % 2 == 1;
@@ -99,13 +99,13 @@ static void step(struct sim_nodes *nodes)
     if (state == NULL || nodes->busy)
         return;
     if (nodes->dropping != 0) {
-        if (members_find(&state->members, nodes->dropping) != NULL)
+        if (participants_find(&state->participants, nodes->dropping) != NULL)
             send_admin(nodes, NODE_DROP, nodes->dropping);
         else
             nodes->dropping = 0;
         return;
     }
-    const struct member *leaving = draining(state);
+    const struct participant_info *leaving = draining(state);
     if (settling) {
         if (leaving != NULL && drops_drained_nodes(nodes) &&
             move_replica_count(state, leaving->node) == 0)
@@ -113,13 +113,13 @@ static void step(struct sim_nodes *nodes)
         return;
     }
     if (nodes->net->options->mutant == MUTANT_DROPS_REPLICAS && chance(nodes, 200))
-        drop_unchecked(nodes, &state->members.list[0]);
+        drop_unchecked(nodes, &state->participants.list[0]);
     if (leaving == NULL && chance(nodes, 150)) {
         add(nodes);
-    } else if (leaving == NULL && chance(nodes, 400) && state->members.count > 0) {
-        uint64_t at = sim_world_below(&nodes->net->world, state->members.count);
+    } else if (leaving == NULL && chance(nodes, 400) && state->participants.count > 0) {
+        uint64_t at = sim_world_below(&nodes->net->world, state->participants.count);
         nodes->net->result->decommissions++;
-        send_admin(nodes, NODE_DECOMMISSION, state->members.list[at].node);
+        send_admin(nodes, NODE_DECOMMISSION, state->participants.list[at].node);
     } else if (leaving != NULL && move_replica_count(state, leaving->node) == 0) {
         if (chance(nodes, 600))
             drop(nodes, leaving->node);

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/compact/compactor.h"
 #include "participant/index/indexer.h"
 #include "participant/read/read_pins.h"
@@ -88,7 +88,7 @@ void sim_participant_spawn(struct sim_participant *participant,
                            void (*work)(struct sim_participant *participant, void *data),
                            void *data);
 
-/* ---- registration; mirrors participant/link/membership.c; call from a fiber ---- */
+/* ---- registration; mirrors participant/link/registration.c; call from a fiber ---- */
 void sim_participant_make_nonce(struct sim_participant *participant);
 /* Returns true if the node has joined, false if it must register again. */
 bool sim_participant_accept(struct sim_participant *participant,

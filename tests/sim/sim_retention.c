@@ -133,7 +133,7 @@ void sim_retention_rebucket(struct sim_retention *retention)
     bool partitioned = sim_setup_has_partitions(net);
     uint32_t buckets = 0, max = partitioned ? SIM_BUCKETS - 1 : SIM_BUCKETS;
     struct buf parameters = BUF_INIT;
-    if (table == NULL || rebucket_job(table) != NULL)
+    if (table == NULL || rebucket_action(table) != NULL)
         return;
     if (++retention->rebucketings + 1 >= SIM_TABLETS_MAX / 2 / SIM_BUCKETS)
         net->rebucket_at_us = UINT64_MAX;

@@ -20,7 +20,7 @@
 static void fill_log(struct state_builder *b)
 {
     state_builder_init(b);
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 3, .replication = 3};
     assert_int_equal(state_builder_table(b, &table), 0);

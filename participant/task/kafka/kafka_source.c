@@ -16,7 +16,7 @@ struct cached_client {
     uint64_t job;
     uint64_t generation;
     uint64_t expires_ms;
-    struct thread_pool_job closing;
+    struct thread_pool_item closing;
 };
 
 struct kafka_source {
@@ -58,7 +58,7 @@ static int acquire(struct kafka_source *source, const struct msg_task *order,
     *cached = tg_must_calloc(1, sizeof **cached);
     (*cached)->job = order->job;
     (*cached)->generation = order->generation;
-    (*cached)->closing = (struct thread_pool_job){.run = close_client, .data = *cached};
+    (*cached)->closing = (struct thread_pool_item){.run = close_client, .data = *cached};
     return kafka_client_open(&(*cached)->client, &order->source, source->hosts, msg);
 }
 

@@ -25,12 +25,12 @@ static void open_pool(struct thread_pool_options options)
     assert_int_equal(thread_pool_open(&options, &pool), 0);
 }
 
-static void release_and_close(int jobs)
+static void release_and_close(int items)
 {
-    for (int i = 0; i < jobs; i++)
+    for (int i = 0; i < items; i++)
         sem_post(&release);
     thread_pool_close(pool);
-    assert_int_equal(finished, jobs);
+    assert_int_equal(finished, items);
 }
 
 static void hold(void *position)
@@ -49,16 +49,16 @@ static void hold_blocked(void *data)
     thread_pool_set_blocked(pool, false);
 }
 
-static void test_close_runs_queued_jobs_in_order(void **state)
+static void test_close_runs_queued_items_in_order(void **state)
 {
     (void)state;
-    struct thread_pool_job jobs[50];
+    struct thread_pool_item items[50];
     int positions[50];
 
     open_pool((struct thread_pool_options){.threads_max = 1, .queue_max = 49});
     for (int i = 0; i < 50; i++) {
-        jobs[i] = (struct thread_pool_job){.run = hold, .data = &positions[i]};
-        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+        items[i] = (struct thread_pool_item){.run = hold, .data = &positions[i]};
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
     }
     release_and_close(50);
     for (int i = 0; i < 50; i++)
@@ -68,69 +68,69 @@ static void test_close_runs_queued_jobs_in_order(void **state)
 static void test_other_users_pass_a_full_queue(void **state)
 {
     (void)state;
-    struct thread_pool_job jobs[12];
+    struct thread_pool_item items[12];
 
     open_pool((struct thread_pool_options){.threads_max = 2, .queue_max = 6});
     for (int i = 0; i < 12; i++)
-        jobs[i] = (struct thread_pool_job){.run = hold, .user = i < 9 ? 1 : i < 11 ? 2 : 3};
+        items[i] = (struct thread_pool_item){.run = hold, .user = i < 9 ? 1 : i < 11 ? 2 : 3};
     for (int i = 0; i < 8; i++)
-        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
-    assert_int_equal(thread_pool_submit(pool, &jobs[8]), TG_BUSY);
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
+    assert_int_equal(thread_pool_submit(pool, &items[8]), TG_BUSY);
     for (int i = 0; i < 2; i++)
         sem_wait(&started);
     for (int i = 9; i < 12; i++) {
-        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
         sem_wait(&started);
-        assert_false(thread_pool_withdraw(pool, &jobs[i]));
+        assert_false(thread_pool_withdraw(pool, &items[i]));
     }
-    assert_true(thread_pool_withdraw(pool, &jobs[2])); /* the first user got no more threads */
+    assert_true(thread_pool_withdraw(pool, &items[2])); /* the first user got no more threads */
     release_and_close(10);
 }
 
 static void test_limits(void **state)
 {
     (void)state;
-    struct thread_pool_job jobs[] = {{.run = hold}, {.run = hold}, {.run = hold}, {.run = hold}};
+    struct thread_pool_item items[] = {{.run = hold}, {.run = hold}, {.run = hold}, {.run = hold}};
 
     open_pool((struct thread_pool_options){.threads_max = 2, .queue_max = 1});
     for (int i = 0; i < 2; i++) {
-        assert_int_equal(thread_pool_try_run(pool, &jobs[i]), 0);
+        assert_int_equal(thread_pool_try_run(pool, &items[i]), 0);
         sem_wait(&started);
     }
-    assert_int_equal(thread_pool_try_run(pool, &jobs[2]), TG_BUSY);
-    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
-    assert_int_equal(thread_pool_submit(pool, &jobs[3]), TG_BUSY);
+    assert_int_equal(thread_pool_try_run(pool, &items[2]), TG_BUSY);
+    assert_int_equal(thread_pool_submit(pool, &items[2]), 0);
+    assert_int_equal(thread_pool_submit(pool, &items[3]), TG_BUSY);
     release_and_close(3);
 }
 
 static void test_steal(void **state)
 {
     (void)state;
-    struct thread_pool_job jobs[] = {{.run = hold}, {.run = hold}, {.run = hold_blocked}};
+    struct thread_pool_item items[] = {{.run = hold}, {.run = hold}, {.run = hold_blocked}};
 
     open_pool((struct thread_pool_options){.threads_max = 1, .queue_max = 2});
     for (int i = 0; i < 3; i++)
-        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
     sem_wait(&started);
-    assert_ptr_equal(thread_pool_steal(pool, hold_blocked), &jobs[2]);
+    assert_ptr_equal(thread_pool_steal(pool, hold_blocked), &items[2]);
     assert_null(thread_pool_steal(pool, hold_blocked));
-    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
-    assert_ptr_equal(thread_pool_steal(pool, hold), &jobs[1]);
+    assert_int_equal(thread_pool_submit(pool, &items[2]), 0);
+    assert_ptr_equal(thread_pool_steal(pool, hold), &items[1]);
     release_and_close(2);
 }
 
 static void test_spares_replace_blocked_threads(void **state)
 {
     (void)state;
-    struct thread_pool_job jobs[] = {{.run = hold_blocked}, {.run = hold_blocked}, {.run = hold}};
+    struct thread_pool_item items[] = {{.run = hold_blocked}, {.run = hold_blocked}, {.run = hold}};
 
     open_pool((struct thread_pool_options){.threads_max = 1, .spares_max = 1, .queue_max = 8});
-    assert_int_equal(thread_pool_submit(pool, &jobs[0]), 0);
-    assert_int_equal(thread_pool_submit(pool, &jobs[1]), 0);
+    assert_int_equal(thread_pool_submit(pool, &items[0]), 0);
+    assert_int_equal(thread_pool_submit(pool, &items[1]), 0);
     sem_wait(&started);
     sem_wait(&started);
     assert_false(thread_pool_is_exhausted(pool));
-    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
+    assert_int_equal(thread_pool_submit(pool, &items[2]), 0);
     assert_true(thread_pool_is_exhausted(pool));
     release_and_close(3);
 }
@@ -166,13 +166,13 @@ static void test_idle_threads_exit_and_restart(void **state)
 {
     (void)state;
     pthread_key_t key;
-    struct thread_pool_job job = {.run = post_on_thread_exit, .data = &key};
+    struct thread_pool_item item = {.run = post_on_thread_exit, .data = &key};
 
     assert_int_equal(pthread_key_create(&key, post), 0);
     open_pool((struct thread_pool_options){
         .threads_max = 1, .on_idle = post_when_idle, .data = &release});
     for (int i = 0; i < 5; i++) {
-        assert_int_equal(thread_pool_submit(pool, &job), 0);
+        assert_int_equal(thread_pool_submit(pool, &item), 0);
         sem_wait(&started);
     }
     release_and_close(5);
@@ -182,7 +182,7 @@ static void test_idle_threads_exit_and_restart(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_close_runs_queued_jobs_in_order),
+        cmocka_unit_test(test_close_runs_queued_items_in_order),
         cmocka_unit_test(test_other_users_pass_a_full_queue),
         cmocka_unit_test(test_limits),
         cmocka_unit_test(test_steal),

@@ -19,7 +19,7 @@ static int setup(void **state)
 {
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 1);
+    state_builder_participants(&b, 1, 1);
     state_builder_db(&b, "d");
     return state_builder_table(
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 1});
@@ -60,8 +60,8 @@ static int alter(const char *clauses)
 static void clean(version_t pinned)
 {
     const struct command begin = {
-        .type = COMMAND_JOB_REQUEST,
-        .job_request = {.table = table()->id, .kind = JOB_CLEAN, .keep = 1}};
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = table()->id, .kind = ACTION_CLEAN, .keep = 1}};
     const struct retention record = {.seq = table()->retention.issued.seq + 1,
                                      .horizon = table()->visible,
                                      .kept_count = pinned != 0,

@@ -60,7 +60,7 @@ static void test_replay_with_abort(void **unused)
     (void)unused;
     struct state_builder b;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 2, .replication = 3};
     assert_int_equal(state_builder_table(&b, &table), 0);
@@ -148,15 +148,15 @@ static void register_again(struct history *history)
 {
     struct state_builder *b = &history->builder;
     node_id node = 1 + (node_id)pick(history, NODES);
-    const struct member *member = members_find(&b->state.members, node);
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    if (member == NULL) { /* it was dropped and returns with an empty directory */
-        state_builder_members(b, node, node);
+    const struct participant_info *participant = participants_find(&b->state.participants, node);
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    if (participant == NULL) { /* it was dropped and returns with an empty directory */
+        state_builder_participants(b, node, node);
         return;
     }
-    memcpy(command.member.message.node_uuid, member->uuid, UUID_BYTES);
-    command.member.message.previous_nonce = member->nonce - (pick(history, 3) == 0);
-    command.member.message.new_nonce = b->next_nonce++;
+    memcpy(command.participant.message.node_uuid, participant->uuid, UUID_BYTES);
+    command.participant.message.previous_nonce = participant->nonce - (pick(history, 3) == 0);
+    command.participant.message.new_nonce = b->next_nonce++;
     state_builder_apply(b, &command);
 }
 
@@ -316,7 +316,7 @@ static void begin_history(struct history *history, uint64_t seed)
     random_seeded_init(&history->random, seed);
     state_builder_init(&history->builder);
     history->builder.state.limits.label_keep_ms = 5000;
-    state_builder_members(&history->builder, 1, NODES);
+    state_builder_participants(&history->builder, 1, NODES);
     state_builder_db(&history->builder, "d");
     state_builder_db(&history->builder, "e");
 }

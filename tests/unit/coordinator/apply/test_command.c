@@ -58,13 +58,13 @@ static void test_simple_commands_round_trip(void **state)
     struct command limits = {.type = COMMAND_SET_LIMITS};
     limits.limits.limits = (struct limits){1, UINT32_MAX, UINT64_MAX, 1, true};
     check_round_trip(&limits);
-    struct command member = {.type = COMMAND_MEMBER_REGISTER};
-    member.member.message = (struct msg_register){.requested_id = 2,
-                                                  .previous_nonce = UINT64_MAX,
-                                                  .new_nonce = 9,
-                                                  .http = "127.0.0.1:8040",
-                                                  .rpc = "127.0.0.1:8060"};
-    check_round_trip(&member);
+    struct command participant = {.type = COMMAND_PARTICIPANT_REGISTER};
+    participant.participant.message = (struct msg_register){.requested_id = 2,
+                                                            .previous_nonce = UINT64_MAX,
+                                                            .new_nonce = 9,
+                                                            .http = "127.0.0.1:8040",
+                                                            .rpc = "127.0.0.1:8060"};
+    check_round_trip(&participant);
 
     const enum command_type names[] = {COMMAND_CREATE_DB, COMMAND_DROP_DB, COMMAND_DROP_TABLE,
                                        COMMAND_TRUNCATE_TABLE};

@@ -15,7 +15,7 @@ static int setup(void **state)
 {
     static struct state_builder builder;
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     *state = &builder;
     return 0;
@@ -100,7 +100,7 @@ static void test_too_few_participants(void **state)
     (void)state;
     struct state_builder b;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 2);
+    state_builder_participants(&b, 1, 2);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     assert_int_equal(create_table(&b, "t", 1, 3), TG_REFUSED);
     assert_non_null(strstr(b.last.msg.text, "replication num: 3, available backends: 2"));
@@ -142,7 +142,7 @@ static void test_replicas_are_spread_evenly(void **state)
         for (node_id nodes = replication; nodes <= 7; nodes++) {
             struct state_builder b;
             state_builder_init(&b);
-            state_builder_members(&b, 1, nodes);
+            state_builder_participants(&b, 1, nodes);
             assert_int_equal(state_builder_db(&b, "d"), 0);
             uint32_t all[8] = {0};
             uint32_t first[8] = {0};

@@ -23,10 +23,10 @@ static int setup(void **state)
     struct state_builder *b = malloc(sizeof *b);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
     state_builder_init(b);
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(state_builder_table(b, &table), 0);
-    state_builder_members(b, 4, 5);
+    state_builder_participants(b, 4, 5);
     for (node_id i = 0; i < 3; i++)
         assert_int_equal(tablet_of(b)->replicas[i].node, i + 1);
     *state = b;
@@ -269,14 +269,15 @@ static void test_drain_needs_enough_participants(void **state)
     assert_non_null(strstr(b->last.msg.text, "table t has replication_num 3"));
     assert_int_equal(drain(b, 1, false), 0);
     assert_int_equal(drain(b, 2, true), 0);
-    assert_true(members_find(&b->state.members, 2)->draining);
+    assert_true(participants_find(&b->state.participants, 2)->draining);
     /* The node is still draining after it registers again. */
-    struct command again = {.type = COMMAND_MEMBER_REGISTER};
-    memcpy(again.member.message.node_uuid, members_find(&b->state.members, 2)->uuid, UUID_BYTES);
-    again.member.message.previous_nonce = members_find(&b->state.members, 2)->nonce;
-    again.member.message.new_nonce = b->next_nonce++;
+    struct command again = {.type = COMMAND_PARTICIPANT_REGISTER};
+    memcpy(again.participant.message.node_uuid, participants_find(&b->state.participants, 2)->uuid,
+           UUID_BYTES);
+    again.participant.message.previous_nonce = participants_find(&b->state.participants, 2)->nonce;
+    again.participant.message.new_nonce = b->next_nonce++;
     assert_int_equal(state_builder_apply(b, &again), 0);
-    assert_true(members_find(&b->state.members, 2)->draining);
+    assert_true(participants_find(&b->state.participants, 2)->draining);
     /* New tables go elsewhere. */
     struct state_builder_table table = {.db = "d", .table = "u", .buckets = 9, .replication = 3};
     assert_int_equal(state_builder_table(b, &table), 0);
@@ -297,27 +298,27 @@ static void test_drop_node_removes_replicas(void **state)
     assert_int_equal(drop(b, 9), TG_NOT_FOUND);
     assert_int_equal(move_replica_count(&b->state, 3), 1);
     assert_int_equal(drop(b, 3), 0);
-    assert_null(members_find(&b->state.members, 3));
+    assert_null(participants_find(&b->state.participants, 3));
     assert_int_equal(tablet_all(tablet_of(b)), 3);
     assert_int_equal(tablet_of(b)->replica_count, 2);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* still a majority of three */
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 5), 0);
     assert_int_equal(tablet_slot(tablet_of(b), 5), 2);
     /* Its id is not reused, its directory is refused, and its loads are fenced. */
-    struct command again = {.type = COMMAND_MEMBER_REGISTER};
-    memcpy(again.member.message.node_uuid, "00000000-0000-4000-8000-000000000003", UUID_BYTES);
-    memcpy(again.member.message.cluster_uuid, b->state.cluster_uuid, UUID_BYTES);
-    again.member.message.previous_nonce = 3;
-    again.member.message.new_nonce = 1000;
+    struct command again = {.type = COMMAND_PARTICIPANT_REGISTER};
+    memcpy(again.participant.message.node_uuid, "00000000-0000-4000-8000-000000000003", UUID_BYTES);
+    memcpy(again.participant.message.cluster_uuid, b->state.cluster_uuid, UUID_BYTES);
+    again.participant.message.previous_nonce = 3;
+    again.participant.message.new_nonce = 1000;
     assert_int_equal(state_builder_apply(b, &again), TG_REFUSED);
     /* A delayed duplicate of its first registration is refused. */
-    again.member.message.cluster_uuid[0] = '\0';
-    again.member.message.previous_nonce = 0;
-    again.member.message.requested_id = 3;
+    again.participant.message.cluster_uuid[0] = '\0';
+    again.participant.message.previous_nonce = 0;
+    again.participant.message.requested_id = 3;
     assert_int_equal(state_builder_apply(b, &again), TG_REFUSED);
-    assert_null(members_find(&b->state.members, 3));
-    again.member.message.requested_id = 0;
-    again.member.message.node_uuid[UUID_BYTES - 2] = 'f';
+    assert_null(participants_find(&b->state.participants, 3));
+    again.participant.message.requested_id = 0;
+    again.participant.message.node_uuid[UUID_BYTES - 2] = 'f';
     assert_int_equal(state_builder_apply(b, &again), 0);
     assert_int_equal(b->last.node, 6);
     assert_int_equal(state_builder_begin(b, 3, "d", "t", "b", false), TG_FENCED);

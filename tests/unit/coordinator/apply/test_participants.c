@@ -28,8 +28,8 @@ static int teardown(void **state)
 static int register_node(struct state_builder *b, node_id wanted, const char *uuid,
                          uint64_t previous, uint64_t nonce)
 {
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    struct msg_register *message = &command.member.message;
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    struct msg_register *message = &command.participant.message;
     message->requested_id = wanted;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
     message->previous_nonce = previous;
@@ -50,7 +50,7 @@ static void test_new_nodes_get_lowest_free_id(void **state)
     assert_int_equal(register_node(b, 0, "three", 0, 12), 0);
     assert_int_equal(b->last.node, 3);
     assert_int_equal(register_node(b, 2, "four", 0, 13), TG_REFUSED);
-    assert_int_equal(b->state.members.count, 3);
+    assert_int_equal(b->state.participants.count, 3);
 }
 
 static void test_restart_updates_epoch_and_address(void **state)
@@ -63,9 +63,9 @@ static void test_restart_updates_epoch_and_address(void **state)
     assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
     assert_int_equal(b->last.node, 1);
     assert_true(b->last.epoch > first + 1);
-    assert_true(members_is_current(&b->state.members, 1, b->last.epoch));
-    assert_false(members_is_current(&b->state.members, 1, first));
-    assert_string_equal(members_find(&b->state.members, 1)->rpc, "127.0.0.1:9011");
+    assert_true(participants_is_current(&b->state.participants, 1, b->last.epoch));
+    assert_false(participants_is_current(&b->state.participants, 1, first));
+    assert_string_equal(participants_find(&b->state.participants, 1)->rpc, "127.0.0.1:9011");
 }
 
 static void test_registration_is_idempotent(void **state)
@@ -85,8 +85,8 @@ static void test_registration_is_idempotent(void **state)
 
 static int rejoin_node(struct state_builder *b, node_id wanted, const char *uuid, uint64_t nonce)
 {
-    struct command command = {.type = COMMAND_MEMBER_REJOIN};
-    struct msg_register *message = &command.member.message;
+    struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
+    struct msg_register *message = &command.participant.message;
     message->requested_id = wanted;
     message->new_nonce = nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
@@ -104,18 +104,19 @@ static void test_delayed_registration_is_fenced(void **state)
     uint64_t epoch = b->last.epoch;
     assert_int_equal(rejoin_node(b, 1, "a", 11), TG_FENCED);
     assert_int_equal(rejoin_node(b, 0, "a", 10), TG_FENCED);
-    assert_true(members_is_current(&b->state.members, 1, epoch));
+    assert_true(participants_is_current(&b->state.participants, 1, epoch));
     /* Another directory has replaced it. */
     assert_int_equal(rejoin_node(b, 1, "b", 20), 0);
     epoch = b->last.epoch;
     assert_int_equal(rejoin_node(b, 1, "a", 11), TG_FENCED);
-    assert_true(members_is_current(&b->state.members, 1, epoch));
+    assert_true(participants_is_current(&b->state.participants, 1, epoch));
     /* A new start from the old directory has a new nonce, so it is not a delayed request. */
     assert_int_equal(rejoin_node(b, 1, "a", 13), 0);
     for (uint64_t nonce = 100; nonce < 120; nonce++)
         assert_int_equal(rejoin_node(b, 1, "a", nonce), 0);
-    assert_int_equal(members_find(&b->state.members, 1)->old_nonce_count, MEMBER_STARTS_KEPT);
-    for (uint64_t nonce = 119 - MEMBER_STARTS_KEPT; nonce < 119; nonce++)
+    assert_int_equal(participants_find(&b->state.participants, 1)->old_nonce_count,
+                     PARTICIPANT_STARTS_KEPT);
+    for (uint64_t nonce = 119 - PARTICIPANT_STARTS_KEPT; nonce < 119; nonce++)
         assert_int_equal(rejoin_node(b, 1, "a", nonce), TG_FENCED);
 }
 
@@ -123,19 +124,19 @@ static void test_dropped_nodes_are_remembered(void **state)
 {
     struct state_builder *b = *state;
     char uuid[UUID_BYTES];
-    for (unsigned i = 0; i <= MEMBERS_DROPPED_KEPT; i++) {
+    for (unsigned i = 0; i <= PARTICIPANTS_DROPPED_KEPT; i++) {
         snprintf(uuid, sizeof uuid, "dropped-%u", i);
         assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), 0);
-        members_remove(&b->state.members, b->last.node);
+        participants_remove(&b->state.participants, b->last.node);
         assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), TG_REFUSED);
     }
-    assert_int_equal(b->state.members.dropped_count, MEMBERS_DROPPED_KEPT);
+    assert_int_equal(b->state.participants.dropped_count, PARTICIPANTS_DROPPED_KEPT);
     assert_int_equal(register_node(b, 0, "dropped-1", 0, 11), TG_REFUSED);
     assert_int_equal(rejoin_node(b, 0, "dropped-1", 2000), TG_REFUSED);
     /* A dropped participant cannot rejoin either. */
     assert_int_equal(rejoin_node(b, 1, "another", 2001), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "was dropped"));
-    assert_int_equal(rejoin_node(b, MEMBERS_DROPPED_KEPT + 2, "new", 2002), 0);
+    assert_int_equal(rejoin_node(b, PARTICIPANTS_DROPPED_KEPT + 2, "new", 2002), 0);
     assert_int_equal(register_node(b, 0, "dropped-0", 0, 10), 0); /* the oldest was evicted */
 }
 
@@ -161,7 +162,7 @@ static void test_copied_directory_is_fenced(void **state)
     /* Two processes start from the same directory: both present nonce 10. */
     assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
     assert_int_equal(register_node(b, 1, "a", 10, 12), TG_FENCED);
-    assert_true(members_is_current(&b->state.members, 1, 2));
+    assert_true(participants_is_current(&b->state.participants, 1, 2));
     /* An emptied directory with a copied uuid. */
     assert_int_equal(register_node(b, 1, "a", 0, 13), TG_FENCED);
 }
@@ -169,10 +170,10 @@ static void test_copied_directory_is_fenced(void **state)
 static void test_unknown_directory_is_refused(void **state)
 {
     struct state_builder *b = *state;
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    strcpy(command.member.message.node_uuid, "a");
-    strcpy(command.member.message.cluster_uuid, "another-cluster");
-    command.member.message.new_nonce = 1;
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    strcpy(command.participant.message.node_uuid, "a");
+    strcpy(command.participant.message.cluster_uuid, "another-cluster");
+    command.participant.message.new_nonce = 1;
     assert_int_equal(state_builder_apply(b, &command), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "another-cluster"));
     /* An unregistered directory that claims to belong to this cluster. */
@@ -180,13 +181,13 @@ static void test_unknown_directory_is_refused(void **state)
     /* A registered directory with a different id. */
     assert_int_equal(register_node(b, 1, "a", 0, 10), 0);
     assert_int_equal(register_node(b, 2, "a", 10, 11), TG_REFUSED);
-    assert_int_equal(b->state.members.count, 1);
+    assert_int_equal(b->state.participants.count, 1);
 }
 
 static void test_participant_limit(void **state)
 {
     struct state_builder *b = *state;
-    state_builder_members(b, 1, NODES_MAX);
+    state_builder_participants(b, 1, NODES_MAX);
     assert_int_equal(register_node(b, 0, "one too many", 0, 10000), TG_LIMIT);
 }
 
@@ -195,9 +196,9 @@ static void test_register_before_cluster_init_fails(void **state)
     struct state_builder *b = *state;
     struct state empty;
     assert_int_equal(state_init(&empty), 0);
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    strcpy(command.member.message.node_uuid, "a");
-    command.member.message.new_nonce = 1;
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    strcpy(command.participant.message.node_uuid, "a");
+    command.participant.message.new_nonce = 1;
     struct apply_result result;
     state_apply(&empty, &command, &result);
     assert_int_equal(result.err, TG_REFUSED);

@@ -72,15 +72,15 @@ static int setup(void **state)
 {
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     create_table();
     state_builder_load(&b, "d", "t", "first");
-    return state_builder_apply(&b, &(struct command){.type = COMMAND_JOB_REQUEST,
-                                                     .job_request = {.table = table()->id,
-                                                                     .kind = JOB_REBUCKET,
-                                                                     .partition = "p",
-                                                                     .buckets = 3}});
+    return state_builder_apply(&b, &(struct command){.type = COMMAND_ACTION_REQUEST,
+                                                     .action_request = {.table = table()->id,
+                                                                        .kind = ACTION_REBUCKET,
+                                                                        .partition = "p",
+                                                                        .buckets = 3}});
 }
 
 static int teardown(void **state)
@@ -106,7 +106,7 @@ static void start_copy(void)
 static void assert_rolls_back(void)
 {
     assert_int_equal(step(), 0);
-    assert_null(rebucket_job(table()));
+    assert_null(rebucket_action(table()));
     assert_int_equal(table()->tablet_count, 3);
 }
 
@@ -128,7 +128,7 @@ static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
     assert_int_equal(step(), TG_STALE);
     assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, copy.txn, ALL_SLOTS), 0);
     assert_int_equal(step(), 0);
-    assert_null(rebucket_job(table()));
+    assert_null(rebucket_action(table()));
     assert_int_equal(partition_by_name(&table()->partitions, "p")->bucket_count, 3);
 }
 
@@ -185,8 +185,9 @@ static void test_tables_take_turns(void **state)
 {
     state_builder_table(&b, &(struct state_builder_table){"d", "u", 1, .replication = 1});
     table_id other = state_builder_find(&b, "d", "u")->id;
-    struct command request = {.type = COMMAND_JOB_REQUEST,
-                              .job_request = {.table = other, .kind = JOB_REBUCKET, .buckets = 2}};
+    struct command request = {
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = other, .kind = ACTION_REBUCKET, .buckets = 2}};
     struct command stage = {.type = COMMAND_REBUCKET_STEP,
                             .rebucket = {.table = other, .candidate_count = 1, .candidates = {1}}};
     table_id previous = 0;

@@ -20,7 +20,7 @@ static int setup(void **state)
     struct state_builder *b = malloc(sizeof *b);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
     state_builder_init(b);
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(state_builder_table(b, &table), 0);
     *state = b;

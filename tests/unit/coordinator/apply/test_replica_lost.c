@@ -24,7 +24,7 @@ static int setup_with(void **state, uint8_t replication)
     struct state_builder_table table = {
         .db = "d", .table = "t", .buckets = 1, .replication = replication};
     state_builder_init(b);
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(state_builder_table(b, &table), 0);
     *state = b;
@@ -52,8 +52,8 @@ static int teardown(void **state)
 
 static int rejoin(struct state_builder *b, node_id node, const char *uuid, uint64_t nonce)
 {
-    struct command command = {.type = COMMAND_MEMBER_REJOIN};
-    struct msg_register *message = &command.member.message;
+    struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
+    struct msg_register *message = &command.participant.message;
     message->requested_id = node;
     message->new_nonce = nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
@@ -127,7 +127,7 @@ static void test_rejoin_marks_replicas_lagging(void **state)
     assert_int_equal(rejoin(b, node, "new", 900), 0);
     assert_int_equal(b->last.node, node);
     assert_true(b->last.epoch > epoch);
-    assert_int_equal(b->state.members.count, 3);
+    assert_int_equal(b->state.participants.count, 3);
     assert_int_equal(tablet_lagging(tablet_of(b)), 2);
     assert_int_equal(tablet_of(b)->replicas[1].first_missing, 1);
     /* A replica of an empty tablet stays healthy. */
@@ -138,17 +138,17 @@ static void test_rejoin_marks_replicas_lagging(void **state)
     assert_true(b->last.repeated);
     assert_int_equal(b->last.epoch, epoch);
     /* The replaced directory is refused from now on. */
-    struct command old = {.type = COMMAND_MEMBER_REGISTER};
-    snprintf(old.member.message.node_uuid, UUID_BYTES, "00000000-0000-4000-8000-%012u", node);
-    old.member.message.requested_id = node;
-    old.member.message.previous_nonce = 1;
-    old.member.message.new_nonce = 901;
+    struct command old = {.type = COMMAND_PARTICIPANT_REGISTER};
+    snprintf(old.participant.message.node_uuid, UUID_BYTES, "00000000-0000-4000-8000-%012u", node);
+    old.participant.message.requested_id = node;
+    old.participant.message.previous_nonce = 1;
+    old.participant.message.new_nonce = 901;
     assert_int_equal(state_builder_apply(b, &old), TG_REFUSED);
     /* The new directory can restart without --rejoin. */
-    struct command next = {.type = COMMAND_MEMBER_REGISTER};
-    snprintf(next.member.message.node_uuid, UUID_BYTES, "new");
-    next.member.message.previous_nonce = 900;
-    next.member.message.new_nonce = 902;
+    struct command next = {.type = COMMAND_PARTICIPANT_REGISTER};
+    snprintf(next.participant.message.node_uuid, UUID_BYTES, "new");
+    next.participant.message.previous_nonce = 900;
+    next.participant.message.new_nonce = 902;
     assert_int_equal(state_builder_apply(b, &next), 0);
 }
 
@@ -156,7 +156,7 @@ static void test_rejoin_needs_participant_id(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(rejoin(b, 0, "new", 900), TG_REFUSED);
-    assert_int_equal(b->state.members.count, 3);
+    assert_int_equal(b->state.participants.count, 3);
 }
 
 static void test_rejoin_from_old_copy(void **state)

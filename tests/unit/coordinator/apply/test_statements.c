@@ -17,7 +17,7 @@ static int setup(void **state)
     static struct state_builder builder;
 
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     *state = &builder;
     return 0;
 }

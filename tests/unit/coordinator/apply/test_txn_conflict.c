@@ -24,7 +24,7 @@ static int setup(void **state)
 {
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     return state_builder_db(&b, "d");
 }
 

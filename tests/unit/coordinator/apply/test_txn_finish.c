@@ -15,7 +15,7 @@ static int setup(void **state)
 {
     static struct state_builder builder;
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
     assert_int_equal(state_builder_table(&builder, &table), 0);

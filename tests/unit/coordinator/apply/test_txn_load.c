@@ -15,7 +15,7 @@ static int setup(void **state)
 {
     static struct state_builder builder;
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
     assert_int_equal(state_builder_table(&builder, &table), 0);
@@ -220,11 +220,11 @@ static void test_report_from_old_epoch_fails(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
-    struct command again = {.type = COMMAND_MEMBER_REGISTER};
-    const struct member *member = members_find(&b->state.members, 1);
-    memcpy(again.member.message.node_uuid, member->uuid, UUID_BYTES);
-    again.member.message.previous_nonce = member->nonce;
-    again.member.message.new_nonce = 999;
+    struct command again = {.type = COMMAND_PARTICIPANT_REGISTER};
+    const struct participant_info *participant = participants_find(&b->state.participants, 1);
+    memcpy(again.participant.message.node_uuid, participant->uuid, UUID_BYTES);
+    again.participant.message.previous_nonce = participant->nonce;
+    again.participant.message.new_nonce = 999;
     assert_int_equal(state_builder_apply(b, &again), 0);
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 1, 7), TG_FENCED);
 }

@@ -32,7 +32,7 @@ static int setup(void **state)
     static struct state_builder b;
 
     state_builder_init(&b);
-    state_builder_members(&b, 1, 1);
+    state_builder_participants(&b, 1, 1);
     state_builder_db(&b, "d");
     state_builder_table(&b, &(struct state_builder_table){"d", "t", 1, .replication = 1});
     state_builder_table(&b, &(struct state_builder_table){"d", "u", 1, .replication = 1});

@@ -180,7 +180,7 @@ static void start_report(struct fixture *f, txn_id id)
 static int report_failure(struct fixture *f, txn_id id)
 {
     struct msg_load_failed failed = {.node = 1,
-                                     .epoch = members_find(&f->state->members, 1)->epoch,
+                                     .epoch = participants_find(&f->state->participants, 1)->epoch,
                                      .request_id = id,
                                      .txn = id,
                                      .rowset = id};

@@ -471,7 +471,8 @@ static void test_command_that_does_not_decode_is_not_proposed(void **state)
     (void)state;
     struct fixture *f = fixture_open(1);
     struct outcome before, invalid, after;
-    struct command command = {.type = COMMAND_JOB_REQUEST, .job_request.buckets = BUCKETS_MAX + 1};
+    struct command command = {.type = COMMAND_ACTION_REQUEST,
+                              .action_request.buckets = BUCKETS_MAX + 1};
     lead(f);
     create_db(f, "a", &before);
     outcome_init(&invalid);
@@ -484,9 +485,10 @@ static void test_command_that_does_not_decode_is_not_proposed(void **state)
     assert_true(before.has_result && invalid.has_result && after.has_result);
     assert_int_equal(before.result.err | after.result.err, 0);
     assert_int_equal(invalid.result.err, TG_INVALID);
-    assert_string_equal(invalid.result.msg.text,
-                        "nothing was changed, because the log cannot store this JOB_REQUEST: the "
-                        "value of buckets is 1025, not in 0..1024");
+    assert_string_equal(
+        invalid.result.msg.text,
+        "nothing was changed, because the log cannot store this ACTION_REQUEST: the "
+        "value of buckets is 1025, not in 0..1024");
     assert_int_equal(f->proposer.changes_pending, 0);
     fixture_close(f);
 }
@@ -499,7 +501,7 @@ static void test_expensive_command_ends_its_batch(void **state)
     struct outcome outcomes[7];
 
     state_builder_init(&b);
-    state_builder_members(&b, 1, 1);
+    state_builder_participants(&b, 1, 1);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     const struct state_builder_table table = {
         .db = "d", .table = "t", .buckets = BUCKETS_MAX, .replication = 1};

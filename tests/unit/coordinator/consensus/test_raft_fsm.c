@@ -17,7 +17,7 @@
 static void build(struct state_builder *builder)
 {
     state_builder_init(builder);
-    state_builder_members(builder, 1, 3);
+    state_builder_participants(builder, 1, 3);
     assert_int_equal(state_builder_db(builder, "shop"), 0);
 }
 

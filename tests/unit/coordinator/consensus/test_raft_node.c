@@ -93,7 +93,7 @@ static void test_snapshot_that_does_not_decode_keeps_the_log(void **state)
     raft_cluster_open(&cluster, 1024);
     unsigned leader = raft_cluster_elect(&cluster);
     struct raft_core *core = (struct raft_core *)raft_node_consensus(cluster.nodes[leader].raft);
-    core->state.members.dropped_high = UINT32_MAX; /* out of range, as by a defect in apply */
+    core->state.participants.dropped_high = UINT32_MAX; /* out of range, as by a defect in apply */
     for (; raft_cluster_stats(&cluster, leader).snapshots_taken < 3; committed++)
         raft_cluster_commit(&cluster, 1);
     assert_true(raft_cluster_stats(&cluster, leader).snapshots_refused >= 2);

@@ -23,11 +23,12 @@ static int apply(struct state_builder *b, struct command command)
 static int start_participant(struct state_builder *b, uint32_t level)
 {
     return apply(
-        b, (struct command){.type = COMMAND_MEMBER_REGISTER,
-                            .member = {.message = {.node_uuid = "one",
-                                                   .previous_nonce = b->state.members.list[0].nonce,
-                                                   .new_nonce = b->next_nonce++},
-                                       .feature_level = level}});
+        b, (struct command){
+               .type = COMMAND_PARTICIPANT_REGISTER,
+               .participant = {.message = {.node_uuid = "one",
+                                           .previous_nonce = b->state.participants.list[0].nonce,
+                                           .new_nonce = b->next_nonce++},
+                               .feature_level = level}});
 }
 
 static int add_coordinator(struct state_builder *b, uint32_t level)

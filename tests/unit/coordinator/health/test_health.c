@@ -54,7 +54,7 @@ static void test_heartbeat_reports_dead_transactions(void **state)
 
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 1);
+    state_builder_participants(&b, 1, 1);
     state_builder_db(&b, "d");
     state_builder_table(
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 2, .replication = 1});
@@ -109,7 +109,7 @@ static void test_moved_tablet_dropped_only_after_barrier(void **state)
 
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 2);
+    state_builder_participants(&b, 1, 2);
     state_builder_db(&b, "d");
     state_builder_table(
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 2, .replication = 1});

@@ -43,7 +43,7 @@ static struct {
     char response[8192];
 } f;
 
-static void on_task(struct participants *participants, node_id node, const char *address,
+static void on_task(struct participant_calls *participants, node_id node, const char *address,
                     const struct msg_task *message, uint64_t timeout_ms,
                     participants_task_done *done, void *data)
 {
@@ -56,7 +56,7 @@ static void on_task(struct participants *participants, node_id node, const char 
 static int setup(void **state)
 {
     static const struct participants_ops ops = {.task = on_task};
-    static struct participants participants = {&ops};
+    static struct participant_calls participants = {&ops};
 
     (void)state;
     memset(&f, 0, sizeof f);
@@ -197,8 +197,8 @@ static void list(uint32_t count)
 static int load(const struct call *call, int64_t to, uint64_t filtered, uint8_t sealed)
 {
     const struct msg_task *order = &call->order;
-    const struct request_key key = {1, coordinator_scene_state(&f.scene)->members.list[0].epoch,
-                                    ++f.requests};
+    const struct request_key key = {
+        1, coordinator_scene_state(&f.scene)->participants.list[0].epoch, ++f.requests};
     struct command command = {.type = COMMAND_TXN_BEGIN,
                               .begin = {.key = key, .db = "d", .table = "t"}};
 

@@ -398,7 +398,7 @@ static void test_scan_hold_never_advances(void **state)
 
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     state_builder_table(
         &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 3});

@@ -26,14 +26,14 @@ struct fake_node {
 };
 
 struct fixture {
-    struct participants base;
+    struct participant_calls base;
     struct fake_node nodes[NODES + 1];
     struct coordinator_scene scene;
     struct compare_daemon daemon;
     const struct tablet *tablet;
 };
 
-static void read_block(struct participants *base, node_id id, const char *address,
+static void read_block(struct participant_calls *base, node_id id, const char *address,
                        const struct msg_read_tablet *message, uint64_t timeout_ms,
                        participants_read_done *done, void *data)
 {
@@ -89,7 +89,7 @@ static int setup(void **state)
     struct state_builder b;
 
     state_builder_init(&b);
-    state_builder_members(&b, 1, NODES);
+    state_builder_participants(&b, 1, NODES);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     assert_int_equal(state_builder_table(&b, &table), 0);
     state_builder_load(&b, "d", "t", "first");

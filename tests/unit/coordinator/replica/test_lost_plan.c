@@ -31,7 +31,7 @@ struct clone_wait {
 
 /* At most one request of each kind is in flight per participant. */
 struct fake_participants {
-    struct participants base;
+    struct participant_calls base;
     struct publish_wait published[NODES + 1];
     struct clone_wait cloned[NODES + 1];
 };
@@ -46,7 +46,7 @@ struct fixture {
     struct command_lost planned;
 };
 
-static void publish(struct participants *base, node_id node, const char *address,
+static void publish(struct participant_calls *base, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data)
 {
@@ -58,7 +58,7 @@ static void publish(struct participants *base, node_id node, const char *address
     fake->published[node] = (struct publish_wait){done, data, message->bind_count};
 }
 
-static void clone_tablet(struct participants *base, node_id node, const char *address,
+static void clone_tablet(struct participant_calls *base, node_id node, const char *address,
                          const struct msg_clone *message, uint64_t timeout_ms,
                          participants_clone_done *done, void *data)
 {
@@ -123,8 +123,8 @@ static int plan(struct fixture *f, version_t *kept, struct tg_errmsg *msg)
 /* Re-registers a participant with a different data directory. */
 static void rejoin(struct fixture *f, node_id node)
 {
-    struct command command = {.type = COMMAND_MEMBER_REJOIN};
-    struct msg_register *message = &command.member.message;
+    struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
+    struct msg_register *message = &command.participant.message;
 
     message->requested_id = node;
     message->new_nonce = ++f->nonce;
@@ -140,7 +140,7 @@ static void begin(struct state_builder *b)
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
 
     state_builder_init(b);
-    state_builder_members(b, 1, NODES);
+    state_builder_participants(b, 1, NODES);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(state_builder_table(b, &table), 0);
     state_builder_load(b, "d", "t", "first");

@@ -31,7 +31,7 @@ static int setup(void **state)
     struct fixture *f = calloc(1, sizeof *f);
 
     state_builder_init(&f->b);
-    state_builder_members(&f->b, 1, 3);
+    state_builder_participants(&f->b, 1, 3);
     assert_int_equal(state_builder_db(&f->b, "d"), 0);
     f->now_ms = NOW_MS;
     f->options = (struct move_options){.replace_dead_ms = REPLACE_MS, .balance = true};
@@ -68,8 +68,8 @@ static void plan(struct fixture *f)
 static void advance(struct fixture *f, uint64_t ms, node_id silent)
 {
     f->now_ms += ms;
-    for (uint32_t i = 0; i < f->b.state.members.count; i++) {
-        struct msg_heartbeat message = {.node = f->b.state.members.list[i].node, .epoch = 1};
+    for (uint32_t i = 0; i < f->b.state.participants.count; i++) {
+        struct msg_heartbeat message = {.node = f->b.state.participants.list[i].node, .epoch = 1};
 
         if (message.node != silent)
             assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
@@ -157,7 +157,7 @@ static void test_new_participants_balanced(void **state)
     table(f, "u", 7, 1);
     table(f, "v", 1, 2);
     table(f, "w", 1, 2);
-    state_builder_members(&f->b, 4, 5);
+    state_builder_participants(&f->b, 4, 5);
     assert_true(settle(f, 0) > 0);
     uint32_t least = UINT32_MAX;
     uint32_t most = 0;
@@ -180,7 +180,7 @@ static void test_concurrent_moves_limited(void **state)
     uint32_t into[6] = {0};
 
     table(f, "t", 60, 3);
-    state_builder_members(&f->b, 4, 5);
+    state_builder_participants(&f->b, 4, 5);
     advance(f, 100, 0);
     plan(f);
     assert_true(f->count <= MOVES_MAX);
@@ -202,7 +202,7 @@ static void test_balance_disabled(void **state)
     struct fixture *f = *state;
 
     table(f, "t", 20, 3);
-    state_builder_members(&f->b, 4, 5);
+    state_builder_participants(&f->b, 4, 5);
     f->options.balance = false;
     assert_int_equal(settle(f, 0), 0);
 }
@@ -213,7 +213,7 @@ static void test_drain(void **state)
 
     table(f, "t", 12, 3);
     table(f, "u", 3, 1);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     drain(f, 2, true);
     assert_true(settle(f, 0) > 0);
     assert_int_equal(move_replica_count(&f->b.state, 2), 0);
@@ -234,12 +234,13 @@ static void test_no_target_no_move(void **state)
     drain(f, 3, true);
     settle(f, 0);
     assert_int_equal(move_replica_count(&f->b.state, 3), 0);
-    struct member *member = (struct member *)members_find(&f->b.state.members, 2);
-    member->draining = true; /* the command would be refused */
+    struct participant_info *participant =
+        (struct participant_info *)participants_find(&f->b.state.participants, 2);
+    participant->draining = true; /* the command would be refused */
     advance(f, 100, 0);
     plan(f);
     assert_int_equal(f->count, 0);
-    member->draining = false;
+    participant->draining = false;
 }
 
 static void test_dead_node_replaced(void **state)
@@ -247,7 +248,7 @@ static void test_dead_node_replaced(void **state)
     struct fixture *f = *state;
 
     table(f, "t", 6, 3);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     f->options.balance = false;
     advance(f, LEASE_MS + 1, 1);
     plan(f);
@@ -272,7 +273,7 @@ static void test_dropped_node_replaced(void **state)
                            .node = {2, state_builder_epoch(&f->b, 2), false}};
     assert_int_equal(state_builder_apply(&f->b, &drop), 0);
     assert_int_equal(settle(f, 0), 0); /* too few nodes to restore the replicas */
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     assert_int_equal(settle(f, 0), 6);
     assert_int_equal(replicas(f, "t", 4), 6);
 }
@@ -282,7 +283,7 @@ static void test_move_to_dead_node_abandoned(void **state)
     struct fixture *f = *state;
 
     table(f, "t", 1, 1);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     struct tablet *tablet = state_builder_find(&f->b, "d", "t")->tablets[0];
     struct command add = {.type = COMMAND_REPLICA_ADD,
                           .move = {tablet->id, 4, tablet->table->placement_epoch}};
@@ -310,7 +311,7 @@ static void test_open_txn_blocks_removal(void **state)
 
     table(f, "t", 1, 3);
     table(f, "u", 1, 3);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     assert_int_equal(state_builder_begin(&f->b, 1, "d", "t", "old", true), 0);
     txn_id txn = f->b.last.txn;
     drain(f, 2, true);
@@ -328,7 +329,7 @@ static void test_full_node_not_target(void **state)
     struct fixture *f = *state;
 
     table(f, "t", 4, 3);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     drain(f, 1, true);
     advance(f, 100, 0);
     struct msg_heartbeat full = {
@@ -343,7 +344,7 @@ static void test_failed_target_chosen_last(void **state)
     struct fixture *f = *state;
 
     table(f, "t", 1, 3);
-    state_builder_members(&f->b, 4, 5);
+    state_builder_participants(&f->b, 4, 5);
     drain(f, 1, true);
     advance(f, 100, 0);
     health_exclude_target(&f->health, 4, "test", f->now_ms);
@@ -359,7 +360,7 @@ static void test_excluded_target_backs_off(void **state)
     static const uint64_t seconds[] = {10, 20, 40, 80, 160, 320, 600, 600};
 
     table(f, "t", 4, 3);
-    state_builder_members(&f->b, 4, 4);
+    state_builder_participants(&f->b, 4, 4);
     drain(f, 1, true);
     advance(f, 100, 0);
     for (size_t i = 0; i < sizeof seconds / sizeof seconds[0]; i++) {
@@ -381,11 +382,11 @@ static void test_excluded_target_backs_off(void **state)
 /* Node i + 1 gets the zone zones[i], or none for '-'. Missing nodes are registered. */
 static void set_zones(struct fixture *f, const char *zones)
 {
-    struct members *members = &f->b.state.members;
+    struct participants *participants = &f->b.state.participants;
 
-    state_builder_members(&f->b, members->count + 1, (node_id)strlen(zones));
-    for (uint32_t i = 0; i < members->count; i++)
-        members->list[i].zone[0] = zones[i] == '-' ? '\0' : zones[i];
+    state_builder_participants(&f->b, participants->count + 1, (node_id)strlen(zones));
+    for (uint32_t i = 0; i < participants->count; i++)
+        participants->list[i].zone[0] = zones[i] == '-' ? '\0' : zones[i];
 }
 
 static void assert_spread(struct fixture *f, int zones)
@@ -394,7 +395,8 @@ static void assert_spread(struct fixture *f, int zones)
         uint64_t seen = 0;
 
         for (unsigned i = 0; i < t->replica_count; i++) {
-            const struct member *m = members_find(&f->b.state.members, t->replicas[i].node);
+            const struct participant_info *m =
+                participants_find(&f->b.state.participants, t->replicas[i].node);
 
             if (m != NULL)
                 seen |= UINT64_C(1)

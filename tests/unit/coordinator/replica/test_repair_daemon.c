@@ -26,7 +26,7 @@ struct call {
 };
 
 struct fake_participants {
-    struct participants base;
+    struct participant_calls base;
     unsigned count;
     struct call calls[CALLS_MAX];
 };
@@ -38,7 +38,7 @@ struct fixture {
     struct repair_daemon *daemon;
 };
 
-static void clone_tablet(struct participants *base, node_id node, const char *address,
+static void clone_tablet(struct participant_calls *base, node_id node, const char *address,
                          const struct msg_clone *message, uint64_t timeout_ms,
                          participants_clone_done *done, void *data)
 {
@@ -330,7 +330,7 @@ static void test_concurrent_clones_limited(void **state)
     struct health health;
     struct repair_step steps[REPAIR_STEPS_MAX];
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     assert_int_equal(state_builder_table(&b, &table), 0);
     state_builder_load(&b, "d", "t", "a");
@@ -365,7 +365,7 @@ static void test_empty_table_replica_heals(void **state)
 
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 4);
+    state_builder_participants(&b, 1, 4);
     state_builder_db(&b, "d");
     assert_int_equal(state_builder_table(&b, &table), 0);
     coordinator_scene_open_with(&f.scene, &b);
@@ -473,10 +473,10 @@ static void check_move_abandoned(int rpc_err, int err, unsigned attempts)
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
 
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     assert_int_equal(state_builder_table(&b, &table), 0);
-    state_builder_members(&b, 4, 4);
+    state_builder_participants(&b, 4, 4);
     coordinator_scene_open_with(&f->scene, &b);
     f->participants.base.ops = &fake_ops;
     health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));

@@ -70,8 +70,9 @@ static void carry_out(struct fixture *f, struct participant *node,
     node->required_version = order->required_version;
     report->clustered = order->clustered;
     report->clean.bytes_in = node->deleted[bucket] * VERSION_BYTES;
-    report->compact_job = order->compact_job != 0 ? order->compact_job : report->compact_job;
-    report->clean_job = order->clean_job != 0 ? order->clean_job : report->clean_job;
+    report->compact_action =
+        order->compact_action != 0 ? order->compact_action : report->compact_action;
+    report->clean_action = order->clean_action != 0 ? order->clean_action : report->clean_action;
 }
 
 static void heartbeat(struct fixture *f, node_id id)
@@ -79,7 +80,7 @@ static void heartbeat(struct fixture *f, node_id id)
     struct participant *node = &f->nodes[id - 1];
     struct msg_heartbeat_reply reply;
     struct msg_heartbeat message = {.node = id,
-                                    .epoch = members_find(&f->state->members, id)->epoch,
+                                    .epoch = participants_find(&f->state->participants, id)->epoch,
                                     .read_epoch = node->read_epoch,
                                     .pin_count = node->pin_count,
                                     .pins =
@@ -512,7 +513,7 @@ static void test_record_waits_for_every_live_participant(void **state)
     assert_string_equal(issued(f), "0+");
     run_for(f, 1000);
     assert_string_equal(issued(f), "10+");
-    assert_int_equal(f->table->retention.job_count, 0);
+    assert_int_equal(f->table->retention.action_count, 0);
 }
 
 static void test_pins_are_kept_until_released(void **state)
@@ -566,7 +567,7 @@ static void test_too_many_pins_lower_the_horizon(void **state)
         assert_int_equal(retention_keeps(&f->table->retention.issued, v), v >= 2);
 }
 
-/* ---- Requested jobs ---- */
+/* ---- Requested actions ---- */
 
 static void test_dry_run_predicts_the_clean(void **state)
 {
@@ -592,7 +593,7 @@ static void test_dry_run_predicts_the_clean(void **state)
     assert_has(f, "'live_bytes':3600,'reclaimable_bytes':0");
 }
 
-static void test_job_survives_failover_and_retries(void **state)
+static void test_action_survives_failover_and_retries(void **state)
 {
     struct fixture *f = *state;
 
@@ -602,7 +603,7 @@ static void test_job_survives_failover_and_retries(void **state)
     assert_has(f, "{'state':'REQUESTED'");
     OK(f, QUERY_COMPACT, "");
     assert_has(f, "{'state':'INFLIGHT'");
-    assert_int_equal(f->table->retention.job_count, 1);
+    assert_int_equal(f->table->retention.action_count, 1);
     fail_over(f);
     f->nodes[2].deaf = false;
     OK(f, QUERY_COMPACT, "");
@@ -621,7 +622,7 @@ static void test_lists_are_bounded(void **state)
                          i < SAVEPOINTS_MAX ? 0 : TG_REFUSED);
         assert_int_equal(query(f, QUERY_HOLD_SET, text), i < HOLDS_MAX ? 0 : TG_REFUSED);
         assert_int_equal(query(f, QUERY_COMPACT, "wait_ms=0"),
-                         i < JOBS_PER_KIND_MAX ? 0 : TG_LIMIT);
+                         i < ACTIONS_PER_KIND_MAX ? 0 : TG_LIMIT);
     }
     OK(f, QUERY_HOLD_SET, "name=n0");
     OK(f, QUERY_CLEAN, "wait_ms=0");
@@ -696,8 +697,8 @@ static void test_clustering_waits_for_older_reads(void **state)
     f->nodes[1].pin_count = 0;
     run_for(f, 2000);
     assert_int_equal(f->nodes[0].reports[0].clustered, 10);
-    assert_int_not_equal(f->nodes[0].reports[0].compact_job, 0);
-    assert_int_equal(f->table->retention.job_count, 0);
+    assert_int_not_equal(f->nodes[0].reports[0].compact_action, 0);
+    assert_int_equal(f->table->retention.action_count, 0);
 }
 
 static void test_many_bulk_versions_are_clustered_by_default(void **state)
@@ -709,7 +710,7 @@ static void test_many_bulk_versions_are_clustered_by_default(void **state)
     assert_int_equal(run_for(f, 5000), 0);
     report->bulk_versions++;
     run_for(f, 5000);
-    assert_true(report->clustered == 10 && report->compact_job == 0);
+    assert_true(report->clustered == 10 && report->compact_action == 0);
     SET(f, "'clustering_loads' = 'off'");
     load(f, 2);
     run_for(f, 5000);
@@ -738,7 +739,7 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_too_many_pins_lower_the_horizon, setup, teardown),
         cmocka_unit_test_setup_teardown(test_dry_run_predicts_the_clean, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_job_survives_failover_and_retries, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_action_survives_failover_and_retries, setup, teardown),
         cmocka_unit_test_setup_teardown(test_clustering_waits_for_older_reads, setup, teardown),
         cmocka_unit_test_setup_teardown(test_many_bulk_versions_are_clustered_by_default, setup,
                                         teardown),

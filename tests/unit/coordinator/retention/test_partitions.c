@@ -27,7 +27,7 @@ static int setup(void **state)
 {
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     b.now_us = ((uint64_t)calendar_days(2040, 2, 19) * DAY_MS + DAY_MS / 2) * 1000;
     for (int day = 0; day < 10; day++)
         state_builder_elapse(&b, DAY_MS);

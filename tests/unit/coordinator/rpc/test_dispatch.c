@@ -13,8 +13,8 @@
 #include <cmocka.h>
 
 #include "common/proto/message.h"
-#include "common/proto/msg_member.h"
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_register.h"
 #include "common/proto/msg_status.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -174,7 +174,7 @@ static void test_heartbeat_epoch(void **state)
     struct msg_heartbeat_reply reply;
     struct buf header = BUF_INIT;
 
-    message.epoch = members_find(&coordinator_scene_state(&f->scene)->members, 2)->epoch;
+    message.epoch = participants_find(&coordinator_scene_state(&f->scene)->participants, 2)->epoch;
     msg_heartbeat_encode(&message, &header);
     call(f, MSG_HEARTBEAT, &header);
     assert_int_equal(f->err, 0);
@@ -204,11 +204,11 @@ static void test_heartbeat_barrier_for_moved_tablet(void **state)
     struct msg_heartbeat message = {.tablets = (tablet_id[]){tablet->id}, .tablet_count = 1};
     struct msg_heartbeat_reply reply;
     struct buf header = BUF_INIT;
-    struct command member = {.type = COMMAND_MEMBER_REGISTER};
+    struct command participant = {.type = COMMAND_PARTICIPANT_REGISTER};
 
-    strcpy(member.member.message.node_uuid, "00000000-0000-4000-8000-000000000099");
-    member.member.message.new_nonce = 99;
-    struct apply_result joined = fake_consensus_do(f->scene.fake, &member);
+    strcpy(participant.participant.message.node_uuid, "00000000-0000-4000-8000-000000000099");
+    participant.participant.message.new_nonce = 99;
+    struct apply_result joined = fake_consensus_do(f->scene.fake, &participant);
     assert_int_equal(joined.err, 0);
     message.node = joined.node;
     message.epoch = joined.epoch;

@@ -34,10 +34,10 @@ static int setup(void **state)
     struct state_builder builder;
 
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 3);
+    state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     assert_int_equal(state_builder_table(&builder, &table), 0);
-    state_builder_members(&builder, 4, 4);
+    state_builder_participants(&builder, 4, 4);
     coordinator_scene_open_with(&f->scene, &builder);
     health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
     *state = f;

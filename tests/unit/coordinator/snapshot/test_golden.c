@@ -40,7 +40,7 @@ static struct slice read_golden(const char *name, const struct buf *fresh, uint8
 
 static void run_transactions(struct state_builder *b)
 {
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(state_builder_db(b, "e"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 2, .replication = 3};
@@ -147,8 +147,8 @@ static void run_data_loss(struct state_builder *b)
     assert_int_equal(state_builder_begin(b, 2, "d", "t", "half lost", false), 0);
     assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 3, 7), 0);
     for (unsigned i = 0; i < 3; i++) {
-        command = (struct command){.type = COMMAND_MEMBER_REJOIN};
-        struct msg_register *message = &command.member.message;
+        command = (struct command){.type = COMMAND_PARTICIPANT_REJOIN};
+        struct msg_register *message = &command.participant.message;
         message->requested_id = tablet->replicas[i].node;
         message->new_nonce = 900 + i;
         snprintf(message->node_uuid, UUID_BYTES, "new-%u", i);
@@ -175,7 +175,7 @@ static void move(struct state_builder *b, enum command_type type, const struct t
 
 static void run_moves(struct state_builder *b)
 {
-    state_builder_members(b, 4, 6);
+    state_builder_participants(b, 4, 6);
     struct state_builder_table table = {.db = "d", .table = "m", .buckets = 2, .replication = 3};
     assert_int_equal(state_builder_table(b, &table), 0);
     state_builder_load(b, "d", "m", "moved");
@@ -194,7 +194,7 @@ static void run_moves(struct state_builder *b)
          tablet_slot(state_builder_find(b, "d", "m")->tablets[1], 4) < 0 ? 4 : 1);
     struct command drain = {.type = COMMAND_NODE_DRAIN, .node = {2, 0, true}};
     assert_int_equal(state_builder_apply(b, &drain), 0);
-    state_builder_members(b, 7, 7);
+    state_builder_participants(b, 7, 7);
     struct command drop = {.type = COMMAND_NODE_DROP,
                            .node = {7, state_builder_epoch(b, 7), false}};
     assert_int_equal(state_builder_apply(b, &drop), 0);
@@ -220,11 +220,13 @@ static void run_retention(struct state_builder *b)
         {.type = COMMAND_CLEAN_BEGIN, .clean_begin.table = id},
         {.type = COMMAND_CLEAN_END,
          .clean_end = {id, {.seq = 1, .horizon = 2, .kept_count = 1, .kept = &kept}}},
-        {.type = COMMAND_JOB_REQUEST, .job_request = {.table = id, .kind = JOB_CLEAN, .keep = 1}},
+        {.type = COMMAND_ACTION_REQUEST,
+         .action_request = {.table = id, .kind = ACTION_CLEAN, .keep = 1}},
     };
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
         assert_int_equal(state_builder_apply(b, &commands[i]), 0);
-    struct command start = {.type = COMMAND_JOB_START, .job = {.table = id, .id = b->last.time_us}};
+    struct command start = {.type = COMMAND_ACTION_START,
+                            .action = {.table = id, .id = b->last.time_us}};
     assert_int_equal(state_builder_apply(b, &start), 0);
 }
 
@@ -300,17 +302,17 @@ static void apply(struct state_builder *b, const struct command *command)
 static void run_zones_and_users(struct state_builder *b)
 {
     const struct command commands[] = {
-        {.type = COMMAND_MEMBER_REGISTER,
-         .member = {.message = {.requested_id = 1,
-                                .new_nonce = 2,
-                                .node_uuid = "n",
-                                .http = "a:1",
-                                .rpc = "a:2"},
-                    .public_http = "b:3",
-                    .public_https = true,
-                    .thrift = "b:4",
-                    .zone = "east",
-                    .feature_level = 1}},
+        {.type = COMMAND_PARTICIPANT_REGISTER,
+         .participant = {.message = {.requested_id = 1,
+                                     .new_nonce = 2,
+                                     .node_uuid = "n",
+                                     .http = "a:1",
+                                     .rpc = "a:2"},
+                         .public_http = "b:3",
+                         .public_https = true,
+                         .thrift = "b:4",
+                         .zone = "east",
+                         .feature_level = 1}},
         {.type = COMMAND_RAISE_FEATURE_LEVEL, .feature_level.level = 1},
         {.type = COMMAND_USER_CHANGE,
          .user = "root",
@@ -524,13 +526,13 @@ static void test_golden_level_2(void **unused)
     apply(&b, &(struct command){
                   .type = COMMAND_SET_TIME_ZONE,
                   .time_zone = {.key.request = b.next_request++, .name = "Europe/Berlin"}});
-    apply(&b, &(struct command){.type = COMMAND_MEMBER_REGISTER,
-                                .member = {.message = {.requested_id = 1,
-                                                       .new_nonce = 2,
-                                                       .node_uuid = "n",
-                                                       .http = "a:1",
-                                                       .rpc = "a:2"},
-                                           .feature_level = 2}});
+    apply(&b, &(struct command){.type = COMMAND_PARTICIPANT_REGISTER,
+                                .participant = {.message = {.requested_id = 1,
+                                                            .new_nonce = 2,
+                                                            .node_uuid = "n",
+                                                            .http = "a:1",
+                                                            .rpc = "a:2"},
+                                                .feature_level = 2}});
     assert_int_equal(state_builder_db(&b, "d"), 0);
     const table_id table = create_numbered_table(&b);
     run_supplied_keys(&b);
@@ -571,7 +573,7 @@ static void test_golden_records(void **unused)
          .clustering_mark = {.table = 1, .partition = 2, .mark = 4, .issued = 3}},
         {.type = COMMAND_REBUCKET_STEP,
          .rebucket = {.table = 1, .candidate_count = 1, .candidates = {2}}},
-        {.type = COMMAND_JOB_END,
+        {.type = COMMAND_ACTION_END,
          .job = {.table = 1,
                  .id = 2,
                  .stats = {.jobs = 3,
@@ -608,7 +610,7 @@ static void test_golden_archive_rows(void **unused)
     static uint8_t bytes[FILE_MAX];
     struct state_builder b;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
     assert_int_equal(state_builder_table(&b, &table), 0);

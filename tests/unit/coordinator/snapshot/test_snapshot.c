@@ -18,7 +18,7 @@
 static void fill(struct state_builder *b)
 {
     state_builder_init(b);
-    state_builder_members(b, 1, 4);
+    state_builder_participants(b, 1, 4);
     assert_int_equal(state_builder_db(b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
     assert_int_equal(state_builder_table(b, &table), 0);
@@ -71,7 +71,7 @@ static void test_round_trip(void **unused)
     assert_int_equal(b.state.txns.finished_bytes, before.txns.finished_bytes);
     assert_int_equal(b.state.txns.fence_count, 1);
     assert_int_equal(b.state.txns.publishing.count, before.txns.publishing.count);
-    assert_memory_equal(&b.state.members, &before.members, sizeof before.members);
+    assert_memory_equal(&b.state.participants, &before.participants, sizeof before.participants);
     state_builder_close(&b);
 }
 
@@ -133,7 +133,7 @@ static void test_finished_transaction_memory(void **unused)
     enum { MANY = 20000 };
     struct state_builder b;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 3);
+    state_builder_participants(&b, 1, 3);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
     assert_int_equal(state_builder_table(&b, &table), 0);

@@ -19,7 +19,7 @@ static void build(struct state_builder *b, uint32_t replicas)
 
     state_builder_init(b);
     assert_int_equal(state_builder_apply(b, &create), TG_REFUSED);
-    state_builder_members(b, 1, 3);
+    state_builder_participants(b, 1, 3);
     assert_int_equal(state_builder_apply(b, &create), 0);
     assert_int_equal(state_builder_apply(b, &create), 0);
     assert_true(b->last.repeated);

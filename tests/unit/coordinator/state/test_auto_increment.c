@@ -44,7 +44,7 @@ static void test_ranges_are_disjoint(void **state)
 
     (void)state;
     state_builder_init(&b);
-    state_builder_members(&b, 1, 1);
+    state_builder_participants(&b, 1, 1);
     assert_int_equal(state_builder_db(&b, "d"), 0);
     assert_int_equal(state_builder_table(&b, &spec), 0);
     struct table *table = catalog_table(catalog_database(&b.state.catalog, "d"), "t");

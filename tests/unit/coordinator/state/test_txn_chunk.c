@@ -16,7 +16,7 @@ enum { TXNS = 1200 };
 static void setup(struct state_builder *b)
 {
     state_builder_init(b);
-    state_builder_members(b, 1, 1);
+    state_builder_participants(b, 1, 1);
     assert_int_equal(state_builder_db(b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
     assert_int_equal(state_builder_table(b, &table), 0);

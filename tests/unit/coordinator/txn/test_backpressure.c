@@ -28,7 +28,7 @@ static int setup(void **state)
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 2, .replication = 3};
 
     state_builder_init(&f->b);
-    state_builder_members(&f->b, 1, 3);
+    state_builder_participants(&f->b, 1, 3);
     assert_int_equal(state_builder_db(&f->b, "d"), 0);
     assert_int_equal(state_builder_table(&f->b, &table), 0);
     table.table = "other";

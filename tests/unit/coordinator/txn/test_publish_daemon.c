@@ -27,7 +27,7 @@ struct call {
 };
 
 struct fake_participants {
-    struct participants base;
+    struct participant_calls base;
     unsigned count;
     struct call calls[CALLS_MAX];
 };
@@ -38,7 +38,7 @@ struct fixture {
     struct publish_daemon *daemon;
 };
 
-static void publish(struct participants *base, node_id node, const char *address,
+static void publish(struct participant_calls *base, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data)
 {
@@ -380,8 +380,8 @@ static void test_dropped_table_counts_as_published(void **state)
 
 static void register_node(struct fixture *f, node_id node)
 {
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    struct msg_register *message = &command.member.message;
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    struct msg_register *message = &command.participant.message;
 
     message->requested_id = node;
     message->new_nonce = 100 + node;

@@ -18,7 +18,7 @@
 
 /* One participant, with one request in flight at a time. */
 struct fixture {
-    struct participants participants; /* must be first */
+    struct participant_calls participants; /* must be first */
     struct coordinator_scene scene;
     struct publish_daemon *daemon;
     struct msg_publish message; /* copied through its encoding */
@@ -27,7 +27,7 @@ struct fixture {
     size_t longest; /* over all messages so far */
 };
 
-static void publish(struct participants *base, node_id node, const char *address,
+static void publish(struct participant_calls *base, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data)
 {
@@ -112,7 +112,7 @@ static void test_large_backlog_is_split_into_commands(void **state)
     (void)state;
     assert_true(EXCEEDS_BATCH);
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 1);
+    state_builder_participants(&builder, 1, 1);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     assert_int_equal(
         state_builder_table(&builder,
@@ -147,7 +147,7 @@ static void test_message_rowset_limit(void **state)
 
     (void)state;
     state_builder_init(&builder);
-    state_builder_members(&builder, 1, 1);
+    state_builder_participants(&builder, 1, 1);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     assert_int_equal(state_builder_table(&builder, &(struct state_builder_table){.db = "d",
                                                                                  .table = "t",

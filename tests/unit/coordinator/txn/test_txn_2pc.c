@@ -19,7 +19,7 @@ static int setup(void **state)
     struct state_builder *b = calloc(1, sizeof *b);
 
     state_builder_init(b);
-    state_builder_members(b, 1, 1);
+    state_builder_participants(b, 1, 1);
     state_builder_db(b, "d");
     state_builder_db(b, "e");
     state_builder_table(

@@ -292,7 +292,7 @@ static void test_failed_load_response(void **state)
     struct response response = {0};
 
     begin(f, 1, "l", false, &response, &begun);
-    message.epoch = members_find(&coordinator_scene_state(&f->scene)->members, 1)->epoch;
+    message.epoch = participants_find(&coordinator_scene_state(&f->scene)->participants, 1)->epoch;
     message.txn = begun.txn;
     message.rowset = begun.rowset;
     txn_manager_load_failed(f->txns, &message, on_done, &response);

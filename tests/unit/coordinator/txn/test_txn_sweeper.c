@@ -27,7 +27,7 @@ static int setup(void **state)
     struct fixture *f = calloc(1, sizeof *f);
 
     state_builder_init(&f->b);
-    state_builder_members(&f->b, 1, 2);
+    state_builder_participants(&f->b, 1, 2);
     state_builder_db(&f->b, "d");
     state_builder_table(&f->b, &(struct state_builder_table){
                                    .db = "d", .table = "t", .buckets = 1, .replication = 1});
@@ -169,12 +169,12 @@ static void test_new_epoch_aborts_old_loads(void **state)
     struct fixture *f = *state;
 
     begin(f, 1, "t", "a");
-    struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    const struct member *member = members_find(&f->b.state.members, 1);
-    memcpy(command.member.message.node_uuid, member->uuid, sizeof member->uuid);
-    memcpy(command.member.message.cluster_uuid, f->b.state.cluster_uuid, UUID_BYTES);
-    command.member.message.previous_nonce = member->nonce;
-    command.member.message.new_nonce = 777;
+    struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
+    const struct participant_info *participant = participants_find(&f->b.state.participants, 1);
+    memcpy(command.participant.message.node_uuid, participant->uuid, sizeof participant->uuid);
+    memcpy(command.participant.message.cluster_uuid, f->b.state.cluster_uuid, UUID_BYTES);
+    command.participant.message.previous_nonce = participant->nonce;
+    command.participant.message.new_nonce = 777;
     assert_int_equal(state_builder_apply(&f->b, &command), 0);
     assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
 }

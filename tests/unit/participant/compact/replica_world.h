@@ -266,30 +266,30 @@ static inline void load_random(bool bulk)
 
 /* ---- compacting ---- */
 
-static inline struct compaction begin_job(struct replica *r)
+static inline struct compaction begin_work(struct replica *r)
 {
-    struct compaction job = {
+    struct compaction work = {
         .options = &r->options, .stop = &stop, .flush_memory = r->flush_memory};
 
-    tablet_set_state(r->options.tablets, TABLET, &job.state);
-    if (changelog_tail_is_packed(&job.state))
-        job.flush_memory = UINT64_MAX; /* under the real limit, no packed version is bulk */
-    return job;
+    tablet_set_state(r->options.tablets, TABLET, &work.state);
+    if (changelog_tail_is_packed(&work.state))
+        work.flush_memory = UINT64_MAX; /* under the real limit, no packed version is bulk */
+    return work;
 }
 
 static inline int flush(struct replica *r)
 {
-    struct compaction job = begin_job(r);
-    int err = compaction_tail_has(&job.state, UINT64_MAX) ? compaction_flush(&job) : 0;
+    struct compaction work = begin_work(r);
+    int err = compaction_tail_has(&work.state, UINT64_MAX) ? compaction_flush(&work) : 0;
 
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
     return err;
 }
 
 /* Adds to the record what the leader would. */
 static inline int adopt(struct replica *r, const struct retention *retention)
 {
-    struct compaction job = begin_job(r);
+    struct compaction work = begin_work(r);
     version_t kept[RETENTION_KEPT_MAX], required = 0;
     struct retention issued = {.seq = retention->seq,
                                .horizon = retention->horizon,
@@ -304,39 +304,40 @@ static inline int adopt(struct replica *r, const struct retention *retention)
         else if (world.parent[v] != 0)
             required = v;
     }
-    int err = version_map_last(&job.state.map) == 0 ? 0 : compaction_adopt(&job, &issued, required);
+    int err =
+        version_map_last(&work.state.map) == 0 ? 0 : compaction_adopt(&work, &issued, required);
 
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
     return err == TG_BUSY ? 0 : err;
 }
 
 static inline void adopt_mark(struct replica *r)
 {
-    struct compaction job = begin_job(r);
+    struct compaction work = begin_work(r);
 
-    assert_int_equal(tablet_set_commit(r->options.tablets, &job.state,
+    assert_int_equal(tablet_set_commit(r->options.tablets, &work.state,
                                        &(struct manifest_edit){.clustered = world.clustered}),
                      0);
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
 }
 
 /* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
 static inline struct merge_plan merge_by(struct replica *r, struct merge_policy policy,
                                          bool overlap)
 {
-    struct compaction job = begin_job(r);
+    struct compaction work = begin_work(r);
 
     policy.merge_runs = r->options.merge_runs;
     policy.history_rows = r->options.history_rows;
-    struct merge_plan plan = merge_plan_next(job.state.manifest, &policy);
+    struct merge_plan plan = merge_plan_next(work.state.manifest, &policy);
     if (overlap) {
         assert_int_equal(flush(r), 0);
         assert_int_equal(adopt(r, &world.retention), 0);
     }
-    int err = plan.count > 0 ? compaction_merge(&job, plan) : 0;
+    int err = plan.count > 0 ? compaction_merge(&work, plan) : 0;
     if (err != TG_STALE || !overlap || world.retention.seq == 0)
         assert_int_equal(err, 0);
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
     return plan;
 }
 
@@ -345,13 +346,13 @@ static inline struct merge_plan merge(struct replica *r, bool idle, bool overlap
     return merge_by(r, (struct merge_policy){.idle = idle}, overlap);
 }
 
-/* Valid until the first replica's next job. */
+/* Valid until the first replica's next work item. */
 static inline const struct manifest *manifest(void)
 {
-    struct compaction job = begin_job(first);
-    const struct manifest *current = job.state.manifest;
+    struct compaction work = begin_work(first);
+    const struct manifest *current = work.state.manifest;
 
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
     return current;
 }
 
@@ -401,9 +402,9 @@ static inline uint64_t clean(void)
     assert_int_equal(adopt(first, &world.retention), 0);
     while (manifest()->flushed < tablet_set_last(local->tablets, TABLET))
         assert_int_equal(flush(first), 0);
-    for (int jobs = 0; merge_by(first, (struct merge_policy){.thorough = true}, false).count > 0;
-         jobs++)
-        assert_true(jobs < 100);
+    for (int items = 0; merge_by(first, (struct merge_policy){.thorough = true}, false).count > 0;
+         items++)
+        assert_true(items < 100);
     assert_no_garbage();
     for (uint32_t i = 0; i < manifest()->run_count; i++)
         rows += manifest()->runs[i].newest.rows + manifest()->runs[i].history.rows;
@@ -608,14 +609,14 @@ static inline void maintain_at_random(struct replica *r)
     policy.compact = below(8) == 0 ? world.version : 0;
     merge_by(r, policy, below(4) == 0);
     if (below(4) == 0) {
-        struct compaction job = begin_job(r);
+        struct compaction work = begin_work(r);
 
-        assert_int_equal(changelog_pack(r->options.tablets, &job.state, &(struct pack_stats){0}),
+        assert_int_equal(changelog_pack(r->options.tablets, &work.state, &(struct pack_stats){0}),
                          0);
-        if (changelog_start(&job.state) == 0 && below(3) == 0)
+        if (changelog_start(&work.state) == 0 && below(3) == 0)
             assert_int_equal(changelog_truncate(r->options.tablets, TABLET, world.version, NULL),
                              0);
-        tablet_state_close(&job.state);
+        tablet_state_close(&work.state);
     }
     if (below(3) == 0 && tablet_set_last(r->options.tablets, TABLET) > 0)
         assert_int_equal(changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0}), 0);

@@ -76,12 +76,12 @@ static void test_concurrent_flush_keeps_the_clustered_base(void **state)
     load_bulk();
     assert_int_equal(flush(first), 0);
     load_keys(5);
-    struct compaction job = begin_job(first);
+    struct compaction work = begin_work(first);
     world.clustered = 1;
     adopt_mark(first);
     assert_true(merge(first, false, false).clusters);
-    assert_int_equal(compaction_flush(&job), 0);
-    tablet_state_close(&job.state);
+    assert_int_equal(compaction_flush(&work), 0);
+    tablet_state_close(&work.state);
     check_local_scans();
     close_world(state);
 }

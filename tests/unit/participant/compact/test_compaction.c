@@ -93,9 +93,9 @@ static void test_merge_does_not_revive_old_rows(void **state)
         stage(1, 1);
         publish(false, true);
         assert_int_equal(flush(first), 0);
-        struct compaction job = begin_job(first);
-        assert_int_equal(compaction_merge(&job, plans[i]), 0);
-        tablet_state_close(&job.state);
+        struct compaction work = begin_work(first);
+        assert_int_equal(compaction_merge(&work, plans[i]), 0);
+        tablet_state_close(&work.state);
         /* Only the runs can serve these reads. */
         for (rowset_id id = 1; id <= 3; id++)
             assert_int_equal(rowset_drop_one(local->store, id, TABLET, id), 0);
@@ -173,7 +173,7 @@ static void test_reader_keeps_replaced_runs(void **state)
         load_keys(5);
         assert_int_equal(flush(first), 0);
     }
-    struct compaction reader = begin_job(first);
+    struct compaction reader = begin_work(first);
     assert_int_equal(merge(first, false, false).count, 2);
     assert_int_equal(stored_parts(), 3);
     tablet_state_close(&reader.state);
@@ -248,7 +248,7 @@ static void test_replaced_versions_invalidate_runs(void **state)
     assert_int_equal(stored_parts(), 0);
 }
 
-static void test_job_on_truncated_tablet_is_rejected(void **state)
+static void test_work_on_truncated_tablet_is_rejected(void **state)
 {
     (void)state;
     open_world(true, false, 1);
@@ -256,17 +256,17 @@ static void test_job_on_truncated_tablet_is_rejected(void **state)
         load_keys(5);
         assert_int_equal(flush(first), 0);
     }
-    struct compaction job = begin_job(first);
+    struct compaction work = begin_work(first);
     lose_last_version(5);
     load_keys(2);
     assert_int_equal(flush(first), 0);
-    assert_int_equal(compaction_merge(&job, (struct merge_plan){.count = 2}), TG_STALE);
-    tablet_state_close(&job.state);
+    assert_int_equal(compaction_merge(&work, (struct merge_plan){.count = 2}), TG_STALE);
+    tablet_state_close(&work.state);
     check_local_scans();
     assert_no_garbage();
 }
 
-static void test_job_on_removed_tablet_is_rejected(void **state)
+static void test_work_on_removed_tablet_is_rejected(void **state)
 {
     struct buf record = BUF_INIT;
 
@@ -275,10 +275,10 @@ static void test_job_on_removed_tablet_is_rejected(void **state)
     load_keys(3);
     assert_int_equal(flush(first), 0);
     load_keys(3);
-    struct compaction job = begin_job(first);
+    struct compaction work = begin_work(first);
     tablet_set_remove(local->tablets, TABLET);
-    assert_int_equal(compaction_flush(&job), TG_STALE);
-    tablet_state_close(&job.state);
+    assert_int_equal(compaction_flush(&work), TG_STALE);
+    tablet_state_close(&work.state);
     assert_int_equal(stored_parts(), 0);
     assert_int_equal(run_store_next_manifest(local->store, &(tablet_id){0}, &record), TG_NOT_FOUND);
 }
@@ -606,7 +606,7 @@ static void test_clean_between_plan_and_merge(void **state)
     world.rows[0].version = 2;
     publish(false, true);
     assert_int_equal(flush(first), 0);
-    struct compaction planned = begin_job(first);
+    struct compaction planned = begin_work(first);
     expire(2, 0);
     assert_int_equal(adopt(first, &world.retention), 0);
     assert_no_garbage();
@@ -642,13 +642,13 @@ static void test_hash_covers_every_retained_version(void **state)
 }
 
 /* Plays the leader: repeats an order until it is carried out. Returns the report, without spans. */
-static struct replica_report carry_out(struct compactor *compactor, uint64_t compact_job,
-                                       uint64_t clean_job)
+static struct replica_report carry_out(struct compactor *compactor, uint64_t compact_action,
+                                       uint64_t clean_action)
 {
     struct replica_order order = {.tablet = TABLET,
                                   .retention = world.retention,
-                                  .compact_job = compact_job,
-                                  .clean_job = clean_job};
+                                  .compact_action = compact_action,
+                                  .clean_action = clean_action};
 
     for (;; usleep(2000)) {
         struct msg_heartbeat heartbeat = {.tablets = &order.tablet, .tablet_count = 1};
@@ -661,8 +661,8 @@ static struct replica_report carry_out(struct compactor *compactor, uint64_t com
         heartbeat.tablet_count = 0;
         msg_heartbeat_close(&heartbeat);
         report.spans = NULL;
-        if (report.retention_seq == order.retention.seq && report.compact_job >= compact_job &&
-            report.clean_job >= clean_job)
+        if (report.retention_seq == order.retention.seq &&
+            report.compact_action >= compact_action && report.clean_action >= clean_action)
             return report;
     }
 }
@@ -683,7 +683,7 @@ static void test_orders(void **state)
     local->flush_rowsets = 0;
     assert_int_equal(compactor_open(local, &compactor), 0);
     struct replica_report before = carry_out(compactor, 1, 0);
-    assert_true(before.compaction.jobs > 0 && before.clean.jobs == 0 && before.span_count > 0);
+    assert_true(before.compaction.items > 0 && before.clean.items == 0 && before.span_count > 0);
     assert_int_equal(before.reclaimable_bytes, 0);
     check_local_scans();
     load_one(1, true);
@@ -725,9 +725,9 @@ static void test_long_packed_changelog(void **state)
         if (i % 90 != 0)
             continue;
         assert_int_equal(flush(first), 0);
-        struct compaction job = begin_job(first);
-        assert_int_equal(changelog_pack(local->tablets, &job.state, &(struct pack_stats){0}), 0);
-        tablet_state_close(&job.state);
+        struct compaction work = begin_work(first);
+        assert_int_equal(changelog_pack(local->tablets, &work.state, &(struct pack_stats){0}), 0);
+        tablet_state_close(&work.state);
     }
     restart(first);
     struct msg_read_tablet read = {.mode = READ_TABLET_CHANGES, .version = world.version};
@@ -758,8 +758,8 @@ int main(void)
         cmocka_unit_test_teardown(test_unfinished_output_is_deleted_after_restart, close_world),
         cmocka_unit_test_teardown(test_deleting_a_missing_run_succeeds, close_world),
         cmocka_unit_test_teardown(test_replaced_versions_invalidate_runs, close_world),
-        cmocka_unit_test_teardown(test_job_on_truncated_tablet_is_rejected, close_world),
-        cmocka_unit_test_teardown(test_job_on_removed_tablet_is_rejected, close_world),
+        cmocka_unit_test_teardown(test_work_on_truncated_tablet_is_rejected, close_world),
+        cmocka_unit_test_teardown(test_work_on_removed_tablet_is_rejected, close_world),
         cmocka_unit_test_teardown(test_read_survives_corrupt_run, close_world),
         cmocka_unit_test_teardown(test_scrubber_discards_corrupt_run, close_world),
         cmocka_unit_test_teardown(test_corrupt_manifest_is_discarded, close_world),

@@ -20,9 +20,10 @@ static struct run run_of(version_t first, version_t last, bool base, uint64_t ke
                         .history = {.rows = history, .bytes = 10 * history}};
 }
 
-static void test_runs_at_the_job_limit_are_cleaned(void **state)
+static void test_runs_at_the_work_limit_are_cleaned(void **state)
 {
-    struct run runs[] = {run_of(1, 1, true, JOB_ROWS_MAX, 0), run_of(2, 2, false, JOB_ROWS_MAX, 0)};
+    struct run runs[] = {run_of(1, 1, true, WORK_ROWS_MAX, 0),
+                         run_of(2, 2, false, WORK_ROWS_MAX, 0)};
     struct manifest manifest = {.keyed = true, .runs = runs, .run_count = 2};
     struct merge_policy policy = {.merge_runs = 4, .idle = true};
 
@@ -75,7 +76,7 @@ static void test_report_accounts_for_every_byte(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_runs_at_the_job_limit_are_cleaned),
+        cmocka_unit_test(test_runs_at_the_work_limit_are_cleaned),
         cmocka_unit_test(test_little_garbage_waits_for_a_request),
         cmocka_unit_test(test_report_accounts_for_every_byte),
     };

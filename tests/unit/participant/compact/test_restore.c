@@ -43,13 +43,13 @@ static void test_restore_with_pending_merge(void **state)
         load_one(1, false);
         assert_int_equal(flush(first), 0);
     }
-    struct compaction job = begin_job(first);
+    struct compaction work = begin_work(first);
     load_one(2, false);
     restore(1);
     while (manifest()->flushed < world.version)
         assert_int_equal(flush(first), 0);
-    assert_int_equal(compaction_merge(&job, (struct merge_plan){.count = 2}), 0);
-    tablet_state_close(&job.state);
+    assert_int_equal(compaction_merge(&work, (struct merge_plan){.count = 2}), 0);
+    tablet_state_close(&work.state);
     check_local_scans();
     restart(first);
     check_local_scans();
@@ -122,11 +122,11 @@ static void test_bulk_versions_are_inherited_without_a_copy(void **state)
         world.rows[i].bulk = true;
     restart(first);
     check_all_modes(world.version);
-    struct compaction job = begin_job(first);
-    garbage_report(&job.state, false, &report);
-    assert_true(job.state.map.version_count == 3 && manifest()->inherited_count == 3);
+    struct compaction work = begin_work(first);
+    garbage_report(&work.state, false, &report);
+    assert_true(work.state.map.version_count == 3 && manifest()->inherited_count == 3);
     assert_true(report.live_bytes > 0 && report.reclaimable_bytes == 0 && report.span_count == 0);
-    tablet_state_close(&job.state);
+    tablet_state_close(&work.state);
     publish(true, true);
     expire(world.version, 0);
     clean();

@@ -20,12 +20,12 @@ static struct index_def defs[] = {
 /* Keeps the first `count` indexes. Returns the number of summaries written. */
 static uint64_t build(const struct replica *r, uint32_t count)
 {
-    struct index_build job = {
+    struct index_build work = {
         .store = r->options.store, .tablets = r->options.tablets, .stop = &stop};
     const struct index_plan plan = {world.schema, {.count = count, .list = defs}};
 
-    assert_int_equal(index_build_tablet(&job, TABLET, &plan, &(uint64_t){0}, NULL), 0);
-    return job.written_blocks;
+    assert_int_equal(index_build_tablet(&work, TABLET, &plan, &(uint64_t){0}, NULL), 0);
+    return work.written_blocks;
 }
 
 /* Reads the values in [low, high], where 0 is NULL. With `failover`, often resumes elsewhere. */
@@ -193,17 +193,17 @@ static void test_summaries_are_deleted(void **state)
 {
     (void)state;
     load_indexed();
-    struct index_build job = {.store = local->store, .tablets = local->tablets, .stop = &stop};
+    struct index_build work = {.store = local->store, .tablets = local->tablets, .stop = &stop};
     build(first, 3);
     assert_int_equal(stored_groups(), 3);
     load_one(3000, false);
     assert_int_equal(flush(first), 0);
     assert_int_equal(merge_by(first, (struct merge_policy){.compact = 2}, false).count, 2);
     build(first, 2);
-    assert_int_equal(index_build_sweep(&job), 0);
+    assert_int_equal(index_build_sweep(&work), 0);
     assert_int_equal(stored_groups(), 2);
     tablet_set_remove(local->tablets, TABLET);
-    assert_int_equal(index_build_sweep(&job), 0);
+    assert_int_equal(index_build_sweep(&work), 0);
     assert_int_equal(stored_groups(), 0);
 }
 

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "common/proto/message.h"
-#include "participant/link/membership.h"
+#include "participant/link/registration.h"
 #include "tests/lib/fake_coordinator.h"
 
 enum { REGISTERED_MAX = 8, SAVED_MAX = 8, WAIT_MS = 15000 };
@@ -30,13 +30,13 @@ struct fixture {
     struct leader_client *client;
     struct random_seeded random;
     struct node_identity identity;
-    struct membership *membership;
-    struct membership_record record; /* initial value */
+    struct registration *registration;
+    struct registration_record record; /* initial value */
 
     pthread_mutex_t lock; /* protects the fields below */
     unsigned registrations, saves, beats;
     struct msg_register registered[REGISTERED_MAX];
-    struct membership_record saved[SAVED_MAX];
+    struct registration_record saved[SAVED_MAX];
     struct msg_heartbeat beat; /* most recent */
     int register_errors[8];
     const char *register_message;
@@ -114,7 +114,7 @@ static inline void handle(void *data, struct rpc_request *request)
 
 /* ---- the node's hooks ---- */
 
-static inline int save(void *data, const struct membership_record *record)
+static inline int save(void *data, const struct registration_record *record)
 {
     struct fixture *f = data;
 
@@ -145,7 +145,7 @@ static inline void joined(void *data)
     bool close = f->close_in_joined;
     pthread_mutex_unlock(&f->lock);
     if (close)
-        membership_close(f->membership, closed, f);
+        registration_close(f->registration, closed, f);
 }
 
 static inline int fill(void *data, struct msg_heartbeat *message)
@@ -176,7 +176,7 @@ static inline void answered(void *data, struct msg_heartbeat_reply *reply)
     pthread_mutex_unlock(&f->lock);
     msg_heartbeat_reply_close(reply);
     if (close)
-        membership_close(f->membership, closed, f);
+        registration_close(f->registration, closed, f);
 }
 
 static inline void fenced(void *data, int err, const char *sentence)
@@ -195,18 +195,18 @@ static inline void fenced(void *data, int err, const char *sentence)
 static inline void open_all(void *data)
 {
     struct fixture *f = data;
-    struct membership_options options = {.wanted = 4, .heartbeat_ms = 20, .rejoin = f->rejoin};
-    struct membership_hooks hooks = {save, joined, fill, answered, fenced, f};
+    struct registration_options options = {.wanted = 4, .heartbeat_ms = 20, .rejoin = f->rejoin};
+    struct registration_hooks hooks = {save, joined, fill, answered, fenced, f};
 
     strcpy(options.http, "127.0.0.1:8040");
     strcpy(options.rpc, "127.0.0.1:8060");
     assert_int_equal(leader_client_open(f->thread.loop, f->coordinator.address,
                                         FAKE_COORDINATOR_SECRET, &f->client, NULL),
                      0);
-    assert_int_equal(membership_open(f->thread.loop, f->client, &options, &f->record, &hooks,
-                                     &f->random.source, &f->identity, &f->membership),
+    assert_int_equal(registration_open(f->thread.loop, f->client, &options, &f->record, &hooks,
+                                       &f->random.source, &f->identity, &f->registration),
                      0);
-    membership_start(f->membership);
+    registration_start(f->registration);
 }
 
 static inline void start(struct fixture *f)
@@ -218,8 +218,8 @@ static inline void begin_close(void *data)
 {
     struct fixture *f = data;
 
-    membership_close(f->membership, closed, f);
-    f->membership = NULL;
+    registration_close(f->registration, closed, f);
+    f->registration = NULL;
 }
 
 static inline void close_client(void *data)

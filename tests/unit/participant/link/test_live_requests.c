@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/link/live_requests.h"
 
 static int setup(void **state)

@@ -124,9 +124,9 @@ static void check_first(void)
 static void pack(struct replica *r)
 {
     assert_int_equal(flush(r), 0);
-    struct compaction job = begin_job(r);
-    assert_int_equal(changelog_pack(r->options.tablets, &job.state, &(struct pack_stats){0}), 0);
-    tablet_state_close(&job.state);
+    struct compaction work = begin_work(r);
+    assert_int_equal(changelog_pack(r->options.tablets, &work.state, &(struct pack_stats){0}), 0);
+    tablet_state_close(&work.state);
 }
 
 /* Flushes, adopts the newest record and deletes what it can. */
@@ -187,10 +187,10 @@ static void rot_block(const struct replica *r, rowset_id id, uint32_t index)
 
 static void rot_run(struct replica *r, uint32_t run, uint32_t block)
 {
-    struct compaction job = begin_job(r);
+    struct compaction work = begin_work(r);
 
-    rot_block(r, job.state.manifest->runs[run].newest.id, block);
-    tablet_state_close(&job.state);
+    rot_block(r, work.state.manifest->runs[run].newest.id, block);
+    tablet_state_close(&work.state);
 }
 
 static void rot_pack(const struct replica *r, version_t last)
@@ -371,7 +371,7 @@ static void test_interrupted_snapshot_changes_nothing_and_resumes(void **state)
     }
     for (uint32_t i = world.row_count - BULK_ROWS; i < world.row_count; i++)
         world.rows[i].bulk = true;
-    struct compaction source = begin_job(second);
+    struct compaction source = begin_work(second);
     uint64_t stored =
         manifest_bytes(source.state.manifest) + changelog_bytes(&source.state, UINT64_MAX);
     tablet_state_close(&source.state);
@@ -423,7 +423,7 @@ static void test_snapshot_frees_runs_of_delayed_trim(void **state)
 {
     (void)state;
     open_cleaned_world(true);
-    struct compaction reader = begin_job(first);
+    struct compaction reader = begin_work(first);
     expire_all(4, 0);
     tablet_state_close(&reader.state);
     rot_run(first, 0, 2);

@@ -62,7 +62,7 @@ static void test_release_and_reallocate(void **state)
     assert_true(disk_reserve_release(reserve));
     assert_int_equal(file_bytes(), 0);
     assert_false(disk_reserve_release(reserve));
-    /* Not reallocated at once, so that the job it was released for can use the space. */
+    /* Not reallocated at once, so that the work item it was released for can use the space. */
     assert_true(disk_reserve_growth(reserve) > 0);
     assert_int_equal(file_bytes(), 0);
     for (int i = 0; i < 600 && file_bytes() == 0; i++) {

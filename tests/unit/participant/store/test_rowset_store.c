@@ -324,24 +324,24 @@ static void test_seals_are_atomic(void **state)
 
 /* Blocks the writer of a block environment. */
 struct held_writer {
-    struct store_job job; /* must be first */
+    struct store_work work; /* must be first */
     pthread_mutex_t gate;
     atomic_bool is_done;
 };
 
-static int held_apply(struct store_job *job, struct lmdb_txn *txn)
+static int held_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct held_writer *held = (struct held_writer *)job;
+    struct held_writer *held = (struct held_writer *)work;
     (void)txn;
     pthread_mutex_lock(&held->gate);
     pthread_mutex_unlock(&held->gate);
     return 0;
 }
 
-static void held_done(struct store_job *job, int err)
+static void held_done(struct store_work *work, int err)
 {
     assert_int_equal(err, 0);
-    atomic_store(&((struct held_writer *)job)->is_done, true);
+    atomic_store(&((struct held_writer *)work)->is_done, true);
 }
 
 static void on_sealed(void *data, int err)
@@ -361,7 +361,7 @@ static int do_nothing(void *data, struct lmdb_txn *txn)
 static void test_seal_waits_for_durable_content(void **state)
 {
     struct fixture *fixture = *state;
-    struct held_writer held = {.job = {.apply = held_apply, .done = held_done}};
+    struct held_writer held = {.work = {.apply = held_apply, .done = held_done}};
     struct buf content = BUF_INIT;
     struct rowset_meta meta;
     atomic_bool told = false;
@@ -369,7 +369,7 @@ static void test_seal_waits_for_durable_content(void **state)
     fixture_meta(&meta, 10, 1, 1, slice_of(content.data, content.len));
     pthread_mutex_init(&held.gate, NULL);
     pthread_mutex_lock(&held.gate);
-    assert_int_equal(store_writer_submit(fixture->store->block_writer[BLOCKS_64K], &held.job), 0);
+    assert_int_equal(store_writer_submit(fixture->store->block_writer[BLOCKS_64K], &held.work), 0);
     struct replicate_piece piece = {.tablet = 1, .len = (uint32_t)content.len};
     struct msg_replicate message = {.sender = 1,
                                     .receiver = 2,
@@ -382,7 +382,7 @@ static void test_seal_waits_for_durable_content(void **state)
                                     .seals = &meta};
     rowset_store_replicate(fixture->store, &message, slice_of(content.data, content.len), on_sealed,
                            &told);
-    /* A seal that did not wait would complete before this job. */
+    /* A seal that did not wait would complete before this work item. */
     for (int i = 0; i < 2; i++)
         assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 0, do_nothing, NULL),
                          0);

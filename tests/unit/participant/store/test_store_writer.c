@@ -17,7 +17,7 @@
 #include "common/base/endian.h"
 #include "tests/lib/test_dir.h"
 
-enum { JOBS = 64, MAP_BYTES = 4 * 1024 * 1024, QUEUE_BYTES = 1024, PAGE = 4096 };
+enum { WORKS = 64, MAP_BYTES = 4 * 1024 * 1024, QUEUE_BYTES = 1024, PAGE = 4096 };
 
 struct fixture {
     struct test_dir dir;
@@ -35,7 +35,7 @@ int fdatasync(int fd)
     return (int)syscall(SYS_fdatasync, fd);
 }
 
-/* Blocks the writer inside an apply while the test queues more jobs. */
+/* Blocks the writer inside an apply while the test queues more work items. */
 struct gate {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -44,8 +44,8 @@ struct gate {
     uint32_t done;
 };
 
-struct put_job {
-    struct store_job job; /* must be first */
+struct put_work {
+    struct store_work work; /* must be first */
     struct fixture *fixture;
     struct gate *gate;
     bool holds;
@@ -115,9 +115,9 @@ static void gate_open_and_wait(struct gate *gate, uint32_t done)
     pthread_mutex_destroy(&gate->lock);
 }
 
-static int put_apply(struct store_job *job, struct lmdb_txn *txn)
+static int put_apply(struct store_work *work, struct lmdb_txn *txn)
 {
-    struct put_job *self = (struct put_job *)job;
+    struct put_work *self = (struct put_work *)work;
     if (self->holds)
         gate_pass(self->gate);
     if (self->refusal != 0)
@@ -132,9 +132,9 @@ static int put_apply(struct store_job *job, struct lmdb_txn *txn)
     return 0;
 }
 
-static void put_done(struct store_job *job, int err)
+static void put_done(struct store_work *work, int err)
 {
-    struct put_job *self = (struct put_job *)job;
+    struct put_work *self = (struct put_work *)work;
     pthread_mutex_lock(&self->gate->lock);
     self->result = err;
     self->order = ++self->gate->done;
@@ -142,14 +142,14 @@ static void put_done(struct store_job *job, int err)
     pthread_mutex_unlock(&self->gate->lock);
 }
 
-static void init_job(struct put_job *job, struct fixture *fixture, struct gate *gate,
-                     uint32_t number)
+static void init_work(struct put_work *work, struct fixture *fixture, struct gate *gate,
+                      uint32_t number)
 {
-    *job = (struct put_job){.job = {.bytes = 10, .apply = put_apply, .done = put_done},
-                            .fixture = fixture,
-                            .gate = gate,
-                            .number = number,
-                            .value_bytes = 8};
+    *work = (struct put_work){.work = {.bytes = 10, .apply = put_apply, .done = put_done},
+                              .fixture = fixture,
+                              .gate = gate,
+                              .number = number,
+                              .value_bytes = 8};
 }
 
 static bool key_exists(struct fixture *fixture, uint32_t number)
@@ -171,75 +171,75 @@ static size_t last_txn(struct fixture *fixture)
     return info.me_last_txnid;
 }
 
-/* Queues the jobs while the first one blocks the writer, then releases it. */
-static void run_held(struct fixture *fixture, struct gate *gate, struct put_job *jobs,
+/* Queues the work items while the first one blocks the writer, then releases it. */
+static void run_held(struct fixture *fixture, struct gate *gate, struct put_work *items,
                      uint32_t count)
 {
-    struct put_job first;
-    init_job(&first, fixture, gate, 1000000);
+    struct put_work first;
+    init_work(&first, fixture, gate, 1000000);
     first.holds = true;
-    assert_int_equal(store_writer_submit(fixture->writer, &first.job), 0);
+    assert_int_equal(store_writer_submit(fixture->writer, &first.work), 0);
     gate_wait_entered(gate);
     for (uint32_t i = 0; i < count; i++)
-        assert_int_equal(store_writer_submit(fixture->writer, &jobs[i].job), 0);
+        assert_int_equal(store_writer_submit(fixture->writer, &items[i].work), 0);
     gate_open_and_wait(gate, count + 1);
     assert_int_equal(first.result, 0);
 }
 
-static void test_queued_jobs_share_txn(void **state)
+static void test_queued_work_items_share_txn(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
-    struct put_job jobs[JOBS];
+    struct put_work items[WORKS];
     gate_init(&gate);
-    for (uint32_t i = 0; i < JOBS; i++)
-        init_job(&jobs[i], fixture, &gate, i);
+    for (uint32_t i = 0; i < WORKS; i++)
+        init_work(&items[i], fixture, &gate, i);
     size_t before = last_txn(fixture);
-    run_held(fixture, &gate, jobs, JOBS);
+    run_held(fixture, &gate, items, WORKS);
     assert_int_equal(last_txn(fixture), before + 2);
-    for (uint32_t i = 0; i < JOBS; i++) {
-        assert_int_equal(jobs[i].result, 0);
-        assert_int_equal(jobs[i].order, i + 2);
+    for (uint32_t i = 0; i < WORKS; i++) {
+        assert_int_equal(items[i].result, 0);
+        assert_int_equal(items[i].order, i + 2);
         assert_true(key_exists(fixture, i));
     }
 }
 
-static void test_failed_job_is_isolated(void **state)
+static void test_failed_work_is_isolated(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
-    struct put_job jobs[3];
+    struct put_work items[3];
     gate_init(&gate);
     for (uint32_t i = 0; i < 3; i++)
-        init_job(&jobs[i], fixture, &gate, i);
-    jobs[1].refusal = TG_DIGEST;
-    run_held(fixture, &gate, jobs, 3);
-    assert_int_equal(jobs[0].result, 0);
-    assert_int_equal(jobs[1].result, TG_DIGEST);
-    assert_int_equal(jobs[2].result, 0);
+        init_work(&items[i], fixture, &gate, i);
+    items[1].refusal = TG_DIGEST;
+    run_held(fixture, &gate, items, 3);
+    assert_int_equal(items[0].result, 0);
+    assert_int_equal(items[1].result, TG_DIGEST);
+    assert_int_equal(items[2].result, 0);
     assert_true(key_exists(fixture, 0) && !key_exists(fixture, 1) && key_exists(fixture, 2));
 }
 
-static void test_map_full_job_is_isolated(void **state)
+static void test_map_full_work_is_isolated(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
-    struct put_job jobs[3];
+    struct put_work items[3];
     gate_init(&gate);
     for (uint32_t i = 0; i < 3; i++)
-        init_job(&jobs[i], fixture, &gate, i);
-    jobs[1].value_bytes = MAP_BYTES; /* declares ten bytes but fills the map */
-    run_held(fixture, &gate, jobs, 3);
-    assert_int_equal(jobs[0].result, 0);
-    assert_int_equal(jobs[1].result, TG_NOSPACE);
-    assert_int_equal(jobs[2].result, 0);
+        init_work(&items[i], fixture, &gate, i);
+    items[1].value_bytes = MAP_BYTES; /* declares ten bytes but fills the map */
+    run_held(fixture, &gate, items, 3);
+    assert_int_equal(items[0].result, 0);
+    assert_int_equal(items[1].result, TG_NOSPACE);
+    assert_int_equal(items[2].result, 0);
     assert_true(key_exists(fixture, 0) && !key_exists(fixture, 1) && key_exists(fixture, 2));
 }
 
 static int put_value(void *data, struct lmdb_txn *txn)
 {
-    struct put_job *self = data;
-    return put_apply(&self->job, txn);
+    struct put_work *self = data;
+    return put_apply(&self->work, txn);
 }
 
 static int delete_all(void *data, struct lmdb_txn *txn)
@@ -258,22 +258,22 @@ static void test_full_map_can_be_emptied(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
-    struct put_job job;
+    struct put_work work;
     gate_init(&gate);
     for (int round = 0; round < 3; round++) {
         int err = 0;
         uint32_t puts = 0;
         while (err == 0 && puts < MAP_BYTES / PAGE) {
-            init_job(&job, fixture, &gate, puts++);
-            job.value_bytes = 16 * PAGE - 16;
-            err = store_writer_run(fixture->writer, false, job.value_bytes, put_value, &job);
+            init_work(&work, fixture, &gate, puts++);
+            work.value_bytes = 16 * PAGE - 16;
+            err = store_writer_run(fixture->writer, false, work.value_bytes, put_value, &work);
         }
         assert_int_equal(err, TG_NOSPACE);
         assert_true(puts > MAP_BYTES / (16 * PAGE) / 2);
         assert_int_equal(store_writer_run(fixture->writer, true, 0, delete_all, fixture), 0);
         /* LMDB re-uses pages only after one more transaction. */
-        init_job(&job, fixture, &gate, 1);
-        assert_int_equal(store_writer_run(fixture->writer, true, 10, put_value, &job), 0);
+        init_work(&work, fixture, &gate, 1);
+        assert_int_equal(store_writer_run(fixture->writer, true, 10, put_value, &work), 0);
     }
     gate_open_and_wait(&gate, 0);
 }
@@ -296,41 +296,41 @@ static void test_backpressure_and_hard_limit(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
-    struct put_job first;
-    struct put_job jobs[3];
+    struct put_work first;
+    struct put_work items[3];
     struct room room = {.waiter = {.ready = on_capacity}, .gate = &gate};
     gate_init(&gate);
     assert_false(store_writer_wait_capacity(fixture->writer, &room.waiter));
-    init_job(&first, fixture, &gate, 0);
+    init_work(&first, fixture, &gate, 0);
     first.holds = true;
-    assert_int_equal(store_writer_submit(fixture->writer, &first.job), 0);
+    assert_int_equal(store_writer_submit(fixture->writer, &first.work), 0);
     gate_wait_entered(&gate);
     for (uint32_t i = 0; i < 3; i++)
-        init_job(&jobs[i], fixture, &gate, i + 1);
-    jobs[0].job.bytes = QUEUE_BYTES * STORE_WRITER_HARD_FACTOR;
-    assert_int_equal(store_writer_submit(fixture->writer, &jobs[0].job), 0);
-    assert_int_equal(store_writer_submit(fixture->writer, &jobs[1].job), TG_BUSY);
-    jobs[2].job.essential = true;
-    assert_int_equal(store_writer_submit(fixture->writer, &jobs[2].job), 0);
+        init_work(&items[i], fixture, &gate, i + 1);
+    items[0].work.bytes = QUEUE_BYTES * STORE_WRITER_HARD_FACTOR;
+    assert_int_equal(store_writer_submit(fixture->writer, &items[0].work), 0);
+    assert_int_equal(store_writer_submit(fixture->writer, &items[1].work), TG_BUSY);
+    items[2].work.essential = true;
+    assert_int_equal(store_writer_submit(fixture->writer, &items[2].work), 0);
     assert_true(store_writer_wait_capacity(fixture->writer, &room.waiter));
     gate_open_and_wait(&gate, 4);
-    assert_int_equal(jobs[0].result, 0);
-    assert_int_equal(jobs[2].result, 0);
+    assert_int_equal(items[0].result, 0);
+    assert_int_equal(items[2].result, 0);
 }
 
 /* Every completion must be preceded by a sync. */
-static void test_job_completes_after_sync(void **state)
+static void test_work_completes_after_sync(void **state)
 {
     struct fixture *fixture = *state;
     for (uint32_t i = 0; i < 4; i++) {
         struct gate gate;
-        struct put_job job;
+        struct put_work work;
         gate_init(&gate);
-        init_job(&job, fixture, &gate, i);
+        init_work(&work, fixture, &gate, i);
         atomic_store(&syncs, 0);
-        assert_int_equal(store_writer_submit(fixture->writer, &job.job), 0);
+        assert_int_equal(store_writer_submit(fixture->writer, &work.work), 0);
         gate_open_and_wait(&gate, 1);
-        assert_int_equal(job.result, 0);
+        assert_int_equal(work.result, 0);
         assert_true(atomic_load(&syncs) > 0);
     }
 }
@@ -339,9 +339,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_queued_jobs_share_txn),       TEST(test_failed_job_is_isolated),
-        TEST(test_map_full_job_is_isolated),    TEST(test_full_map_can_be_emptied),
-        TEST(test_backpressure_and_hard_limit), TEST(test_job_completes_after_sync),
+        TEST(test_queued_work_items_share_txn), TEST(test_failed_work_is_isolated),
+        TEST(test_map_full_work_is_isolated),   TEST(test_full_map_can_be_emptied),
+        TEST(test_backpressure_and_hard_limit), TEST(test_work_completes_after_sync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Runs a plan on some of its tablets and yields the rows as Arrow IPC streams. */
-#ifndef TG_PARTICIPANT_CONNECTOR_SCAN_JOB_H
-#define TG_PARTICIPANT_CONNECTOR_SCAN_JOB_H
+#ifndef TG_PARTICIPANT_CONNECTOR_SCAN_WORK_H
+#define TG_PARTICIPANT_CONNECTOR_SCAN_WORK_H
 
 #include "participant/connector/query_plan.h"
 #include "participant/connector/thrift_codec.h"
 
-/* A job yields its columns, then batches of at least one row, and last its result. */
+/* A work item yields its columns, then batches of at least one row, and last its result. */
 struct scan_output {
     const struct sql_column *columns;
     uint32_t column_count;
@@ -19,9 +19,9 @@ struct scan_output {
 /* As sql_cursor_ops.take. */
 typedef bool scan_take(void *data, struct scan_output *output);
 
-/* Starts the job of an open_scanner request, for an authenticated user. Loop only. */
-int scan_job_start(const struct connector_resources *node, const struct thrift_request *request,
-                   const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
-                   struct tg_errmsg *msg);
+/* Starts the work item of an open_scanner request, for an authenticated user. Loop only. */
+int scan_work_start(const struct connector_resources *node, const struct thrift_request *request,
+                    const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
+                    struct tg_errmsg *msg);
 
 #endif

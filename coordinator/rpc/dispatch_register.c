@@ -21,22 +21,24 @@ static void on_registered(struct dispatch_request *request)
 }
 
 /* The participant that a rejoin would replace. NULL if there is none, or if this is a retry. */
-static const struct member *find_replaced(const struct state *state,
-                                          const struct msg_register *message)
+static const struct participant_info *find_replaced(const struct state *state,
+                                                    const struct msg_register *message)
 {
-    const struct member *member = members_find(&state->members, message->requested_id);
+    const struct participant_info *participant =
+        participants_find(&state->participants, message->requested_id);
 
-    for (uint32_t i = 0; i < state->members.count; i++)
-        if (strcmp(state->members.list[i].uuid, message->node_uuid) == 0)
-            member = &state->members.list[i];
-    return member != NULL && member->nonce != message->new_nonce ? member : NULL;
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        if (strcmp(state->participants.list[i].uuid, message->node_uuid) == 0)
+            participant = &state->participants.list[i];
+    return participant != NULL && participant->nonce != message->new_nonce ? participant : NULL;
 }
 
 void handle_register(struct dispatch_request *request)
 {
     const struct dispatch *dispatch = request->dispatch;
     const struct msg_register *message = request->message;
-    const struct member *replaced = message->rejoin ? find_replaced(request->state, message) : NULL;
+    const struct participant_info *replaced =
+        message->rejoin ? find_replaced(request->state, message) : NULL;
 
     /* An operator's mistake must not evict a running node. */
     if (replaced != NULL &&
@@ -48,14 +50,14 @@ void handle_register(struct dispatch_request *request)
         dispatch_fail(request, TG_BUSY, msg.text);
         return;
     }
-    struct command command = {.type = message->rejoin ? COMMAND_MEMBER_REJOIN
-                                                      : COMMAND_MEMBER_REGISTER};
-    command.member.message = *message;
-    memcpy(command.member.public_http, message->public_http, ADDRESS_BYTES);
-    command.member.public_https = message->public_https;
-    memcpy(command.member.thrift, message->thrift, ADDRESS_BYTES);
-    memcpy(command.member.zone, message->zone, sizeof command.member.zone);
-    command.member.feature_level = message->feature_level;
+    struct command command = {.type = message->rejoin ? COMMAND_PARTICIPANT_REJOIN
+                                                      : COMMAND_PARTICIPANT_REGISTER};
+    command.participant.message = *message;
+    memcpy(command.participant.public_http, message->public_http, ADDRESS_BYTES);
+    command.participant.public_https = message->public_https;
+    memcpy(command.participant.thrift, message->thrift, ADDRESS_BYTES);
+    memcpy(command.participant.zone, message->zone, sizeof command.participant.zone);
+    command.participant.feature_level = message->feature_level;
     dispatch_propose(request, &command, on_registered);
 }
 
@@ -66,7 +68,7 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
     struct msg_heartbeat_reply *reply = request->reply;
     int err = TG_FENCED;
 
-    if (members_is_current(&request->state->members, message->node, message->epoch))
+    if (participants_is_current(&request->state->participants, message->node, message->epoch))
         err = health_build_response(request->state, message, after_barrier, reply);
     if (err == 0)
         err =
@@ -93,7 +95,7 @@ void handle_heartbeat(struct dispatch_request *request)
 
     /* Fencing a node and deleting a moved replica are irreversible. The barrier keeps a deposed
      * leader from deciding either on stale state. */
-    if (!members_is_current(&request->state->members, message->node, message->epoch) ||
+    if (!participants_is_current(&request->state->participants, message->node, message->epoch) ||
         health_has_retired(request->state, message))
         dispatch_barrier(request, 0, on_heartbeat_barrier);
     else

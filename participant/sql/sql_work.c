@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
-#include "participant/sql/sql_job.h"
+#include "participant/sql/sql_work.h"
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
 
@@ -9,36 +9,36 @@
 
 enum { LEADER_TIMEOUT_MS = 10000 };
 
-bool sql_job_parse(struct sql_job *job, struct slice text, struct dml_statement *statement)
+bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement)
 {
     /* The row count of a DELETE tells what its condition matched. */
     static const uint32_t needs[] = {[DML_SELECT] = PRIV_SELECT,
                                      [DML_INSERT] = PRIV_LOAD,
                                      [DML_DELETE] = PRIV_SELECT | PRIV_LOAD};
-    struct dml_context *ctx = &job->ctx;
+    struct dml_context *ctx = &work->ctx;
 
     if (!dml_parse(ctx, text, statement))
         return false;
     TG_CHECK(statement->kind < sizeof needs / sizeof needs[0]);
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++)
-        ctx->err = guard_check(job->node->guard, ctx->session->user, needs[statement->kind],
+        ctx->err = guard_check(work->node->guard, ctx->session->user, needs[statement->kind],
                                statement->tables[i].db, statement->tables[i].table, &ctx->msg);
     return ctx->err == 0;
 }
 
-void sql_job_cancel(struct sql_job *job)
+void sql_work_cancel(struct sql_work *work)
 {
-    atomic_store(&job->stop, true);
-    if (job->load != NULL)
-        load_cancel(job->load);
+    atomic_store(&work->stop, true);
+    if (work->load != NULL)
+        load_cancel(work->load);
 }
 
-static void run_on_loop(const struct sql_job *job, void (*start)(struct loop_call *call),
+static void run_on_loop(const struct sql_work *work, void (*start)(struct loop_call *call),
                         void *data, struct completion *done)
 {
     struct loop_call call = {.run = start, .data = data};
 
-    loop_post(job->node->loop, &call);
+    loop_post(work->node->loop, &call);
     completion_wait(done);
 }
 
@@ -77,7 +77,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
 {
     const struct sql_table *table = data;
     const struct msg_read_point_reply *point = &table->snapshot.point;
-    struct dml_context *ctx = &table->job->ctx;
+    struct dml_context *ctx = &table->work->ctx;
     const uint32_t any = cheapest_column(&point->schema, scan->select->where);
     /* It borrows everything, and is not closed. */
     const struct read_request request = {.kind = READ_SCAN,
@@ -100,7 +100,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
 
     if (s.view == NULL)
         return;
-    const struct table_reader_context *reader = &table->job->node->reader;
+    const struct table_reader_context *reader = &table->work->node->reader;
     struct read_memory memory =
         read_memory_begin(reader, fair_share_user(ctx->session->user), ctx->stop, true);
     int err = read_output_run(reader, &request, point, &sink, &no_text, NULL, &msg);
@@ -125,39 +125,39 @@ static void on_pinned(void *data, int err, const char *message, struct buf *rest
 
     (void)rest;
     if (err != 0)
-        dml_fail(&pin->table->job->ctx, err, "%s", message);
+        dml_fail(&pin->table->work->ctx, err, "%s", message);
     completion_signal(&pin->done, err);
 }
 
 static void start_pin(struct loop_call *call)
 {
     struct pin *pin = call->data;
-    struct sql_job *job = pin->table->job;
+    struct sql_work *work = pin->table->work;
 
-    read_pin_snapshot(job->node->reads, &pin->request,
-                      &(struct read_sink){.user = fair_share_user(job->ctx.session->user),
-                                          .stop = &job->stop,
+    read_pin_snapshot(work->node->reads, &pin->request,
+                      &(struct read_sink){.user = fair_share_user(work->ctx.session->user),
+                                          .stop = &work->stop,
                                           .data = pin},
                       &pin->table->snapshot, on_pinned);
 }
 
-bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
-                    struct dml_table *description)
+bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
+                    struct sql_table *table, struct dml_table *description)
 {
     struct pin pin = {table, {.kind = READ_SCAN, .bound = name->bound}, COMPLETION_INIT};
     const struct schema *schema = &table->snapshot.point.schema;
-    const struct sql_session *session = job->ctx.session;
+    const struct sql_session *session = work->ctx.session;
 
-    *table = (struct sql_table){.job = job};
+    *table = (struct sql_table){.work = work};
     memcpy(pin.request.db, name->db, sizeof pin.request.db);
     memcpy(pin.request.table, name->table, sizeof pin.request.table);
-    if (dml_check(&job->ctx, 0))
-        run_on_loop(job, start_pin, &pin, &pin.done);
+    if (dml_check(&work->ctx, 0))
+        run_on_loop(work, start_pin, &pin, &pin.done);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
-    if (job->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
+    if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->snapshot.point.zones.cluster) != 0)
-        dml_fail(&job->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
-    table->columns = dml_calloc(&job->ctx, schema->column_count, sizeof *table->columns);
+        dml_fail(&work->ctx, TG_STALE, "the cluster's time zone has just changed; retry");
+    table->columns = dml_calloc(&work->ctx, schema->column_count, sizeof *table->columns);
     if (table->columns == NULL)
         return false;
     for (uint32_t i = 0; i < schema->column_count; i++)
@@ -171,10 +171,10 @@ bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, stru
     return true;
 }
 
-bool sql_job_choose_zone(struct sql_job *job, const struct sql_table *tables, uint32_t count)
+bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count)
 {
     if (count == 0)
-        return job->ctx.err == 0;
+        return work->ctx.err == 0;
     const struct table_zones *first = &tables[0].snapshot.point.zones;
     const char *zone = table_zones_for_requests(first);
 
@@ -182,7 +182,7 @@ bool sql_job_choose_zone(struct sql_job *job, const struct sql_table *tables, ui
         if (strcmp(table_zones_for_requests(&tables[i].snapshot.point.zones),
                    table_zones_for_requests(first)) != 0)
             zone = first->cluster;
-    return dml_context_default_zone(&job->ctx, zone);
+    return dml_context_default_zone(&work->ctx, zone);
 }
 
 void sql_table_close(struct sql_table *table)
@@ -223,20 +223,20 @@ static void start_leader_request(struct loop_call *call)
     leader_client_call(r->leader, r->type, r->header, LEADER_TIMEOUT_MS, 0, on_leader_reply, r);
 }
 
-int sql_job_ask_leader(const struct sql_job *job, uint16_t type, struct buf *header,
-                       record_type *reply_type, void *reply, struct tg_errmsg *msg)
+int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *header,
+                        record_type *reply_type, void *reply, struct tg_errmsg *msg)
 {
-    struct leader_request r = {job->node->leader, type, header, reply_type, reply, 0, msg,
+    struct leader_request r = {work->node->leader, type, header, reply_type, reply, 0, msg,
                                COMPLETION_INIT};
 
-    run_on_loop(job, start_leader_request, &r, &r.done);
+    run_on_loop(work, start_leader_request, &r, &r.done);
     return r.err;
 }
 
 /* ---- Loads ---- */
 
 struct blocking_load {
-    struct sql_job *job;
+    struct sql_work *work;
     const struct load_request *request;
     struct load_result *result;
     struct completion done;
@@ -259,7 +259,7 @@ static void on_loaded(void *data, const struct load_result *result)
 {
     struct blocking_load *load = data;
 
-    load->job->load = NULL;
+    load->work->load = NULL;
     *load->result = *result;
     completion_signal(&load->done, 0);
 }
@@ -268,22 +268,22 @@ static void start_load(struct loop_call *call)
 {
     struct blocking_load *load = call->data;
 
-    if (dml_check(&load->job->ctx, 0))
-        load->job->load = load_start(load->job->node->loads, load->request);
+    if (dml_check(&load->work->ctx, 0))
+        load->work->load = load_start(load->work->node->loads, load->request);
     else
         completion_signal(&load->done, 0);
 }
 
-bool sql_job_load(struct sql_job *job, struct load_request request, struct slice body,
-                  struct load_result *result)
+bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
+                   struct load_result *result)
 {
-    struct blocking_load load = {job, &request, result, COMPLETION_INIT};
+    struct blocking_load load = {work, &request, result, COMPLETION_INIT};
     struct load_source source = {.read = read_body, .ctx = &body};
 
     request.source = &source;
     request.size_hint = body.len;
     request.done = on_loaded;
     request.data = &load;
-    run_on_loop(job, start_load, &load, &load.done);
-    return job->ctx.err == 0;
+    run_on_loop(work, start_load, &load, &load.done);
+    return work->ctx.err == 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The worker of a scanner. */
-#include "participant/connector/scan_job.h"
+#include "participant/connector/scan_work.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 /* of strings, unless one row has more */ };
 
-struct scan_job {
+struct scan_work {
     struct sql_cursor cursor; /* must be first */
     const struct connector_resources *node;
     struct sql_session session;
@@ -53,7 +53,7 @@ static void find_element_types(const struct planned_query *query, struct result_
 
 static void on_columns(void *data, const struct dml_column *columns, uint32_t count)
 {
-    struct scan_job *s = data;
+    struct scan_work *s = data;
     struct result_column *fields = tg_must_calloc(count, sizeof *fields);
 
     s->output.columns = s->columns = tg_must_calloc(count, sizeof *s->columns);
@@ -69,7 +69,7 @@ static void on_columns(void *data, const struct dml_column *columns, uint32_t co
         s->columns[i] = (struct sql_column){"", type.kind, type.precision, type.scale, type.length};
         snprintf(s->columns[i].name, sizeof s->columns[i].name, "%s", columns[i].name);
     }
-    if (dml_check(&s->cursor.job.ctx,
+    if (dml_check(&s->cursor.work.ctx,
                   arrow_writer_open(fields, count, ARROW_CONNECTOR, &s->writer)))
         sql_cursor_yield(&s->cursor);
     free(fields);
@@ -88,8 +88,8 @@ static size_t string_bytes(const struct scan_output *output, const struct vector
 
 static bool on_rows(void *data, const struct vector *columns, uint32_t count)
 {
-    struct scan_job *s = data;
-    struct dml_context *ctx = &s->cursor.job.ctx;
+    struct scan_work *s = data;
+    struct dml_context *ctx = &s->cursor.work.ctx;
     struct scan_output *out = &s->output;
 
     for (uint32_t begin = 0; begin < count && ctx->err == 0; begin += out->rows) {
@@ -109,10 +109,10 @@ static bool on_rows(void *data, const struct vector *columns, uint32_t count)
 }
 
 /* Returns a flag for each tablet of the version. */
-static bool *select_tablets(struct scan_job *s)
+static bool *select_tablets(struct scan_work *s)
 {
     const struct msg_read_point_reply *point = &s->query.table.snapshot.point;
-    struct dml_context *ctx = &s->cursor.job.ctx;
+    struct dml_context *ctx = &s->cursor.work.ctx;
     bool *selected = dml_calloc(ctx, point->tablet_count, sizeof *selected);
 
     for (size_t i = 0; i < s->tablet_count && dml_check(ctx, 0); i++) {
@@ -131,16 +131,16 @@ static bool *select_tablets(struct scan_job *s)
 
 static void run(struct sql_cursor *cursor)
 {
-    struct scan_job *s = (struct scan_job *)cursor;
+    struct scan_work *s = (struct scan_work *)cursor;
     struct planned_query *query = &s->query;
 
-    if (planned_query_open(&cursor->job, s->node->plan_ttl_s, &s->plan, query)) {
+    if (planned_query_open(&cursor->work, s->node->plan_ttl_s, &s->plan, query)) {
         bool *selected = select_tablets(s);
 
         query->table.only_tablets = selected;
         query->statement.selects->order.limit = s->limit;
-        if (cursor->job.ctx.err == 0)
-            dml_run_select(&cursor->job.ctx, query->statement.selects, &query->description,
+        if (cursor->work.ctx.err == 0)
+            dml_run_select(&cursor->work.ctx, query->statement.selects, &query->description,
                            &(struct dml_output){on_columns, on_rows, s});
         free(selected);
     }
@@ -149,16 +149,16 @@ static void run(struct sql_cursor *cursor)
 
 static bool offer(struct sql_cursor *cursor, bool is_last)
 {
-    struct scan_job *s = (struct scan_job *)cursor;
+    struct scan_work *s = (struct scan_work *)cursor;
 
     s->output.is_last = is_last;
-    s->output.error = cursor->job.ctx.err != 0 ? cursor->job.ctx.msg.text : NULL;
+    s->output.error = cursor->work.ctx.err != 0 ? cursor->work.ctx.msg.text : NULL;
     return s->take(s->data, &s->output);
 }
 
 static void destroy(struct sql_cursor *cursor)
 {
-    struct scan_job *s = (struct scan_job *)cursor;
+    struct scan_work *s = (struct scan_work *)cursor;
 
     record_close(query_plan_record, &s->plan);
     arrow_writer_close(s->writer);
@@ -170,15 +170,15 @@ static void destroy(struct sql_cursor *cursor)
 
 static void describe(const struct sql_cursor *cursor, struct process_row *row)
 {
-    const struct scan_job *s = (const struct scan_job *)cursor;
+    const struct scan_work *s = (const struct scan_work *)cursor;
 
     PROCESS_ROW_SET(row->command, "Connector read");
     process_row_set(row->info, sizeof row->info, buf_slice(&s->plan.sql));
 }
 
-int scan_job_start(const struct connector_resources *node, const struct thrift_request *request,
-                   const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
-                   struct tg_errmsg *msg)
+int scan_work_start(const struct connector_resources *node, const struct thrift_request *request,
+                    const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
+                    struct tg_errmsg *msg)
 {
     static const struct sql_cursor_ops OPS = {run, offer, destroy, describe};
     const size_t count = request->tablets.len / sizeof(uint64_t);
@@ -186,7 +186,7 @@ int scan_job_start(const struct connector_resources *node, const struct thrift_r
     if (count == 0 || count > TABLE_TABLETS_MAX)
         return tg_fail(msg, TG_INVALID, "tablet_ids must list 1 to %d tablets of the plan",
                        TABLE_TABLETS_MAX);
-    struct scan_job *s = tg_must_calloc(1, sizeof *s);
+    struct scan_work *s = tg_must_calloc(1, sizeof *s);
     s->node = node;
     s->take = take;
     s->data = data;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A Routine Load retries a failed task from the replicated offsets. A Broker Load cannot take rows out
  * of its transaction, so after any failure it starts again in a new generation. */
-#include "coordinator/job/job_run.h"
+#include "coordinator/job/job_planner.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -22,10 +22,10 @@ enum {
     OBJECT_COST_BYTES = 256 * 1024 /* what a request is worth when objects are divided */
 };
 
-static const struct load_job *job_of(const struct job_view *view, const struct job_run *run)
+static const struct load_job *job_of(const struct job_view *view, const struct job_planner *planner)
 {
-    const struct load_job *job = load_jobs_find(&view->state->load_jobs, run->job);
-    TG_CHECK(job != NULL && job->generation == run->generation);
+    const struct load_job *job = load_jobs_find(&view->state->load_jobs, planner->job);
+    TG_CHECK(job != NULL && job->generation == planner->generation);
     return job;
 }
 
@@ -34,31 +34,32 @@ static uint64_t backoff_ms(uint64_t failures)
     return MIN((uint64_t)BACKOFF_MS << MIN(failures, 16), BACKOFF_MS_MAX);
 }
 
-void job_run_init(struct job_run *run, const struct load_job *job, uint64_t now_ms)
+void job_planner_init(struct job_planner *planner, const struct load_job *job, uint64_t now_ms)
 {
-    *run = (struct job_run){.job = job->id,
-                            .generation = job->generation,
-                            .probes = tg_must_calloc(job->target_count, sizeof *run->probes)};
+    *planner =
+        (struct job_planner){.job = job->id,
+                             .generation = job->generation,
+                             .probes = tg_must_calloc(job->target_count, sizeof *planner->probes)};
     if (job->kind == BROKER_LOAD && job->generation > 1)
-        run->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
+        planner->slots[JOB_PROBE_SLOT].due_ms = now_ms + backoff_ms(job->generation);
 }
 
-void job_run_close(const struct job_view *view, struct job_run *run)
+void job_planner_close(const struct job_view *view, struct job_planner *planner)
 {
     for (uint32_t i = 0; view != NULL && i <= JOB_PROBE_SLOT; i++)
-        if (run->slots[i].task != 0)
-            view->send(view->data, run, run->slots[i].node,
-                       &(struct msg_task){.action = TASK_STOP, .id = run->slots[i].task});
-    for (uint32_t i = 0; i < run->probe_count; i++)
-        msg_task_reply_close(&run->probes[i]);
-    free(run->probes);
+        if (planner->slots[i].task != 0)
+            view->send(view->data, planner, planner->slots[i].node,
+                       &(struct msg_task){.action = TASK_STOP, .id = planner->slots[i].task});
+    for (uint32_t i = 0; i < planner->probe_count; i++)
+        msg_task_reply_close(&planner->probes[i]);
+    free(planner->probes);
 }
 
-uint32_t job_run_task_count(const struct job_run *run)
+uint32_t job_planner_task_count(const struct job_planner *planner)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < JOB_TASKS_MAX; i++)
-        count += run->slots[i].task != 0;
+        count += planner->slots[i].task != 0;
     return count;
 }
 
@@ -70,30 +71,30 @@ static const struct job_range *find_range(const struct job_batch *batch, int32_t
     return NULL;
 }
 
-int64_t job_run_lag(const struct job_run *run, const struct job_cursor *cursor)
+int64_t job_planner_lag(const struct job_planner *planner, const struct job_cursor *cursor)
 {
     const struct job_range *range =
-        run->probe_count > 0 ? find_range(&run->probes[0].batch, cursor->partition) : NULL;
+        planner->probe_count > 0 ? find_range(&planner->probes[0].batch, cursor->partition) : NULL;
     return range == NULL || cursor->offset < 0 ? -1
                                                : MAX(range->to, cursor->offset) - cursor->offset;
 }
 
 /* ---- Commands ---- */
 
-static void propose(const struct job_view *view, struct job_run *run, enum command_type type,
-                    struct command_job_step step)
+static void propose(const struct job_view *view, struct job_planner *planner,
+                    enum command_type type, struct command_job_step step)
 {
-    step.batch.job = run->job;
-    step.batch.generation = run->generation;
-    step.batch.error_url = run->error_url[0] != '\0' ? run->error_url : NULL;
+    step.batch.job = planner->job;
+    step.batch.generation = planner->generation;
+    step.batch.error_url = planner->error_url[0] != '\0' ? planner->error_url : NULL;
     if (view->state->feature_level < 2)
         step.batch.counts.changed = 0;
-    run->proposals++;
+    planner->proposals++;
     view->propose(view->data, &(struct command){.type = type, .job_step = step});
 }
 
 __attribute__((format(printf, 4, 5))) static void give_up(const struct job_view *view,
-                                                          struct job_run *run,
+                                                          struct job_planner *planner,
                                                           enum command_type type,
                                                           const char *format, ...)
 {
@@ -103,34 +104,34 @@ __attribute__((format(printf, 4, 5))) static void give_up(const struct job_view 
     va_start(args, format);
     vsnprintf(step.reason, sizeof step.reason, format, args);
     va_end(args);
-    propose(view, run, type, step);
+    propose(view, planner, type, step);
 }
 
 /* ---- Outcomes ---- */
 
-static void fail_task(const struct job_view *view, struct job_run *run, struct job_slot *slot,
-                      const char *error)
+static void fail_task(const struct job_view *view, struct job_planner *planner,
+                      struct job_slot *slot, const char *error)
 {
     slot->task = 0;
     slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
-    run->failures++;
-    snprintf(run->error, sizeof run->error, "participant %u: %.480s", slot->node, error);
+    planner->failures++;
+    snprintf(planner->error, sizeof planner->error, "participant %u: %.480s", slot->node, error);
 }
 
-static void take_partitions(const struct job_view *view, struct job_run *run,
+static void take_partitions(const struct job_view *view, struct job_planner *planner,
                             const struct msg_task_reply *reply)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
     bool is_new = false;
 
-    msg_task_reply_close(&run->probes[0]);
-    record_copy(msg_task_reply_record, reply, &run->probes[0]);
-    run->probe_count = 1;
-    run->slots[JOB_PROBE_SLOT].due_ms =
+    msg_task_reply_close(&planner->probes[0]);
+    record_copy(msg_task_reply_record, reply, &planner->probes[0]);
+    planner->probe_count = 1;
+    planner->slots[JOB_PROBE_SLOT].due_ms =
         view->now_ms + 1000 * MIN(job->limits.batch_seconds, PROBE_SECONDS_MAX);
     for (uint32_t i = 0; i < job->cursor_count; i++)
         if (find_range(&reply->batch, job->cursors[i].partition) == NULL) {
-            give_up(view, run, COMMAND_LOAD_JOB_FAIL,
+            give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
                     "the topic has no partition %d; add it, or create a new job",
                     job->cursors[i].partition);
             return;
@@ -138,86 +139,87 @@ static void take_partitions(const struct job_view *view, struct job_run *run,
     for (uint32_t i = 0; i < reply->batch.range_count; i++)
         is_new = is_new || load_job_lacks_offset(job, reply->batch.ranges[i].partition);
     if (is_new)
-        propose(view, run, COMMAND_LOAD_JOB_POSITION,
+        propose(view, planner, COMMAND_LOAD_JOB_POSITION,
                 (struct command_job_step){.batch = reply->batch});
 }
 
-static void take_listing(const struct job_view *view, struct job_run *run,
+static void take_listing(const struct job_view *view, struct job_planner *planner,
                          const struct msg_task_reply *reply)
 {
-    if (reply->object_count == 0 || run->objects + reply->object_count > TASK_OBJECTS_MAX) {
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "the paths must match between 1 and %d objects",
-                TASK_OBJECTS_MAX);
+    if (reply->object_count == 0 || planner->objects + reply->object_count > TASK_OBJECTS_MAX) {
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
+                "the paths must match between 1 and %d objects", TASK_OBJECTS_MAX);
         return;
     }
-    record_copy(msg_task_reply_record, reply, &run->probes[run->probe_count++]);
-    run->objects += reply->object_count;
+    record_copy(msg_task_reply_record, reply, &planner->probes[planner->probe_count++]);
+    planner->objects += reply->object_count;
     for (uint32_t i = 0; i < reply->object_count; i++)
-        run->bytes += reply->objects[i].bytes;
+        planner->bytes += reply->objects[i].bytes;
 }
 
-static void finish_task(const struct job_view *view, struct job_run *run, struct job_slot *slot,
-                        const struct msg_task_reply *reply)
+static void finish_task(const struct job_view *view, struct job_planner *planner,
+                        struct job_slot *slot, const struct msg_task_reply *reply)
 {
-    const bool is_routine = job_of(view, run)->kind == ROUTINE_LOAD;
+    const bool is_routine = job_of(view, planner)->kind == ROUTINE_LOAD;
     bool advances = false;
 
     slot->task = 0;
     slot->failures = 0;
     for (uint32_t i = 0; i < reply->batch.range_count; i++)
         advances = advances || reply->batch.ranges[i].to > reply->batch.ranges[i].from;
-    if (slot == &run->slots[JOB_PROBE_SLOT]) {
-        (is_routine ? take_partitions : take_listing)(view, run, reply);
+    if (slot == &planner->slots[JOB_PROBE_SLOT]) {
+        (is_routine ? take_partitions : take_listing)(view, planner, reply);
     } else if (!is_routine) {
         slot->done = true;
-        run->loads += reply->loads;
-        job_counts_add(&run->counts, &reply->batch.counts);
+        planner->loads += reply->loads;
+        job_counts_add(&planner->counts, &reply->batch.counts);
     } else if (reply->outcome == TASK_NO_ROWS && advances) {
         if (reply->error[0] != '\0')
-            memcpy(run->bad_row, reply->error, sizeof run->bad_row);
-        propose(view, run, COMMAND_LOAD_JOB_ADVANCE,
+            memcpy(planner->bad_row, reply->error, sizeof planner->bad_row);
+        propose(view, planner, COMMAND_LOAD_JOB_ADVANCE,
                 (struct command_job_step){.batch = reply->batch});
     }
 }
 
-void job_run_replied(const struct job_view *view, struct job_run *run, uint64_t task, int err,
-                     const struct msg_task_reply *reply)
+void job_planner_replied(const struct job_view *view, struct job_planner *planner, uint64_t task,
+                         int err, const struct msg_task_reply *reply)
 {
-    struct job_slot *slot = run->slots;
+    struct job_slot *slot = planner->slots;
 
     while (slot->task != task)
-        if (slot++ == &run->slots[JOB_PROBE_SLOT])
+        if (slot++ == &planner->slots[JOB_PROBE_SLOT])
             return;
     slot->awaits_reply = false;
     if (err == TG_TIMEOUT || err == TG_CLOSED || err == TG_UNREACHABLE) {
         slot->due_ms = view->now_ms + BACKOFF_MS; /* the next poll tells whether it runs */
-    } else if (err == TG_BUSY && job_of(view, run)->kind == BROKER_LOAD) {
+    } else if (err == TG_BUSY && job_of(view, planner)->kind == BROKER_LOAD) {
         slot->task = 0; /* not worth an attempt */
         slot->due_ms = view->now_ms + backoff_ms(slot->failures++);
     } else if (err != 0) {
-        fail_task(view, run, slot, err == TG_NOT_FOUND ? "the task was lost" : tg_strerror(err));
+        fail_task(view, planner, slot,
+                  err == TG_NOT_FOUND ? "the task was lost" : tg_strerror(err));
     } else {
         slot->bytes = reply->batch.counts.bytes;
         if (reply->batch.error_url != NULL)
-            snprintf(run->error_url, sizeof run->error_url, "%s", reply->batch.error_url);
+            snprintf(planner->error_url, sizeof planner->error_url, "%s", reply->batch.error_url);
         if (reply->outcome == TASK_FAILED)
-            give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
+            give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", reply->error);
         if (reply->outcome == TASK_FAILED || reply->outcome == TASK_RETRY)
-            fail_task(view, run, slot, reply->error);
+            fail_task(view, planner, slot, reply->error);
         else if (reply->outcome != TASK_RUNNING)
-            finish_task(view, run, slot, reply);
+            finish_task(view, planner, slot, reply);
     }
 }
 
-void job_run_applied(const struct job_view *view, struct job_run *run,
-                     const struct apply_result *result)
+void job_planner_applied(const struct job_view *view, struct job_planner *planner,
+                         const struct apply_result *result)
 {
-    run->proposals--;
+    planner->proposals--;
     if (result != NULL && result->err == TG_DATA_QUALITY)
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
-                run->bad_row[0] != '\0' ? "; first error: " : "", run->bad_row);
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s%s%s", result->msg.text,
+                planner->bad_row[0] != '\0' ? "; first error: " : "", planner->bad_row);
     else if (result != NULL && result->err != 0)
-        memcpy(run->error, result->msg.text, sizeof run->error);
+        memcpy(planner->error, result->msg.text, sizeof planner->error);
 }
 
 /* ---- Tasks ---- */
@@ -231,7 +233,7 @@ static struct nodes usable_nodes(const struct job_view *view)
 {
     struct nodes nodes = {0};
     uint32_t online =
-        health_candidates(view->health, &view->state->members, view->now_ms, nodes.list);
+        health_candidates(view->health, &view->state->participants, view->now_ms, nodes.list);
 
     for (uint32_t i = 0; i < online; i++)
         if (health_is_reachable(view->health, nodes.list[i], view->now_ms))
@@ -245,12 +247,12 @@ static bool is_ready(const struct job_view *view, const struct job_slot *slot)
 }
 
 /* Completes the order with what all tasks have in common, and sends it. */
-static void start_task(const struct job_view *view, struct job_run *run, const struct nodes *nodes,
-                       struct msg_task order)
+static void start_task(const struct job_view *view, struct job_planner *planner,
+                       const struct nodes *nodes, struct msg_task order)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
     const struct catalog *catalog = &view->state->catalog;
-    struct job_slot *slot = &run->slots[order.slot];
+    struct job_slot *slot = &planner->slots[order.slot];
     const struct table *table = catalog_table_by_id(catalog, job->targets[slot->target].table);
 
     slot->task = random_u64(view->random) | 1;
@@ -272,24 +274,25 @@ static void start_task(const struct job_view *view, struct job_run *run, const s
     memcpy(order.owner, job->owner, sizeof order.owner);
     memcpy(order.db, catalog_database_by_id(catalog, job->db)->name, sizeof order.db);
     memcpy(order.target.name, table->name, sizeof order.target.name);
-    view->send(view->data, run, slot->node, &order);
+    view->send(view->data, planner, slot->node, &order);
 }
 
-static void poll_task(const struct job_view *view, struct job_run *run, struct job_slot *slot)
+static void poll_task(const struct job_view *view, struct job_planner *planner,
+                      struct job_slot *slot)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
 
-    if (members_find(&view->state->members, slot->node) == NULL ||
+    if (participants_find(&view->state->participants, slot->node) == NULL ||
         !health_is_online(view->health, slot->node, view->now_ms)) {
-        fail_task(view, run, slot, "the node is down");
+        fail_task(view, planner, slot, "the node is down");
     } else if (job->kind == ROUTINE_LOAD &&
                view->now_ms - slot->started_ms >
                    (job->limits.batch_seconds + OVERDUE_SECONDS) * 1000) {
         /* A node responds to polls even if the task's thread hangs, such as on a disk. */
-        fail_task(view, run, slot, "the task did not end in time");
+        fail_task(view, planner, slot, "the task did not end in time");
     } else if (!slot->awaits_reply && view->now_ms >= slot->due_ms) {
         slot->awaits_reply = true;
-        view->send(view->data, run, slot->node,
+        view->send(view->data, planner, slot->node,
                    &(struct msg_task){.action = TASK_POLL, .id = slot->task});
     }
 }
@@ -297,17 +300,17 @@ static void poll_task(const struct job_view *view, struct job_run *run, struct j
 /* ---- Routine Load ---- */
 
 /* When the number of tasks changes, two may read the same partition. Only one of them commits. */
-static void plan_routine(const struct job_view *view, struct job_run *run,
+static void plan_routine(const struct job_view *view, struct job_planner *planner,
                          const struct nodes *nodes, uint32_t tasks)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
     /* A partition that appears later is read whole, or its first messages would be lost. */
     const struct job_cursor start =
         job->cursor_count == 0 ? job->start : (struct job_cursor){.offset = JOB_OFFSET_BEGINNING};
-    bool is_failing = run->slots[JOB_PROBE_SLOT].failures > 0;
+    bool is_failing = planner->slots[JOB_PROBE_SLOT].failures > 0;
 
-    if (is_ready(view, &run->slots[JOB_PROBE_SLOT]))
-        start_task(view, run, nodes,
+    if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]))
+        start_task(view, planner, nodes,
                    (struct msg_task){.slot = JOB_PROBE_SLOT,
                                      .cursor_count = job->cursor_count,
                                      .cursors = job->cursors,
@@ -321,30 +324,30 @@ static void plan_routine(const struct job_view *view, struct job_run *run,
         struct job_cursor cursors[JOB_CURSORS_MAX];
         uint32_t count = 0;
 
-        is_failing = is_failing || run->slots[slot].failures > 0;
-        if (!is_ready(view, &run->slots[slot]))
+        is_failing = is_failing || planner->slots[slot].failures > 0;
+        if (!is_ready(view, &planner->slots[slot]))
             continue;
         for (uint32_t i = slot; i < job->cursor_count; i += tasks)
             cursors[count++] = job->cursors[i];
-        start_task(view, run, nodes,
+        start_task(view, planner, nodes,
                    (struct msg_task){.slot = slot, .cursor_count = count, .cursors = cursors});
     }
     if (!is_failing)
-        run->error[0] = '\0';
+        planner->error[0] = '\0';
 }
 
 /* ---- Broker Load ---- */
 
 /* Gives consecutive objects of about equal total size to each of at most `parts` new slots. */
-static void divide_listing(struct job_run *run, uint32_t target, uint32_t parts)
+static void divide_listing(struct job_planner *planner, uint32_t target, uint32_t parts)
 {
-    const struct msg_task_reply *listing = &run->probes[target];
+    const struct msg_task_reply *listing = &planner->probes[target];
     uint64_t left = 0;
 
     for (uint32_t i = 0; i < listing->object_count; i++)
         left += listing->objects[i].bytes + OBJECT_COST_BYTES;
     for (uint32_t next = 0; parts > 0 && next < listing->object_count; parts--) {
-        struct job_slot *slot = &run->slots[run->slot_count++];
+        struct job_slot *slot = &planner->slots[planner->slot_count++];
         uint64_t taken = 0;
 
         *slot = (struct job_slot){.target = target, .first = next};
@@ -359,29 +362,29 @@ static void divide_listing(struct job_run *run, uint32_t target, uint32_t parts)
 }
 
 /* Proposes to end the attempt, and returns true, if it cannot succeed. */
-static bool end_attempt(const struct job_view *view, struct job_run *run)
+static bool end_attempt(const struct job_view *view, struct job_planner *planner)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
     const struct txn *txn = txn_table_find(&view->state->txns, job->txn);
-    const char *error = run->error;
+    const char *error = planner->error;
 
     if (error[0] == '\0' && (txn == NULL || txn->state != TXN_PREPARE))
         error = txn != NULL && txn->reason != NULL && txn->reason[0] != '\0'
                     ? txn->reason
                     : "its transaction was aborted";
-    else if (error[0] == '\0' && run->slot_count == 0 && txn->load_count > 0)
+    else if (error[0] == '\0' && planner->slot_count == 0 && txn->load_count > 0)
         error = "the leader changed";
 
     if (view->elapsed_ms >= job->changed_elapsed_ms + job->limits.timeout_seconds * 1000)
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "timed out after %" PRIu64 " s; %s",
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "timed out after %" PRIu64 " s; %s",
                 job->limits.timeout_seconds,
                 job->reason[0] != '\0' ? job->reason : "raise the property 'timeout'");
     else if (error[0] == '\0')
         return false;
     else if (txn != NULL && !request_key_is_zero(&txn->finish_key))
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "a client aborted its transaction");
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "a client aborted its transaction");
     else
-        give_up(view, run,
+        give_up(view, planner,
                 job->generation < JOB_ATTEMPTS_MAX ? COMMAND_LOAD_JOB_RETRY : COMMAND_LOAD_JOB_FAIL,
                 "attempt %" PRIu64 " of %d failed: %s", job->generation, JOB_ATTEMPTS_MAX, error);
     return true;
@@ -408,56 +411,57 @@ static bool has_turn(const struct load_job *list, const struct load_job *job)
     }
 }
 
-static void plan_broker(const struct job_view *view, struct job_run *run, const struct nodes *nodes,
-                        uint32_t tasks)
+static void plan_broker(const struct job_view *view, struct job_planner *planner,
+                        const struct nodes *nodes, uint32_t tasks)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
     uint32_t done = 0;
 
-    if (run->probe_count < job->target_count) {
-        run->slots[JOB_PROBE_SLOT].target = run->probe_count;
-        if (is_ready(view, &run->slots[JOB_PROBE_SLOT]) &&
+    if (planner->probe_count < job->target_count) {
+        planner->slots[JOB_PROBE_SLOT].target = planner->probe_count;
+        if (is_ready(view, &planner->slots[JOB_PROBE_SLOT]) &&
             has_turn(view->state->load_jobs.list, job))
-            start_task(view, run, nodes, (struct msg_task){.slot = JOB_PROBE_SLOT});
+            start_task(view, planner, nodes, (struct msg_task){.slot = JOB_PROBE_SLOT});
         return;
     }
     _Static_assert((int)JOB_TASKS_MAX >= TABLES_PER_TXN_MAX, "each target needs a slot");
-    if (run->slot_count == 0)
+    if (planner->slot_count == 0)
         for (uint32_t i = 0; i < job->target_count; i++)
-            divide_listing(run, i, MIN(tasks, JOB_TASKS_MAX / job->target_count));
-    for (uint32_t i = 0; i < run->slot_count; i++) {
-        const struct job_slot *slot = &run->slots[i];
+            divide_listing(planner, i, MIN(tasks, JOB_TASKS_MAX / job->target_count));
+    for (uint32_t i = 0; i < planner->slot_count; i++) {
+        const struct job_slot *slot = &planner->slots[i];
 
         done += slot->done;
-        if (is_ready(view, slot) && job_run_task_count(run) < tasks)
+        if (is_ready(view, slot) && job_planner_task_count(planner) < tasks)
             start_task(
-                view, run, nodes,
+                view, planner, nodes,
                 (struct msg_task){.slot = i,
                                   .object_count = slot->count,
-                                  .objects = run->probes[slot->target].objects + slot->first});
+                                  .objects = planner->probes[slot->target].objects + slot->first});
     }
-    if (done == run->slot_count)
-        propose(view, run, COMMAND_LOAD_JOB_COMMIT,
-                (struct command_job_step){
-                    .batch.counts = run->counts, .loads = run->loads, .objects = run->objects});
+    if (done == planner->slot_count)
+        propose(view, planner, COMMAND_LOAD_JOB_COMMIT,
+                (struct command_job_step){.batch.counts = planner->counts,
+                                          .loads = planner->loads,
+                                          .objects = planner->objects});
 }
 
 /* ---- Both ---- */
 
-void job_run_plan(const struct job_view *view, struct job_run *run)
+void job_planner_plan(const struct job_view *view, struct job_planner *planner)
 {
-    const struct load_job *job = job_of(view, run);
+    const struct load_job *job = job_of(view, planner);
 
     for (uint32_t i = 0; i <= JOB_PROBE_SLOT; i++)
-        if (run->slots[i].task != 0)
-            poll_task(view, run, &run->slots[i]);
-    if (run->proposals > 0)
+        if (planner->slots[i].task != 0)
+            poll_task(view, planner, &planner->slots[i]);
+    if (planner->proposals > 0)
         return;
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct table *table =
             catalog_table_by_id(&view->state->catalog, job->targets[i].table);
         if (table == NULL || table->dropped) {
-            give_up(view, run, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
+            give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
                     job->targets[i].name);
             return;
         }
@@ -465,18 +469,18 @@ void job_run_plan(const struct job_view *view, struct job_run *run)
     if (job->state != LOAD_JOB_RUNNING)
         return;
     if (job->outdated) {
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL, "%s", job->reason);
         return;
     }
     if (!load_job_allows(view->state, job, job->owner, PRIV_LOAD)) {
-        give_up(view, run, COMMAND_LOAD_JOB_FAIL,
+        give_up(view, planner, COMMAND_LOAD_JOB_FAIL,
                 "Access denied; the job's owner '%s' needs LOAD_PRIV on its tables", job->owner);
         return;
     }
     const struct nodes nodes = usable_nodes(view);
-    if ((job->kind == BROKER_LOAD && end_attempt(view, run)) || nodes.count == 0)
+    if ((job->kind == BROKER_LOAD && end_attempt(view, planner)) || nodes.count == 0)
         return;
     const uint32_t tasks =
         (uint32_t)MIN(job->limits.tasks > 0 ? job->limits.tasks : nodes.count, JOB_TASKS_MAX);
-    (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, run, &nodes, tasks);
+    (job->kind == ROUTINE_LOAD ? plan_routine : plan_broker)(view, planner, &nodes, tasks);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Registration and heartbeats. At most one asynchronous step is in flight: saving the identity,
  * registering, or preparing or sending a heartbeat. Closing waits for it. */
-#include "participant/link/membership.h"
+#include "participant/link/registration.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,12 +18,12 @@ enum {
     HEARTBEAT_ATTEMPT_MS = 1000
 };
 
-struct membership {
+struct registration {
     struct loop *loop;
     struct leader_client *coordinators;
-    struct membership_options options;
-    struct membership_record record;
-    struct membership_hooks hooks;
+    struct registration_options options;
+    struct registration_record record;
+    struct registration_hooks hooks;
     struct random_source *random;
     struct node_identity *identity;
     struct loop_timer *timer;
@@ -40,17 +40,17 @@ struct membership {
     void *closed_data;
 };
 
-static void save_then(struct membership *m, void (*then)(struct loop_work *work));
-static void send_registration(struct membership *m);
+static void save_then(struct registration *m, void (*then)(struct loop_work *work));
+static void send_registration(struct registration *m);
 static void on_timer(void *data);
 
-int membership_open(struct loop *loop, struct leader_client *coordinators,
-                    const struct membership_options *options,
-                    const struct membership_record *record, const struct membership_hooks *hooks,
-                    struct random_source *random, struct node_identity *identity,
-                    struct membership **membership)
+int registration_open(struct loop *loop, struct leader_client *coordinators,
+                      const struct registration_options *options,
+                      const struct registration_record *record,
+                      const struct registration_hooks *hooks, struct random_source *random,
+                      struct node_identity *identity, struct registration **registration)
 {
-    struct membership *m = calloc(1, sizeof *m);
+    struct registration *m = calloc(1, sizeof *m);
 
     if (m == NULL)
         return TG_NOMEM;
@@ -68,12 +68,12 @@ int membership_open(struct loop *loop, struct leader_client *coordinators,
     m->identity = identity;
     if (m->record.node_uuid[0] == 0)
         uuid_generate(random, m->record.node_uuid);
-    *membership = m;
+    *registration = m;
     return 0;
 }
 
 /* Ends the current step. If a close was pending, frees m and returns true. */
-static bool end_step(struct membership *m)
+static bool end_step(struct registration *m)
 {
     m->busy = false;
     if (m->closed == NULL)
@@ -84,7 +84,7 @@ static bool end_step(struct membership *m)
     return true;
 }
 
-void membership_close(struct membership *m, void (*closed)(void *data), void *data)
+void registration_close(struct registration *m, void (*closed)(void *data), void *data)
 {
     m->closed = closed;
     m->closed_data = data;
@@ -93,7 +93,7 @@ void membership_close(struct membership *m, void (*closed)(void *data), void *da
         end_step(m);
 }
 
-static void fence(struct membership *m, int err, const char *message)
+static void fence(struct registration *m, int err, const char *message)
 {
     if (m->fenced)
         return;
@@ -106,12 +106,12 @@ static void fence(struct membership *m, int err, const char *message)
 
 static void run_save(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
 
     m->work_err = m->hooks.save(m->hooks.data, &m->record);
 }
 
-static void save_then(struct membership *m, void (*then)(struct loop_work *work))
+static void save_then(struct registration *m, void (*then)(struct loop_work *work))
 {
     m->busy = true;
     m->work = (struct loop_work){.work = run_save, .done = then, .data = m};
@@ -120,7 +120,7 @@ static void save_then(struct membership *m, void (*then)(struct loop_work *work)
 
 /* If the save failed, schedules a retry and returns true. Nothing may use an identity that is not
  * durable. */
-static bool retry_failed_save(struct membership *m, void (*then)(struct loop_work *work))
+static bool retry_failed_save(struct registration *m, void (*then)(struct loop_work *work))
 {
     if (m->work_err == 0)
         return false;
@@ -133,13 +133,13 @@ static bool retry_failed_save(struct membership *m, void (*then)(struct loop_wor
 
 static void pending_saved(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
 
     if (!end_step(m) && !retry_failed_save(m, pending_saved))
         send_registration(m);
 }
 
-static void make_nonce(struct membership *m)
+static void make_nonce(struct registration *m)
 {
     do
         m->record.pending_nonce = random_u64(m->random);
@@ -149,7 +149,7 @@ static void make_nonce(struct membership *m)
 
 static void accepted_saved(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
 
     if (end_step(m) || retry_failed_save(m, accepted_saved))
         return;
@@ -167,7 +167,7 @@ static void accepted_saved(struct loop_work *work)
 /* The previous run's registration is settled; now register this run. */
 static void old_pending_saved(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
 
     if (!end_step(m) && !retry_failed_save(m, old_pending_saved))
         make_nonce(m);
@@ -182,7 +182,7 @@ static bool is_final(int err)
 
 /* A new node may start before its cluster has formed. A node that already belongs to a cluster must
  * not wait for another one. */
-static bool is_too_early(const struct membership *m, int err, const char *message)
+static bool is_too_early(const struct registration *m, int err, const char *message)
 {
     return err == TG_REFUSED && m->record.cluster_uuid[0] == 0 &&
            strstr(message, REGISTER_NOT_FORMED) != NULL;
@@ -190,7 +190,7 @@ static bool is_too_early(const struct membership *m, int err, const char *messag
 
 static void on_registered(void *data, const struct rpc_reply *reply)
 {
-    struct membership *m = data;
+    struct registration *m = data;
     struct msg_register_reply response = {0};
     int err = reply->err;
 
@@ -231,7 +231,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     save_then(m, recovered ? old_pending_saved : accepted_saved);
 }
 
-static void send_registration(struct membership *m)
+static void send_registration(struct registration *m)
 {
     struct msg_register message = {.requested_id = m->options.wanted};
     struct buf header = BUF_INIT;
@@ -254,7 +254,7 @@ static void send_registration(struct membership *m)
                        on_registered, m);
 }
 
-void membership_start(struct membership *m)
+void registration_start(struct registration *m)
 {
     m->recovering = m->record.pending_nonce != 0;
     if (m->recovering)
@@ -265,7 +265,7 @@ void membership_start(struct membership *m)
 
 /* ---- Heartbeats ---- */
 
-static void next_heartbeat(struct membership *m)
+static void next_heartbeat(struct registration *m)
 {
     if (m->fenced)
         return;
@@ -274,7 +274,7 @@ static void next_heartbeat(struct membership *m)
 
 static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
 {
-    struct membership *m = data;
+    struct registration *m = data;
     struct msg_heartbeat_reply response;
     int err = reply->err;
 
@@ -304,14 +304,14 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
 
 static void fill_heartbeat(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
 
     m->work_err = m->hooks.fill(m->hooks.data, &m->heartbeat);
 }
 
 static void heartbeat_filled(struct loop_work *work)
 {
-    struct membership *m = work->data;
+    struct registration *m = work->data;
     struct buf header = BUF_INIT;
     int err = m->work_err;
 
@@ -334,7 +334,7 @@ static void heartbeat_filled(struct loop_work *work)
 
 static void on_timer(void *data)
 {
-    struct membership *m = data;
+    struct registration *m = data;
 
     if (m->busy || m->fenced)
         return;

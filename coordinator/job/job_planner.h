@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which tasks and commands a load job needs, without I/O. A run is what the leader knows about
+/* Decides which tasks and commands a load job needs, without I/O. A planner holds what the leader knows about
  * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/guide/jobs.md. */
-#ifndef TG_COORDINATOR_JOB_JOB_RUN_H
-#define TG_COORDINATOR_JOB_JOB_RUN_H
+#ifndef TG_COORDINATOR_JOB_JOB_PLANNER_H
+#define TG_COORDINATOR_JOB_JOB_PLANNER_H
 
 #include "common/base/random.h"
 #include "common/proto/msg_task.h"
@@ -25,7 +25,7 @@ struct job_slot {
     bool done;
 };
 
-struct job_run {
+struct job_planner {
     uint64_t job, generation;
     uint32_t proposals; /* in flight; no task starts meanwhile */
     struct job_slot slots[JOB_TASKS_MAX + 1];
@@ -47,25 +47,26 @@ struct job_view {
     const struct health *health;
     struct random_source *random;
     uint64_t now_ms, elapsed_ms;
-    void (*send)(void *data, const struct job_run *run, node_id node, const struct msg_task *task);
+    void (*send)(void *data, const struct job_planner *planner, node_id node,
+                 const struct msg_task *task);
     void (*propose)(void *data, const struct command *command);
     void *data;
 };
 
 /* In all of these, the run's job must exist and be in the run's generation. */
-void job_run_replied(const struct job_view *view, struct job_run *run, uint64_t task, int err,
-                     const struct msg_task_reply *reply);
+void job_planner_replied(const struct job_view *view, struct job_planner *planner, uint64_t task,
+                         int err, const struct msg_task_reply *reply);
 /* result is NULL if the outcome is unknown. */
-void job_run_applied(const struct job_view *view, struct job_run *run,
-                     const struct apply_result *result);
-void job_run_plan(const struct job_view *view, struct job_run *run);
+void job_planner_applied(const struct job_view *view, struct job_planner *planner,
+                         const struct apply_result *result);
+void job_planner_plan(const struct job_view *view, struct job_planner *planner);
 
-void job_run_init(struct job_run *run, const struct load_job *job, uint64_t now_ms);
+void job_planner_init(struct job_planner *planner, const struct load_job *job, uint64_t now_ms);
 /* Stops its tasks, unless view is NULL. */
-void job_run_close(const struct job_view *view, struct job_run *run);
+void job_planner_close(const struct job_view *view, struct job_planner *planner);
 
-uint32_t job_run_task_count(const struct job_run *run);
+uint32_t job_planner_task_count(const struct job_planner *planner);
 /* Offsets from the cursor to the end of its partition at the last probe, or -1 if unknown. */
-int64_t job_run_lag(const struct job_run *run, const struct job_cursor *cursor);
+int64_t job_planner_lag(const struct job_planner *planner, const struct job_cursor *cursor);
 
 #endif

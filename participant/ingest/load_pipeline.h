@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Private interface between the load state machine (load.c) and its worker (load_body.c). */
-#ifndef TG_PARTICIPANT_INGEST_LOAD_RUN_H
-#define TG_PARTICIPANT_INGEST_LOAD_RUN_H
+#ifndef TG_PARTICIPANT_INGEST_LOAD_PIPELINE_H
+#define TG_PARTICIPANT_INGEST_LOAD_PIPELINE_H
 
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/chunk_parser.h"
@@ -15,7 +15,7 @@ enum {
 };
 
 /* Owned by the worker during load_body_run() and by the loop otherwise. */
-struct load_run {
+struct load_pipeline {
     struct load_context *context;
     const struct load_request *request;
     const struct load_options *options;
@@ -42,13 +42,13 @@ struct load_run {
 };
 
 /* Returns TG_CANCELED or TG_TIMEOUT if the load must stop, otherwise 0. */
-int load_run_check(struct load_run *run, struct tg_errmsg *msg);
+int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg);
 
-/* Counts a rejection by the memory limit, whose reason is in run->msg, and returns TG_NOMEM. */
-int load_run_no_memory(struct load_run *run);
+/* Counts a rejection by the memory limit, whose reason is in pipeline->msg, and returns TG_NOMEM. */
+int load_pipeline_no_memory(struct load_pipeline *pipeline);
 
 /* Reads all input, then writes and seals the rowsets on a quorum of replicas. Blocks. On success
- * fills in the rows, bytes and tablets of run->report; on failure sets run->msg. */
-int load_body_run(struct load_run *run);
+ * fills in the rows, bytes and tablets of pipeline->report; on failure sets pipeline->msg. */
+int load_body_run(struct load_pipeline *pipeline);
 
 #endif

@@ -7,17 +7,17 @@
  * 1. If a previous run left a pending nonce, repeat that registration first.
  * 2. Generate a nonce and save it as pending.
  * 3. Register, then save the nonce as accepted. */
-#ifndef TG_PARTICIPANT_LINK_MEMBERSHIP_H
-#define TG_PARTICIPANT_LINK_MEMBERSHIP_H
+#ifndef TG_PARTICIPANT_LINK_REGISTRATION_H
+#define TG_PARTICIPANT_LINK_REGISTRATION_H
 
 #include "common/base/random.h"
 #include "common/leader/leader_client.h"
 #include "common/net/loop.h"
-#include "common/proto/msg_member.h"
+#include "common/proto/msg_register.h"
 #include "participant/link/node_identity.h"
 
 /* The node's persistent identity. */
-struct membership_record {
+struct registration_record {
     char node_uuid[UUID_BYTES];
     char cluster_uuid[UUID_BYTES];
     node_id node;
@@ -26,9 +26,9 @@ struct membership_record {
     uint64_t pending_nonce; /* possibly sent, not acknowledged */
 };
 
-struct membership_hooks {
+struct registration_hooks {
     /* Makes the record durable. Runs on a worker thread. Retried if it returns an error. */
-    int (*save)(void *data, const struct membership_record *record);
+    int (*save)(void *data, const struct registration_record *record);
     /* The node is registered and may serve requests. Runs on the loop. */
     void (*joined)(void *data);
     /* Fills in a heartbeat, except for node and epoch. Runs on a worker thread. */
@@ -40,7 +40,7 @@ struct membership_hooks {
     void *data;
 };
 
-struct membership_options {
+struct registration_options {
     node_id wanted; /* 0 = any */
     char http[ADDRESS_BYTES];
     char public_http[ADDRESS_BYTES]; /* for clients; "" if they use http */
@@ -52,18 +52,18 @@ struct membership_options {
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */
 };
 
-struct membership;
+struct registration;
 
 /* record is the saved identity; a node_uuid is generated if it has none. *identity is set once the
  * node is registered. Returns 0 or TG_NOMEM. */
-int membership_open(struct loop *loop, struct leader_client *coordinators,
-                    const struct membership_options *options,
-                    const struct membership_record *record, const struct membership_hooks *hooks,
-                    struct random_source *random, struct node_identity *identity,
-                    struct membership **membership);
+int registration_open(struct loop *loop, struct leader_client *coordinators,
+                      const struct registration_options *options,
+                      const struct registration_record *record,
+                      const struct registration_hooks *hooks, struct random_source *random,
+                      struct node_identity *identity, struct registration **registration);
 /* Starts registering. Loop only. */
-void membership_start(struct membership *membership);
+void registration_start(struct registration *registration);
 /* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */
-void membership_close(struct membership *membership, void (*closed)(void *data), void *data);
+void registration_close(struct registration *registration, void (*closed)(void *data), void *data);
 
 #endif

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "participant/link/membership.h"
+#include "participant/link/registration.h"
 #include "tests/lib/fake_coordinator.h"
 #include "tests/unit/participant/link/membership_fixture.h"
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_REGISTER and MSG_HEARTBEAT: a participant proves its identity (rule 13), reports what it
  * stores, and learns what it may delete (rule 10). */
-#ifndef TG_COMMON_PROTO_MSG_MEMBER_H
-#define TG_COMMON_PROTO_MSG_MEMBER_H
+#ifndef TG_COMMON_PROTO_MSG_REGISTER_H
+#define TG_COMMON_PROTO_MSG_REGISTER_H
 
 #include "common/proto/message.h"
 #include "common/proto/msg_retention.h"

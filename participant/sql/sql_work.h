@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a statement's worker thread does through the event loop: pinning versions and loading rows.
- * These functions block, and report errors in job->ctx. */
-#ifndef TG_PARTICIPANT_SQL_SQL_JOB_H
-#define TG_PARTICIPANT_SQL_SQL_JOB_H
+ * These functions block, and report errors in work item->ctx. */
+#ifndef TG_PARTICIPANT_SQL_SQL_WORK_H
+#define TG_PARTICIPANT_SQL_SQL_WORK_H
 
 #include "common/base/completion.h"
 #include "common/login/guard.h"
@@ -21,7 +21,7 @@ struct sql_resources {
     struct guard *guard;
 };
 
-struct sql_job {
+struct sql_work {
     const struct sql_resources *node;
     struct dml_context ctx;
     atomic_bool stop;
@@ -29,14 +29,14 @@ struct sql_job {
 };
 
 /* Loop only, and does not block. A load whose rows are written still commits. */
-void sql_job_cancel(struct sql_job *job);
+void sql_work_cancel(struct sql_work *work);
 
 /* dml_parse(), and a check of the user's privileges on every table of the statement. */
-bool sql_job_parse(struct sql_job *job, struct slice text, struct dml_statement *statement);
+bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement);
 
 /* One version of a table. It must not move, and may be closed while all zero. */
 struct sql_table {
-    struct sql_job *job;
+    struct sql_work *work;
     struct read_snapshot snapshot;
     struct dml_column *columns;
     const bool *only_tablets; /* as in a read_request */
@@ -44,19 +44,19 @@ struct sql_table {
 };
 
 /* Pins the version and describes it to the executor. Close the table even on failure. */
-bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
-                    struct dml_table *description);
+bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
+                    struct sql_table *table, struct dml_table *description);
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
-bool sql_job_choose_zone(struct sql_job *job, const struct sql_table *tables, uint32_t count);
+bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
 void sql_table_close(struct sql_table *table);
 
 /* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.
  * Unlike the others, this returns its error. */
-int sql_job_ask_leader(const struct sql_job *job, uint16_t type, struct buf *header,
-                       record_type *reply_type, void *reply, struct tg_errmsg *msg);
+int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *header,
+                        record_type *reply_type, void *reply, struct tg_errmsg *msg);
 
 /* Runs a load of `body`. The request needs no source or callbacks. Returns false if it never began. */
-bool sql_job_load(struct sql_job *job, struct load_request request, struct slice body,
-                  struct load_result *result);
+bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
+                   struct load_result *result);
 
 #endif
