@@ -80,15 +80,14 @@ int main(int argc, char **argv)
     if (err == 0 && help) {
         config_print_help(table, coordinator_option_count, "tidegate-coordinator", PURPOSE, &text);
         buf_append_str(
-            &text,
-            "\n  --print-example-config\n        Print an annotated "
-            "configuration file and exit.\n"
-            "  " RECOVER_FLAG " [" RECOVER_ACCEPT "]\n        After losing "
-            "a majority, make this coordinator the only member (docs/operate/operations.md).\n"
-            "  " RECOVER_SHOW " INDEX\n        Describe an entry of the log of this "
-            "stopped coordinator.\n"
-            "  " RECOVER_REJECT " MARK\n        Never apply an entry that stops the "
-            "coordinators (docs/operate/operations.md).\n");
+            &text, "\n  --print-example-config\n        Print an annotated "
+                   "configuration file and exit.\n"
+                   "  " RECOVER_FLAG " [" RECOVER_ACCEPT "]\n        After losing "
+                   "a majority, make this coordinator the only member (docs/operate/runbook.md).\n"
+                   "  " RECOVER_SHOW " INDEX\n        Describe an entry of the log of this "
+                   "stopped coordinator.\n"
+                   "  " RECOVER_REJECT " MARK\n        Never apply an entry that stops the "
+                   "coordinators (docs/operate/runbook.md).\n");
         return print(&text);
     }
     if (err == 0 && version) {

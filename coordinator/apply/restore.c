@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Restore (docs/guide/restore.md). The target is resolved here, so that the log orders it with cleans. */
+/* Restore (docs/internals/maintenance.md). The target is resolved here, so that the log orders it with cleans. */
 #include <inttypes.h>
 
 #include "coordinator/apply/handlers.h"

@@ -112,8 +112,8 @@ int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg)
 
 /* ---- entries that cannot be applied ---- */
 
-#define SHOW_ENTRY_HINT                                                                          \
-    "if this repeats, see \"A log entry stops the coordinators\" in docs/operate/operations.md " \
+#define SHOW_ENTRY_HINT                                                                       \
+    "if this repeats, see \"A log entry stops the coordinators\" in docs/operate/runbook.md " \
     "and run tidegate-coordinator --show-entry %lu"
 
 static _Thread_local volatile uint64_t applying_index; /* 0 between entries */

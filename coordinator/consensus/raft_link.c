@@ -23,7 +23,7 @@ enum {
 
 #define RAFT_LINK_MARKS_DIFFER                                                           \
     "the coordinators have rejected different log entries; see \"A log entry stops the " \
-    "coordinators\" in docs/operate/operations.md"
+    "coordinators\" in docs/operate/runbook.md"
 
 /* ---- lifecycle ---- */
 

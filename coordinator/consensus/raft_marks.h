@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Marks on log entries that an operator has rejected (docs/operate/operations.md). A marked entry stays in the
+/* Marks on log entries that an operator has rejected (docs/operate/runbook.md). A marked entry stays in the
  * log and is replicated like any other, but is never applied.
  *
  * The marks cannot be agreed on through the log, which is stuck at that entry. Each coordinator keeps

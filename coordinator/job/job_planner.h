@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which tasks and commands a load job needs, without I/O. A planner holds what the leader knows about
- * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/guide/jobs.md. */
+ * one generation of a job. Losing it is safe: apply refuses whatever is stale. See docs/internals/execution.md. */
 #ifndef TG_COORDINATOR_JOB_JOB_PLANNER_H
 #define TG_COORDINATOR_JOB_JOB_PLANNER_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides the next steps of clean and of requested actions. Pure: reads the state and what participants
- * have reported. The protocol is described in docs/guide/retention.md. */
+ * have reported. The protocol is described in docs/internals/maintenance.md. */
 #ifndef TG_COORDINATOR_RETENTION_CLEAN_PLAN_H
 #define TG_COORDINATOR_RETENTION_CLEAN_PLAN_H
 

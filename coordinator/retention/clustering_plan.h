@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Plans clustering (docs/guide/clustering.md): requests it when the table's property says so, and raises the
+/* Plans clustering (docs/internals/maintenance.md): requests it when the table's property says so, and raises the
  * marks. It then starts the action, which clean_plan finishes like a compaction. Also proposes the
  * steps of a rebucketing. Pure. */
 #ifndef TG_COORDINATOR_RETENTION_CLUSTERING_PLAN_H

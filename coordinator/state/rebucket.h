@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rebucketing: clustering into another number of buckets (docs/guide/clustering.md).
+/* Rebucketing: clustering into another number of buckets (docs/internals/maintenance.md).
  *
  * An action takes one partition at a time. It stages an empty partition, a participant fills that with a
  * load, and the commit of the load swaps the two. All functions are pure. */

@@ -1293,7 +1293,7 @@ paths:
       operationId: declareLost
       tags: [Cluster]
       summary: Give up data that no replica holds
-      description: This cannot be undone. Read "Lost data" in docs/operate/operations.md first.
+      description: This cannot be undone. Read "Lost data" in docs/operate/runbook.md first.
       x-requires: [ADMIN_PRIV]
       parameters:
         - $ref: '#/components/parameters/db'

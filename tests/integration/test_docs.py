@@ -7,6 +7,8 @@ Other blocks (```text for output, ```console for commands that cannot run here) 
 import re
 import subprocess
 
+import pytest
+
 import tide
 from doc_commands import relocate
 
@@ -50,61 +52,30 @@ def run_commands(script, c):
         assert bool(failed) == bool(should_fail), f"$ {command}\n{result.stdout}"
 
 
-def test_readme_and_http_api(cluster):
-    """The API examples use the README's cluster, so they run before it is stopped."""
-    readme = commands("README.md")
-    stop = max(i for i, command in enumerate(readme) if "cluster stop" in command)
-    run_commands(
-        readme[:stop] + commands("docs/reference/http-api.md") + readme[stop:], cluster(start=False)
-    )
+# A page that starts a cluster -> the pages whose examples use that cluster before it is stopped.
+PAGES = {
+    "README.md": ["docs/reference/http-api.md"],
+    "docs/guide/clustering.md": [],
+    "docs/guide/commits.md": [],
+    "docs/guide/loading.md": [],
+    "docs/guide/partitions.md": [],
+    "docs/guide/restore.md": [],
+    "docs/guide/retention.md": [],
+    "docs/guide/sql.md": [],
+    "docs/operate/backup.md": [],
+    "docs/operate/operations.md": ["docs/operate/monitoring.md"],
+    "docs/operate/security.md": [],
+    "docs/operate/tls.md": [],
+    "docs/reference/mysql.md": [],
+}
 
 
-def test_tls(cluster):
-    run_commands(commands("docs/operate/tls.md"), cluster(start=False))
-
-
-def test_backup(cluster):
-    run_commands(commands("docs/operate/backup.md"), cluster(start=False))
-
-
-def test_security(cluster):
-    run_commands(commands("docs/operate/security.md"), cluster(start=False))
-
-
-def test_operations(cluster):
-    run_commands(commands("docs/operate/operations.md"), cluster(start=False))
-
-
-def test_loading(cluster):
-    run_commands(commands("docs/guide/loading.md"), cluster(start=False))
-
-
-def test_sql(cluster):
-    run_commands(commands("docs/guide/sql.md"), cluster(start=False))
-
-
-def test_mysql(cluster):
-    run_commands(commands("docs/reference/mysql.md"), cluster(start=False))
-
-
-def test_retention(cluster):
-    run_commands(commands("docs/guide/retention.md"), cluster(start=False))
-
-
-def test_restore(cluster):
-    run_commands(commands("docs/guide/restore.md"), cluster(start=False))
-
-
-def test_clustering(cluster):
-    run_commands(commands("docs/guide/clustering.md"), cluster(start=False))
-
-
-def test_partitions(cluster):
-    run_commands(commands("docs/guide/partitions.md"), cluster(start=False))
-
-
-def test_commits(cluster):
-    run_commands(commands("docs/guide/commits.md"), cluster(start=False))
+@pytest.mark.parametrize("page", PAGES)
+def test_examples(cluster, page):
+    script = commands(page)
+    stop = max(i for i, command in enumerate(script) if "cluster stop" in command)
+    script[stop:stop] = [command for other in PAGES[page] for command in commands(other)]
+    run_commands(script, cluster(start=False))
 
 
 def test_demo(cluster):

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads one batch of messages. See "Implementation" in docs/guide/routine-load.md. */
+/* Loads one batch of messages. See "Kafka" in docs/internals/execution.md. */
 #ifndef TG_PARTICIPANT_TASK_KAFKA_KAFKA_BATCH_H
 #define TG_PARTICIPANT_TASK_KAFKA_KAFKA_BATCH_H
 
