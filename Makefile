@@ -12,6 +12,8 @@
 #   make test-engines  Flink, Spark, Kafka Connect and client recipes; ARGS="-k spark" selects
 #   make test-sources  load jobs against a real Kafka broker and S3 server, with kills
 #   make test-upgrade  build the previous release, and upgrade a cluster from it under load
+#   make docs          build the documentation as a site, in build/docs/site; fails on a broken link
+#   make reference     regenerate the pages of options, commands and metrics from the programs
 #   make format        format the C and Python sources
 #   make bench         benchmarks
 #   make clean         remove the builds, keeping dependencies; distclean removes those too
@@ -107,6 +109,15 @@ test-sources: setup-test all
 
 test-upgrade: setup-test all
 	$(PYTHON) -m pytest tests/upgrade $(ARGS)
+
+.PHONY: docs reference
+docs:
+	scripts/setup docs
+	build/docs/venv/bin/mkdocs build
+	echo "To read and search it: build/docs/venv/bin/mkdocs serve"
+
+reference: setup-test all
+	$(PYTHON) tests/lib/reference_pages.py
 
 format: setup-test
 	find common coordinator participant client tests bench cmake -name '*.[ch]' \

@@ -184,11 +184,12 @@ def unit(report):
 
 
 def lint(report):
-    """formatting, self-contained headers, ruff and cppcheck"""
+    """formatting, self-contained headers, ruff, cppcheck and the links of the documentation"""
     sources = files([*PRODUCT, "tests", "bench", "cmake"], "*.[ch]")
     report.check("clang-format", [VENV_BIN / "clang-format", "--dry-run", "--Werror", *sources])
     report.check("ruff-format", [VENV_BIN / "ruff", "format", "--diff"])
     report.check("ruff", [VENV_BIN / "ruff", "check"])
+    report.check("docs", ["make", "docs"])
     compiler = """cc -std=c17 -D_GNU_SOURCE -Wall -Wextra -Wshadow -Wconversion -Werror -I.
         -isystem build/deps/include -isystem /usr/share/include/llhttp -fsyntax-only"""
     report.check("headers", compiler.split() + files(PRODUCT, "*.h"))

@@ -9,6 +9,7 @@ import subprocess
 
 import pytest
 
+import reference_pages
 import tide
 from doc_commands import relocate
 
@@ -76,6 +77,11 @@ def test_examples(cluster, page):
     stop = max(i for i, command in enumerate(script) if "cluster stop" in command)
     script[stop:stop] = [command for other in PAGES[page] for command in commands(other)]
     run_commands(script, cluster(start=False))
+
+
+def test_generated_files_are_current():
+    for name, text in reference_pages.generate().items():
+        assert (tide.SOURCE / name).read_text() == text, f"{name} is stale; run `make reference`"
 
 
 def test_demo(cluster):

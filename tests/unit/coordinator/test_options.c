@@ -148,28 +148,6 @@ static void test_shipped_configs_are_valid(void **state)
     }
 }
 
-static void test_example_matches_option_table(void **state)
-{
-    struct buf expected = BUF_INIT;
-    static char found[64 * 1024];
-
-    (void)state;
-    config_print_example(coordinator_option_table, coordinator_option_count, &expected);
-    if (getenv("TIDEGATE_WRITE_EXAMPLES") != NULL) {
-        FILE *out = fopen(config_path("example-coordinator.conf"), "w");
-
-        assert_non_null(out);
-        fwrite(expected.data, 1, expected.len, out);
-        fclose(out);
-    }
-    FILE *file = fopen(config_path("example-coordinator.conf"), "r");
-    assert_non_null(file);
-    found[fread(found, 1, sizeof found - 1, file)] = '\0';
-    fclose(file);
-    assert_string_equal(found, buf_cstr(&expected));
-    buf_close(&expected);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -179,7 +157,6 @@ int main(void)
         cmocka_unit_test(test_empty_password_needs_loopback),
         cmocka_unit_test(test_heartbeat_limit),
         cmocka_unit_test(test_shipped_configs_are_valid),
-        cmocka_unit_test(test_example_matches_option_table),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
