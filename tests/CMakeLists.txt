@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Every test_*.c below unit/, sim/ and integration/ is one executable and one ctest. A test links the
+# Every test_*.c below unit/ and sim/ is one executable and one ctest. A test links the
 # modules whose headers it (or the helper of tests/lib it uses) includes. Python tests are run by
 # pytest, not ctest.
 pkg_check_modules(pc_cmocka QUIET IMPORTED_TARGET GLOBAL cmocka)
@@ -46,10 +46,9 @@ function(tidegate_test name source label timeout)
   add_dependencies(check_${label} ${name})
 endfunction()
 
-foreach(label unit sim integration fuzz)
+foreach(label unit sim sweep fuzz)
   add_custom_target(check_${label})
 endforeach()
-add_dependencies(check_integration programs)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c")
 # TSan does not support the C11 threads of librdkafka.
@@ -90,13 +89,6 @@ foreach(source IN LISTS sources)
   endif()
 endforeach()
 
-file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/integration/test_*.c")
-foreach(source IN LISTS sources)
-  get_filename_component(stem "${source}" NAME_WE)
-  string(REGEX REPLACE "^test_" "" stem "${stem}")
-  tidegate_test(test_integration_${stem} "${source}" integration 300)
-endforeach()
-
 # Everything that the Python tests need.
 add_custom_target(python_test_deps)
 add_dependencies(python_test_deps programs)
@@ -127,7 +119,7 @@ if(NOT SANITIZE AND NOT FUZZ)
   add_dependencies(python_test_deps log_replay)
   foreach(side coordinator participant)
     set(name test_memory_${side})
-    tidegate_test(${name} "${CMAKE_CURRENT_SOURCE_DIR}/sweep/${name}.c" integration 300)
+    tidegate_test(${name} "${CMAKE_CURRENT_SOURCE_DIR}/sweep/${name}.c" sweep 300)
     target_sources(${name} PRIVATE sweep/memory_sweep.c)
     target_link_libraries(${name} PRIVATE tg_tests_test_dir)
     target_compile_options(${name} PRIVATE -fno-builtin)
@@ -160,8 +152,7 @@ foreach(source IN LISTS sources)
 endforeach()
 
 # Start the longest tests first, so that none is left running alone at the end.
-foreach(name participant_ingest_replicator sim_cluster sim_disk sim_raft integration_gc
-        integration_two_phase integration_failover memory_coordinator memory_participant)
+foreach(name sim_cluster memory_participant participant_compact_compaction)
   if(TEST test_${name})
     set_tests_properties(test_${name} PROPERTIES COST 30)
   endif()

@@ -89,25 +89,33 @@ REPORTED = [
 ]
 # A header, an invalid value, and Doris's words for it.
 INVALID = [
-    ("label", "a b", "Label format error"),
-    *(("format", name, "unknown data format") for name in ("parquet", "orc", "hive_text")),
-    *(("compress_type", name, "unknown data format") for name in ("lz4_block", "snappy_block")),
+    ("label", "a b", "TStatus: errCode = 2, detailMessage = Label format error. regex: "),
+    *(
+        ("format", name, f"unknown data format, format={name}")
+        for name in ("parquet", "orc", "hive_text")
+    ),
+    *(
+        ("compress_type", name, "unknown data format")
+        for name in ("xz", "lz4_block", "snappy_block")
+    ),
     *(("Content-Encoding", name, "is not supported") for name in ("br", "gzip, gzip")),
+    ("column_separator", "\\x0", "Hex str length error"),
     ("column_separator", "\\xzz", "Hex str format error"),
     ("line_delimiter", "\\x1", "Hex str length error"),
     ("columns", "k,v=(", "ANALYSIS_ERROR"),
     ("columns", "k,v=to_bitmap(k)", "to_bitmap"),
     ("where", "k >", "ANALYSIS_ERROR"),
     ("partitions", "nowhere", "nowhere"),
-    ("max_filter_ratio", "x", "max_filter_ratio"),
-    ("strict_mode", "1", "Invalid strict mode format"),
-    ("timeout", "x", "Invalid format of 'timeout'"),
+    *(("max_filter_ratio", ratio, "max_filter_ratio") for ratio in ("x", "1.5")),
+    ("strict_mode", "1", "Invalid strict mode format. Must be bool type"),
+    ("timeout", "x", "[INVALID_ARGUMENT]Invalid format of 'timeout': 'x', stoi"),
+    ("timeout", "0", "Invalid timeout: 0. Timeout should between 1 and 259200 seconds"),
     ("timezone", "Nowhere", "ANALYSIS_ERROR"),
     ("exec_mem_limit", "x", "Invalid mem limit format"),
     ("merge_type", "x", "Invalid merge type x"),
     ("merge_type", "MERGE", "Excepted DELETE ON clause"),
     ("delete", "k = 1", "Not support DELETE ON clause"),
-    ("enclose", "ab", "enclose must be single-char"),
+    ("enclose", "ab", "enclose must be single-char, actually is ab"),
     ("escape", "ab", "escape must be single-char"),
     ("skip_lines", "-3", "Invalid 'skip_lines': -3"),
     ("two_phase_commit", "True", "two_phase_commit"),
@@ -140,8 +148,11 @@ def test_no_header_is_silently_ignored(cluster):
         assert dict(c.scan("t")).get("1") == value, headers
     for headers, field, text in REPORTED:
         assert text in c.load("t", ROW, headers)[field]
+    already_open = c.leader().metric("tidegate_transactions_open")
     for name, value, message in INVALID:
-        tide.assert_load_failed(c.load("t", ROW, {name: value}), message)
+        tide.assert_load_failed(c.load("t", b"1\trefused", {name: value}), message)
+        assert c.leader().metric("tidegate_transactions_open") == already_open
+        assert dict(c.scan("t"))["1"] == "new"
     for name, value in REFUSED.items():
         for spelling in name, name.replace("_", "-"):
             tide.assert_load_failed(c.load("t", ROW, {spelling: value}), f"header '{name}'")

@@ -12,6 +12,7 @@ import json
 import lzma
 import socket
 import struct
+import time
 import zlib
 import zoneinfo
 from typing import NamedTuple
@@ -191,6 +192,45 @@ CASES["headers"] = [
     (KV, {"skip_lines": "2"}, "title\n\n1,a\n2,b", AB),
     (KV, NAMES | {"columns": "k"}, "\n1\n2\n", Fail("header line is blank")),
     *[(KV, NAMES, body, []) for body in ("", "\n\n", "k,v", "k,v\r", "k,v\r\n\n")],
+]
+AT = {"line_delimiter": "@@", "column_separator": "|"}
+FOUR = Table("a VARCHAR(9), b VARCHAR(9), c VARCHAR(9), d VARCHAR(9)")
+CASES["delimiters"] = [
+    (KV, AT, "1|a@@2|b", AB),
+    (KV, AT, "1|a@@2|b@@", AB),
+    (KV, AT, "1|a@@2|b@", [(1, "a"), (2, "b@")]),
+    (FOUR, {"column_separator": "||"}, "x||y||||\n", [("x", "y", "", "")]),
+    (FOUR, {"column_separator": "aaaa"}, "1aaaa2aaaaaaaa\n", [("1", "2", "", "")]),
+    (KV, {}, "1,a\n2,b\r\n3,c\rd\n", [*AB, (3, "c\rd")]),
+    (KV, {"line_delimiter": "\\r\\n"}, "1,a\r\n2,b\r\n", AB),
+    (KV, {}, "1,a\n\n2,b\n\n\r\n", AB),
+    (KV, {"max_filter_ratio": "0.5"}, "1,a\n \n", Filtered("Column count", [(1, "a")])),
+    (
+        HELD,
+        {"Content-Type": "application/x-www-form-urlencoded"},
+        "2,b%\n3,49%x\n4,a+b\n",
+        [(1, "a"), (2, "b%"), (3, "49%x"), (4, "a+b")],
+    ),
+]
+CASES["missing_keys"] = [
+    (
+        value("DOUBLE"),
+        ARRAY | {"jsonpaths": '["$.k","$.v"]'},
+        '[{"k":1,"v":1.5},{"k":2,"x":9},{"z":null}]',
+        Filtered("", [(1, 1.5), (2, None)]),
+    ),
+    (
+        Table('k INT, v STRING, w INT DEFAULT "7"'),
+        LINES,
+        '{"k":1}\n{"k":2,"v":null,"w":null}\n',
+        [(1, None, 7), (2, None, None)],
+    ),
+    (
+        KV,
+        ARRAY | {"json_root": "$.3166-2"},
+        '{"3166-2":[{"k":1,"v":"a","x":0},{"v":"b","k":2}]}',
+        AB,
+    ),
 ]
 CASES["encodings"] = [
     *[
@@ -412,6 +452,8 @@ def test_load(c, table, headers, body, expected):
         if isinstance(expected, Filtered):
             assert expected.cause in page
             expected = before if expected.rows is None else expected.rows
+        counts = [response[f"Number{n}Rows"] for n in ("Loaded", "Filtered", "Unselected")]
+        assert response["NumberTotalRows"] == sum(counts) and counts[2] == 0
     assert repr(rows(c, name)) == repr(expected)  # repr tells True from 1
 
 
@@ -441,6 +483,69 @@ def test_changed_values_are_counted(c, sql_type, changed, kept):
         assert count == (text in changed.split()), text
 
 
+def test_csv_output_of_every_type(c):
+    columns = """k INT, b BOOLEAN, t TINYINT, s SMALLINT, i INT, l BIGINT, x LARGEINT, f FLOAT,
+        d DOUBLE, c DECIMAL(9,2), day DATE, at DATETIME(6), h CHAR(2), v STRING, r STRING, e STRING,
+        n INT, j JSON"""
+    row = (
+        f"1,true,-128,32767,{-(2**31)},{2**63 - 1},{2**127 - 1},1.5,-2.25,123.45,2024-02-29,"
+        '2024-02-29 12:34:56.123456,ab,text,"a\rb","",\\N,"{""a"":1}"\n'
+    )
+    expected = row.replace("true", "1")
+    for body in row, expected:
+        name = create(c, Table(columns))
+        c.load_ok(name, body, QUOTE | {"column_separator": ",", "trim_double_quotes": "true"})
+        assert export(c, name, "csv").decode() == expected
+
+
+def test_deleted_row_stays_in_history(c):
+    name = create(c, HELD)
+    c.load_ok(
+        name, f'{{"k":1,"v":"a","{SIGN}":"1"}}\n{{"k":2,"v":"b","{SIGN}":"0"}}', LINES | HIDDEN
+    )
+    assert c.read(name) == ["2,b"]
+    assert c.read(name, "_scan?version=1") == ["1,a"]
+    assert c.read(name, "_scan?order=key&include_deleted=true&columns=k") == ["1,1", "0,2"]
+
+
+ESCAPED = QUOTE | {"column_separator": ",", "escape": "~", "trim_double_quotes": "true"}
+ESCAPED_BODY = b'1,"{~"t~": ~"v~", ~"u~": 2}"\n2,"a\nb"\n'
+ESCAPED_CSV = b'1,"{""t"": ""v"", ""u"": 2}"\n2,"a\nb"\n'
+
+
+@pytest.mark.parametrize(
+    "headers, body, csv",
+    [(ESCAPED, ESCAPED_BODY, ESCAPED_CSV), (AT, b"1|a@@2|b", b"1,a\n2,b\n")],
+    ids=["quotes", "delimiter"],
+)
+def test_body_split_at_every_offset(c, headers, body, csv):
+    def slowly(pieces):
+        for piece in pieces:
+            yield piece
+            time.sleep(0.003)  # so that the server usually reads the pieces separately
+
+    name = create(c, KV)
+    halves = [(body[:at], body[at:]) for at in range(1, len(body))]
+    for pieces in *halves, [bytes([byte]) for byte in body]:
+        node = c.participants[0].http
+        c.load_ok(name, slowly(pieces), headers | {"overwrite": "true"}, node=node)
+        assert export(c, name, "csv") == csv, pieces
+
+
+def test_quotes_across_buffer_boundary(cluster):
+    """Slides the quoted rows across the end of the server's 1 MiB buffer."""
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    count = 21000
+    filler = b"".join(b'%d,"%040d"\n' % (10 + i, i) for i in range(count)) + b'9,"'
+    for shift in range(0, len(ESCAPED_BODY) + 1, tide.scale(17, 5, 1)):
+        name = create(c, KV)
+        body = filler.ljust(2**20 - shift - 3, b"x") + b'"\n' + ESCAPED_BODY
+        response = c.load_ok(name, body, ESCAPED, node=c.participants[0].http)
+        assert response["NumberLoadedRows"] == count + 3
+        assert c.read(name, "_range?from=1&to=3") == ESCAPED_CSV.decode().splitlines()
+
+
 def test_printed_reals_are_not_counted(c):
     rng = tide.seeded_random()
     name = create(c, Table("k INT, f FLOAT, d DOUBLE, e DOUBLE"))
@@ -460,7 +565,7 @@ def test_now_uses_time_zone(c, zone):
     c.load_ok(name, "1", {"columns": "k,v=now()", "timezone": zone})
     seconds = range(start, int(datetime.datetime.now().timestamp()) + 1)
     local = [datetime.datetime.fromtimestamp(s, zoneinfo.ZoneInfo(zone)) for s in seconds]
-    assert rows(c, name)[0][1] in [f"{time:%F %T}" for time in local]
+    assert rows(c, name)[0][1] in [f"{moment:%F %T}" for moment in local]
 
 
 def lz4_newlines(count):

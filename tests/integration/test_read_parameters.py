@@ -94,6 +94,28 @@ def test_invalid_parameters(table):
         _changes?after=18446744073709551615 _changes?after=0&key=1 _changes?after=0&wait_ms=-1"""
     for route in routes.split():
         assert read(route).status == 400, route
+    for route, status, cause in [
+        ("_scan?columns=nowhere", 400, "nowhere"),
+        ("_scan?version=x", 400, "version"),
+        ("_scan?version=1&as_of=1600000000000000", 400, "version"),
+        ("_scan?as_of=yesterday", 400, "as_of"),
+        ("_scan?as_of=1600000000", 404, "1970-01-01T00:26:40.000000Z"),  # seconds by mistake
+        ("_scan?version=1&version=2", 400, "version is given twice"),
+        ("_scan?limit=-1", 400, "limit"),
+        ("_scan?format=xml", 400, "format"),
+        ("_scan?columns=%zz", 400, "columns"),
+        ("_scan?where=k=", 400, "where"),
+        ("_get", 400, "key"),
+        ("_get?key=abc", 400, "key column k"),
+        ("_get?key=1&key=2&key=3&key=4", 400, "key"),
+        ("_changes", 400, "after"),
+        ("_changes?token=abc", 400, "token"),
+        ("_scan?versoin=1", 400, "versoin"),  # a typo must not return the latest version
+        ("_get?key=1&asof=5", 400, "asof"),
+        ("_scan?version=77", 404, "77"),
+    ]:
+        response = read(route)
+        assert response.status == status and cause in response.json()["data"], route
 
 
 @pytest.mark.parametrize(

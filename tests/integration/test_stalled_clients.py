@@ -6,13 +6,12 @@ import contextlib
 import os
 import resource
 import socket
+import time
 
 import pytest
 
 import tide
 from tide import assert_load_failed, connect, read_response, request_header, wait_until
-
-pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(autouse=True)
@@ -58,9 +57,11 @@ def test_stalled_bodies(cluster):
     for label in labels:
         c.wait_load_state(label, "ABORTED")
 
-    for sock in stall_uploads(node, labels, timeout=5):
+    since = time.monotonic()
+    for sock in stall_uploads(node, labels, timeout=3):
         with sock:
             assert_load_failed(read_response(sock).json(), "TIMEOUT")
+        assert time.monotonic() >= since + 2.9
     assert {c.load_state(label) for label in labels} == {"ABORTED"}
     assert c.scan("t") == [["1"], ["2"]]
     c.load_ok("t", b"7\n", {"label": "stalled-0"})
@@ -69,6 +70,7 @@ def test_stalled_bodies(cluster):
     wait_until("no rowset is open", lambda: node.metric("tidegate_rowsets_open") == 0)
 
 
+@pytest.mark.slow
 def test_stalled_headers(cluster):
     count = tide.scale(60, 300, 2000)
     c = cluster(1, 1)
@@ -89,6 +91,7 @@ def test_stalled_headers(cluster):
     assert c.scan("t") == [["1"]]
 
 
+@pytest.mark.slow
 def test_stalled_readers(cluster):
     count = tide.scale(20, 80, 200)
     # Under a sanitizer, copying this much output can outlast the default lease.

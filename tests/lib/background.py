@@ -22,6 +22,7 @@ class Loads:
         self.nodes = nodes
         self.numbers = itertools.count(first)
         self.acknowledged = set()
+        self.statuses = set()  # of all responses
         self.failed = {}  # number -> response
         self.unknown = []  # numbers whose response was lost
         self.stopping = threading.Event()
@@ -51,6 +52,7 @@ class Loads:
             except tide.NETWORK_ERRORS:
                 self.unknown.append(number)
             else:
+                self.statuses.add(response.get("Status"))
                 if response.get("Status") in ("Success", "Publish Timeout"):
                     self.acknowledged.add(number)
                     continue

@@ -25,7 +25,7 @@
 
 #define ROOT "Authorization: Basic cm9vdDo=\r\n"
 
-enum { PIECE_BYTES = 64 * 1024, LOCATION_BYTES = 2048 };
+enum { PIECE_BYTES = 64 * 1024 };
 
 static uint64_t now_ms(void)
 {
@@ -33,14 +33,6 @@ static uint64_t now_ms(void)
 
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-static void pause_for(unsigned ms)
-{
-    struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = (long)(ms % 1000) * 1000000};
-
-    if (ms > 0)
-        nanosleep(&time, NULL);
 }
 
 /* ---- sockets ---- */
@@ -67,9 +59,10 @@ void test_socket_close(int fd)
         close(fd);
 }
 
-bool test_socket_send(int fd, const void *bytes, size_t len)
+bool test_socket_send_text(int fd, const char *text)
 {
-    const char *at = bytes;
+    const char *at = text;
+    size_t len = strlen(text);
 
     while (len > 0) {
         ssize_t n = send(fd, at, len, MSG_NOSIGNAL);
@@ -82,11 +75,6 @@ bool test_socket_send(int fd, const void *bytes, size_t len)
         len -= (size_t)n;
     }
     return true;
-}
-
-bool test_socket_send_text(int fd, const char *text)
-{
-    return test_socket_send(fd, text, strlen(text));
 }
 
 /* Appends received bytes. Returns 1, 0 at EOF, or a negative test_http_end. */
@@ -211,8 +199,7 @@ static int read_body(int fd, uint64_t until_ms, const char *head, struct buf *in
     return read_to_end(fd, until_ms, in, body);
 }
 
-static int read_response(int fd, unsigned timeout_ms, bool stop_at_100,
-                         struct test_response *response)
+enum test_http_end test_socket_response(int fd, unsigned timeout_ms, struct test_response *response)
 {
     uint64_t until_ms = now_ms() + timeout_ms;
     struct buf in = BUF_INIT;
@@ -222,137 +209,36 @@ static int read_response(int fd, unsigned timeout_ms, bool stop_at_100,
     int rc;
 
     memset(response, 0, sizeof *response);
-    do {
-        rc = read_head(fd, until_ms, &in, &head);
-        if (rc == 0)
-            response->status = atoi(buf_cstr(&head) + strlen("HTTP/1.1 "));
-        response->continued = response->continued || (rc == 0 && response->status == 100);
-    } while (rc == 0 && response->status == 100 && !stop_at_100);
-    if (rc == 0 && response->status != 100)
+    rc = read_head(fd, until_ms, &in, &head);
+    if (rc == 0) {
+        response->status = atoi(buf_cstr(&head) + strlen("HTTP/1.1 "));
         rc = read_body(fd, until_ms, buf_cstr(&head), &in, &body);
+    }
     TG_CHECK(buf_cstr(&head) != NULL && buf_cstr(&body) != NULL);
     response->body_len = body.len;
     response->head = (char *)buf_take(&head, &len);
     response->body = (char *)buf_take(&body, &len);
     buf_close(&in);
-    return rc;
-}
-
-enum test_http_end test_socket_response(int fd, unsigned timeout_ms, struct test_response *response)
-{
-    return (enum test_http_end)read_response(fd, timeout_ms, false, response);
-}
-
-bool test_socket_continue(int fd, unsigned timeout_ms, struct test_response *response)
-{
-    return read_response(fd, timeout_ms, true, response) == 0 && response->status == 100;
-}
-
-bool test_socket_wait_closed(int fd, unsigned timeout_ms)
-{
-    uint64_t until_ms = now_ms() + timeout_ms;
-    struct buf in = BUF_INIT;
-    int rc;
-
-    do {
-        buf_clear(&in);
-        rc = receive(fd, until_ms, &in);
-    } while (rc > 0);
-    buf_close(&in);
-    return rc == 0 || rc == TEST_HTTP_RESET;
+    return (enum test_http_end)rc;
 }
 
 /* ---- calls ---- */
 
-static void print_head(const struct test_call *call, const char *target, struct buf *out)
+enum test_http_end test_http_try(const struct test_call *call, struct test_response *response)
 {
-    const char *method = call->method != NULL ? call->method : "GET";
-
-    buf_printf(out, "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n%s%s%s", method, target, call->port,
-               call->anonymous ? "" : ROOT, call->expect ? "Expect: 100-continue\r\n" : "",
-               call->headers != NULL ? call->headers : "");
-    if (call->chunk_ends != NULL)
-        buf_append_str(out, "Transfer-Encoding: chunked\r\n");
-    else if (call->body != NULL || strcmp(method, "GET") != 0)
-        buf_printf(out, "Content-Length: %zu\r\n", call->len);
-    buf_append_str(out, "\r\n");
-}
-
-static bool send_chunk(int fd, const void *bytes, size_t len)
-{
-    struct buf chunk = BUF_INIT;
-
-    buf_printf(&chunk, "%zx\r\n", len);
-    buf_append(&chunk, bytes, len);
-    buf_append_str(&chunk, "\r\n");
-    bool ok = test_socket_send(fd, chunk.data, chunk.len);
-    buf_close(&chunk);
-    return ok;
-}
-
-/* Returns false if the server closed the connection. It may still have sent a response. */
-static bool send_body(int fd, const struct test_call *call)
-{
-    const char *body = call->body;
-    size_t at = 0;
-
-    if (call->chunk_ends == NULL)
-        return call->body == NULL || test_socket_send(fd, body, call->len);
-    for (size_t i = 0; i <= call->chunk_count; i++) {
-        size_t end = i < call->chunk_count ? call->chunk_ends[i] : call->len;
-
-        if (end > at && !send_chunk(fd, body + at, end - at))
-            return false;
-        if (i < call->chunk_count)
-            pause_for(call->pause_ms);
-        at = end;
-    }
-    return send_chunk(fd, "", 0);
-}
-
-static enum test_http_end exchange(const struct test_call *call, const char *target,
-                                   struct test_response *response)
-{
-    unsigned timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TEST_HTTP_TIMEOUT_MS;
     struct buf head = BUF_INIT;
     int fd = test_socket_open(call->port, true);
 
     memset(response, 0, sizeof *response);
     if (fd < 0)
         return TEST_HTTP_CLOSED;
-    print_head(call, target, &head);
-    test_socket_send(fd, head.data, head.len);
+    buf_printf(&head, "GET %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n" ROOT "\r\n", call->target,
+               call->port);
+    test_socket_send_text(fd, buf_cstr(&head));
     buf_close(&head);
-    bool waits = call->expect && (call->chunk_ends != NULL || call->len > 0);
-    if (waits && !test_socket_continue(fd, timeout_ms, response)) {
-        close(fd);
-        return response->status > 0 ? TEST_HTTP_OK : TEST_HTTP_CLOSED;
-    }
-    test_response_close(response);
-    send_body(fd, call);
-    enum test_http_end end = test_socket_response(fd, timeout_ms, response);
-    response->continued = response->continued || waits;
+    enum test_http_end end = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, response);
     close(fd);
     return end;
-}
-
-enum test_http_end test_http_try(const struct test_call *call, struct test_response *response)
-{
-    char location[LOCATION_BYTES];
-    struct test_call redirected = *call;
-    enum test_http_end end = exchange(call, call->target, response);
-
-    if (end != TEST_HTTP_OK || response->status != 307 || !call->follow)
-        return end;
-    test_response_header(response, "location", location, sizeof location);
-    test_response_close(response);
-    const char *authority = strstr(location, "//");
-    const char *path = authority != NULL ? strchr(authority + 2, '/') : NULL;
-    TG_CHECK(path != NULL);
-    const char *colon = memrchr(location, ':', (size_t)(path - location));
-    TG_CHECK(colon != NULL);
-    redirected.port = (uint16_t)atoi(colon + 1);
-    return exchange(&redirected, path, response);
 }
 
 void test_http(const struct test_call *call, struct test_response *response)
@@ -360,8 +246,7 @@ void test_http(const struct test_call *call, struct test_response *response)
     enum test_http_end end = test_http_try(call, response);
 
     if (end != TEST_HTTP_OK)
-        fail_msg("%s %s: no response (%d)", call->method != NULL ? call->method : "GET",
-                 call->target, (int)end);
+        fail_msg("GET %s: no response (%d)", call->target, (int)end);
 }
 
 void test_response_close(struct test_response *response)

@@ -54,6 +54,8 @@ AGGRESSIVE_COMPACTION = (
 )
 # Coordinator options under which finished transactions are archived, and versions expire, at once.
 AGGRESSIVE_EXPIRY = ("archive_after_s=0", "timeline_memory=1", "clean_interval_ms=200")
+# For both roles. By default a commit returns after two seconds even if it is not visible yet.
+WAIT_VISIBLE = ("commit_visible_wait_ms=20000",)
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
 # cluster's processes are those with its unique directory on their command line.
@@ -250,6 +252,17 @@ def request_header(method, path, headers, auth=AUTH):
     headers = {"Host": "x", **({"Authorization": auth} if auth else {}), **headers}
     lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
     return f"{method} {path} HTTP/1.1\r\n{lines}\r\n".encode()
+
+
+def send(address, method, path, headers, body=b""):
+    """Sends a request without adding framing or waiting for the response. Returns the socket."""
+    sock = connect(address)
+    sock.sendall(request_header(method, path, headers) + body)
+    return sock
+
+
+def chunk(data):
+    return b"%x\r\n%s\r\n" % (len(data), data)
 
 
 def read_response(sock):
@@ -602,6 +615,12 @@ class Cluster:
         self.wait_ready(seconds)
         self.wait_repaired(seconds)
 
+    def wait_online(self, count):
+        wait_until(
+            f"{count} participants are online",
+            lambda: self.status("/api/health")["online_backend_num"] == count,
+        )
+
     def wait_repaired(self, seconds=DEADLINE_S):
         wait_until(
             "no replica lags",
@@ -660,6 +679,18 @@ class Cluster:
         assert response["Status"] == "Success", str(response)
         return response
 
+    def precommit(self, table, body, headers=None, **kwargs):
+        """Loads with two_phase_commit and returns the transaction id."""
+        headers = {"two_phase_commit": "true", **(headers or {})}
+        return self.load_ok(table, body, headers, **kwargs)["TxnId"]
+
+    def stall_load(self, table, label, node):
+        """Returns the socket of a load that has begun and sent part of its body to `node`."""
+        headers = {"label": label, "Content-Length": 100}
+        sock = send(node.http, "PUT", f"/api/d/{table}/_stream_load", headers, b"1\n")
+        self.wait_load_state(label, "PREPARE")
+        return sock
+
     @contextlib.contextmanager
     def open_load(self, table, headers=None, db="d"):
         """Begins a load, and yields a function that sends its body and returns the response."""
@@ -667,7 +698,7 @@ class Cluster:
         with connect(self.participants[0].http) as sock:
 
             def finish(body):
-                sock.sendall(b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body))
+                sock.sendall(chunk(body) + chunk(b""))
                 return read_response(sock)
 
             headers["Expect"] = "100-continue"  # sent once the load has its plan
@@ -684,10 +715,18 @@ class Cluster:
 
         wait_until(f"load {headers['label']} is visible", visible)
 
-    def end_txn(self, txn, operation, db="d", node=None, timeout=DEADLINE_S):
+    def two_phase(self, headers, db="d", node=None, timeout=DEADLINE_S):
         path = f"/api/{db}/_stream_load_2pc"
-        headers = {"txn_id": str(txn), "txn_operation": operation}
         return request(node or self.address(), "PUT", path, b"", headers, timeout).json()
+
+    def begin(self, label, **headers):
+        """Begins a transaction that loads can join, and returns its id."""
+        response = self.two_phase({"txn_operation": "begin", "label": label, **headers})
+        assert response["status"] == "Success", str(response)
+        return int(response["txn_id"])
+
+    def end_txn(self, txn, operation, db="d", node=None, timeout=DEADLINE_S):
+        return self.two_phase({"txn_id": str(txn), "txn_operation": operation}, db, node, timeout)
 
     def commit(self, txn, db="d"):
         """Commits and waits for visibility, which the response alone does not guarantee."""
@@ -708,6 +747,12 @@ class Cluster:
             f"load {label} is {' or '.join(states)}",
             lambda: (state := self.load_state(label, db)) in states and state,
         )
+
+    def read(self, table, route="_scan?order=key", db="d", node=None):
+        """Returns the lines of a read in CSV format. `route` has a query string."""
+        response = request(node or self.address(), "GET", f"/api/{db}/{table}/{route}&format=csv")
+        assert response.status == 200, response.text()
+        return response.text().splitlines()
 
     def scan(self, table, query="", db="d", node=None):
         """Returns the rows, sorted, as lists of strings. `query` starts with "&"."""

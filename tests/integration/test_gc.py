@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Garbage collection removes aborted data and nothing else."""
+
+import contextlib
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import tide
+
+ROWS = list("12345")
+
+
+@pytest.fixture
+def c(cluster):
+    c = cluster(3, 3, participant=["heartbeat_ms=50"])  # their responses trigger the collection
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=3)
+    return c
+
+
+@contextlib.contextmanager
+def paused(nodes):
+    for node in nodes:
+        node.signal(signal.SIGSTOP)
+    yield
+    for node in nodes:
+        node.signal(signal.SIGCONT)
+
+
+def test_gc_under_load(c):
+    def load(k):
+        """Alternates between plain loads, delayed commits and aborts."""
+        node = c.participants[k // 3 % 3].http
+        if k % 3 == 0:
+            return c.load_ok("t", f"{k}\n", node=node)
+        txn = c.precommit("t", f"{k}\n", node=node)
+        time.sleep(k * 11 % 51 / 1000)
+        operation = "commit" if k % 3 == 1 else "abort"
+        assert c.end_txn(txn, operation, node=c.coordinators[k % 3].http)["status"] == "Success"
+
+    keys = range(tide.scale(80, 400, 2000))
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(load, keys))
+    tide.wait_until(
+        "all is published", lambda: not c.leader().metric("tidegate_transactions_publishing")
+    )
+    committed = [str(k) for k in keys if k % 3 != 2]
+    assert c.read("t") == committed
+    c.participants[0].wait_log("store dropped txn=")
+    c.tool("restart")
+    assert c.read("t") == committed
+
+
+def test_coordinator_outage_drops_nothing(c):
+    """The coordinators are unreachable for longer than the transaction's timeout."""
+    txn = c.precommit("t", "\n".join(ROWS), {"timeout": 8})
+    with paused(c.coordinators):
+        time.sleep(10)
+    c.wait_online(3)
+    c.leader()
+    c.commit(txn)
+    assert c.read("t") == ROWS
+
+
+def test_unseen_commit_kept(c):
+    """The transaction commits while all participants are unreachable."""
+    txn = c.precommit("t", "\n".join(ROWS), {"label": "a"})
+    with paused(c.participants):
+        assert c.end_txn(txn, "commit")["status"] == "Success"
+        assert c.load_state("a") == "COMMITTED"
+        c.wait_online(0)
+    c.wait_online(3)
+    c.wait_load_state("a", "VISIBLE")
+    for node in c.participants:
+        assert c.read("t", node=node.http) == ROWS
+
+
+def test_unknown_outcome_resolved(c):
+    """After a failover, every replica follows the Raft log."""
+    for label in "012":
+        txn = c.precommit("t", label, {"label": label})
+        c.tool("kill", "leader")
+        response = c.end_txn(txn, "commit")
+        assert response["status"] == "Success" or "not pre-committed" in response["msg"]
+        c.tool("start")
+        c.wait_load_state(label, "VISIBLE")
+    assert c.read("t") == list("012")

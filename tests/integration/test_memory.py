@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The memory of idle nodes, of a coordinator with many labels, and of a large load."""
+
+from concurrent.futures import ThreadPoolExecutor, wait
+
+import tide
+
+
+def used_mib(node):
+    return (node.memory_kib() + node.proc_status("RssShmem")) / 1024
+
+
+def assert_below(used, limit):
+    """Sanitizers need far more memory, but still check the workload."""
+    assert used <= limit or tide.SHORT or tide.is_sanitized()
+
+
+def test_idle_and_with_many_labels(cluster):
+    c = cluster(1, 1)
+    coordinator, participant = c.nodes()
+    c.sql("CREATE DATABASE d")
+    assert_below(used_mib(coordinator), 20)
+    assert_below(used_mib(participant), 30)
+    c.create_table("t", "k INT")
+    labels = [{"label": f"a-label-as-long-as-connectors-make-them-{i}"} for i in range(1000)]
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda label: c.load_ok("t", "1\n", label, node=participant.http), labels))
+    assert len(c.read("t")) == len(labels)
+    assert_below(used_mib(coordinator), 20)
+
+
+def test_large_load_into_one_bucket(cluster):
+    c = cluster(1, 1)
+    (node,) = c.participants
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k BIGINT, n BIGINT, h VARCHAR(40), m DECIMAL(9,2), w STRING", "UNIQUE")
+    rng = tide.seeded_random(7)
+    bits, rows, megabytes = rng.getrandbits, 12000, tide.scale(30, 300, 2000)
+    row = b"%d\t%d\t%032x\t%d.%02d\tsome words that repeat\n"
+    megabyte = b"".join(row % (bits(44), n, bits(128), bits(14), bits(6)) for n in range(rows))
+    # Permuting the digits cheaply makes more rows that are unsorted and compress poorly.
+    digits = b"0123456789"
+    tables = [bytes.maketrans(digits, bytes(rng.sample(digits, 10))) for _ in range(megabytes)]
+    with ThreadPoolExecutor() as pool:
+        load = pool.submit(
+            c.load_ok, "t", map(megabyte.translate, tables), node=node.http, timeout=600
+        )
+        peak = 0
+        while wait([load], 0.02).not_done:
+            peak = max(peak, used_mib(node))
+    assert load.result()["NumberLoadedRows"] == rows * megabytes
+    assert_below(peak, 512)
+    assert c.read("t", "_scan?limit=1&columns=w") == ["some words that repeat"]

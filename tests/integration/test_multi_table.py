@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Transactions that span several loads and tables."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import tide
+from tide import assert_load_failed
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with tide.Cluster(3, 3, tide.WAIT_VISIBLE, tide.WAIT_VISIBLE) as c:
+        c.sql("CREATE DATABASE d")
+        yield c
+
+
+@pytest.fixture
+def c(shared):
+    for name, key, buckets in ("a", "DUPLICATE", 4), ("b", "UNIQUE", 2):
+        shared.sql(f"DROP TABLE IF EXISTS d.{name}")
+        shared.create_table(name, "k INT, v VARCHAR(20)", key, buckets)
+    return shared
+
+
+def joining(txn):
+    return {"txn_id": txn, "two_phase_commit": "true", "column_separator": ","}
+
+
+def test_tables_become_visible_atomically(c):
+    txn = c.begin("both")
+    for table, body in ("a", "1,x\n2,y\n3,z\n"), ("b", "1,p\n"), ("b", "1,q\n2,r\n"):
+        response = c.load_ok(table, body, joining(txn))
+        assert (response["TxnId"], response["NumberLoadedRows"]) == (txn, body.count("\n"))
+    assert c.read("a") == c.read("b") == []
+    assert c.end_txn(txn, "commit")["status"] == "Success"
+    (at,) = {c.status(f"/api/d/{t}/_timeline?limit=1")["instants"][0]["completed_us"] for t in "ab"}
+    for table, rows in ("a", ["1,x", "2,y", "3,z"]), ("b", ["1,q", "2,r"]):  # the later load wins
+        assert c.read(table) == c.read(table, f"_scan?order=key&as_of={at}") == rows
+        assert c.read(table, f"_scan?as_of={at - 1}") == []
+
+
+def test_concurrent_loads_in_one_txn(c):
+    def load(i):
+        c.load_ok(
+            "ab"[i % 2], f"{i},x\n{1000 + i},y\n", joining(txn), node=c.participants[i % 3].http
+        )
+
+    txn = c.begin("at-once")
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(load, range(6)))
+    for _ in range(2):  # idempotent
+        assert c.end_txn(txn, "precommit")["status"] == "Success"
+    assert c.read("a") == []
+    c.commit(txn)
+    assert len(c.read("a")) == len(c.read("b")) == 6
+
+
+def test_failed_load_prevents_commit(c):
+    txn = c.begin("bad")
+    c.load_ok("a", "1,x\n", joining(txn))
+    assert_load_failed(c.load("a", "2\n", joining(txn)), "too many filtered rows")
+    assert c.end_txn(txn, "commit")["status"] == "ANALYSIS_ERROR"
+    response = c.end_txn(txn, "abort")
+    assert response["status"] == "Success" or "aborted" in response["msg"]
+    c.wait_load_state("bad", "ABORTED")
+    assert c.read("a") == []
+
+
+def test_abort_stops_uploads(c):
+    txn = c.begin("stopped")
+    headers = joining(txn) | {"Expect": "100-continue", "Transfer-Encoding": "chunked"}
+    with tide.send(c.participants[1].http, "PUT", "/api/d/a/_stream_load", headers) as sock:
+        assert sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 100"
+        sock.sendall(tide.chunk(b"1,x\n"))
+        assert c.end_txn(txn, "commit")["status"] == "ANALYSIS_ERROR"  # a load is in flight
+        assert c.end_txn(txn, "abort")["status"] == "Success"
+        sock.settimeout(30)  # well before the server gives up on an idle client
+        assert_load_failed(tide.read_response(sock).json(), "")
+    assert c.read("a") == []
+
+
+def test_join_unknown_or_finished_txn_fails(c):
+    assert_load_failed(c.load("a", "1,x\n", joining(999999)), "transaction [999999] not found")
+    txn = c.begin("empty")
+    c.commit(txn)
+    assert_load_failed(c.load("a", "1,x\n", joining(txn)), "")
+    assert c.read("a") == []
+
+
+def test_dropped_table_fails_commit_but_not_abort(c):
+    txn = c.begin("dropped")
+    for table in "ab":
+        c.load_ok(table, "1,x\n", joining(txn))
+    c.sql("DROP TABLE d.b")
+    assert c.end_txn(txn, "commit")["status"] == "ANALYSIS_ERROR"
+    assert c.end_txn(txn, "abort")["status"] == "Success"
+    assert c.read("a") == []

@@ -1,0 +1,188 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Two-phase commit: labels, timeouts and races."""
+
+import socket
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import tide
+
+EXPIRY_S = 1.9  # precommit_timeout_s of `expiring`, less a margin for rounding
+EXPIRED = "is already aborted. abort reason: timeout by txn manager"
+
+
+def start(*options):
+    with tide.Cluster(3, 3, [*tide.WAIT_VISIBLE, *options], tide.WAIT_VISIBLE) as c:
+        c.make_leader(c.coordinators[-1])  # so that requests go to a follower
+        c.sql("CREATE DATABASE d")
+        yield c
+
+
+@pytest.fixture(scope="module")
+def c():
+    yield from start()
+
+
+@pytest.fixture(scope="module")
+def expiring():
+    yield from start("precommit_timeout_s=2")
+
+
+def slowly(*pieces, pause):
+    for piece in pieces:
+        yield piece
+        time.sleep(pause)
+
+
+def commit_unless_expired(c, table, txn, since, rows):
+    """A transaction precommitted after `since` may expire only if the test itself was delayed."""
+    response = c.end_txn(txn, "commit")
+    if response["status"] != "Success":
+        assert EXPIRED in response["msg"] and time.monotonic() >= since + EXPIRY_S
+        rows = []
+    assert c.read(table) == rows
+
+
+def test_precommit_expires(expiring):
+    c = expiring
+    c.create_table("expires", "k INT")
+    since = time.monotonic()
+    txn = c.precommit("expires", "1\n", {"label": "a"})
+    assert c.read("expires") == []
+    c.wait_load_state("a", "ABORTED")
+    assert time.monotonic() >= since + EXPIRY_S
+    response = c.end_txn(txn, "commit")
+    assert response["status"] == "ANALYSIS_ERROR" and EXPIRED in response["msg"]
+    assert c.read("expires") == []
+    since = time.monotonic()
+    commit_unless_expired(c, "expires", c.precommit("expires", "1\n", {"label": "a"}), since, ["1"])
+
+
+def test_precommit_timeout_excludes_load_time(expiring):
+    c = expiring
+    c.create_table("slow", "k INT")
+    since = time.monotonic() + 2.8
+    txn = c.precommit("slow", slowly(b"5\n", b"6\n", pause=1.4), node=c.participants[1].http)
+    time.sleep(0.8)  # lets the timeout check abort it wrongly
+    commit_unless_expired(c, "slow", txn, since, ["5", "6"])
+
+
+def test_commit_timeout_race(expiring):
+    """Commits at about the time at which the timeout aborts."""
+
+    def commit_after(seconds):
+        label = f"late-{seconds * 1000:.0f}"
+        txn = c.precommit("late", "1\n", {"label": label})
+        time.sleep(seconds)
+        if c.end_txn(txn, "commit")["status"] == "Success":
+            return bool(c.wait_load_state(label, "VISIBLE"))
+        assert c.load_state(label) == "ABORTED"
+        return False
+
+    c = expiring
+    c.create_table("late", "k INT")
+    with ThreadPoolExecutor(9) as pool:
+        committed = sum(pool.map(commit_after, [1.98 + 0.055 * i for i in range(9)]))
+    assert len(c.read("late")) == committed
+
+
+def test_begun_txn_expires(c):
+    since = time.monotonic()
+    c.begin("young", timeout=1)
+    c.wait_load_state("young", "ABORTED")
+    assert time.monotonic() >= since + 0.9
+
+
+def test_retry_after_client_disconnects(c):
+    c.create_table("retry", "k INT")
+    for i in range(10):
+        headers, body = {"label": f"retry-{i}", "Content-Length": 2}, b"%d\n" % i
+        with tide.send(
+            c.participants[i % 3].http, "PUT", "/api/d/retry/_stream_load", headers, body
+        ):
+            time.sleep(i / 1000)
+        # The first attempt may be at any stage, or not have started yet.
+        response = tide.wait_until(
+            "the first attempt ends",
+            lambda: (
+                (r := c.load("retry", body, headers)).get("ExistingJobStatus") != "RUNNING" and r
+            ),
+        )
+        outcome = response["Status"], response.get("ExistingJobStatus")
+        assert outcome in [("Success", None), ("Label Already Exists", "FINISHED")]
+        c.wait_load_state(headers["label"], "VISIBLE")
+    assert c.read("retry") == list("0123456789")
+
+
+def test_used_label_rejected(c):
+    c.sql("CREATE DATABASE e")
+    for db in "d", "e":
+        c.create_table("used", "k INT", db=db)
+    visible = c.load_ok("used", "1\n", {"label": "L1"})["TxnId"]
+    pending = c.precommit("used", "2\n", {"label": "L2"})
+    assert {c.load_state("L2", node=node.http) for node in c.coordinators} == {"PRECOMMITTED"}
+    for headers, txn, state in [
+        ({"label": "L1"}, visible, "FINISHED"),
+        ({"label": "L2", "two_phase_commit": "true"}, pending, "PRECOMMITTED"),
+    ]:
+        response = c.load("used", "3\n", headers)
+        assert (response["Status"], response["ExistingJobStatus"]) == (
+            "Label Already Exists",
+            state,
+        )
+        assert f"relate to txn [{txn}]" in response["Message"]
+    assert c.read("used") == ["1"]
+    c.load_ok("used", "8\n", {"label": "L1"}, db="e")  # labels are per database
+    c.commit(pending)
+    assert c.read("used") == ["1", "2"]
+
+
+def test_concurrent_loads_with_same_label(c):
+    def load(node):
+        return c.load("rivals", slowly(b"3", b"\n", pause=0.1), {"label": "L3"}, node=node.http)
+
+    c.create_table("rivals", "k INT")
+    with ThreadPoolExecutor() as pool:
+        loser, winner = sorted(pool.map(load, c.participants[:2]), key=lambda r: r["Status"])
+    assert (winner["Status"], loser["Status"]) == ("Success", "Label Already Exists")
+    assert loser["ExistingJobStatus"] in ("RUNNING", "FINISHED")
+    assert c.read("rivals") == ["3"]
+
+
+def test_commit_abort_race(c):
+    def end(operation, node):
+        with tide.connect(node.http) as sock:
+            headers = {"txn_operation": operation, "txn_id": txn, "Content-Length": 0}
+            head = tide.request_header("PUT", "/api/d/_stream_load_2pc", headers)
+            start.wait()
+            sock.sendall(head)
+            return tide.read_response(sock).json()["status"] == "Success"
+
+    c.create_table("race", "k INT")
+    start, committed = threading.Barrier(2, timeout=tide.DEADLINE_S), []
+    with ThreadPoolExecutor(2) as pool:
+        for i in range(tide.scale(40, 200, 500)):
+            txn = c.precommit("race", f"{i}\n")
+            nodes = c.coordinators[i % 3], c.coordinators[(i + 1) % 3]
+            commit_won, abort_won = pool.map(end, ["commit", "abort"], nodes)
+            assert commit_won != abort_won
+            committed += [str(i)] * commit_won
+            final = "not pre-committed" if commit_won else "is already aborted"
+            assert final in c.end_txn(txn, "commit")["msg"]
+    c.load_ok("race", "1000000\n")
+    assert c.read("race") == [*committed, "1000000"]
+
+
+def test_empty_two_phase_load(c):
+    """The Flink connector sends this when it starts."""
+    c.create_table("empty", "k INT")
+    headers = {"two_phase_commit": "true", "format": "json", "read_json_by_line": "true"}
+    headers |= {"Expect": "100-continue", "Content-Length": 0}
+    with tide.send(c.participants[0].http, "PUT", "/api/d/empty/_stream_load", headers) as sock:
+        assert sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 200"
+        response = tide.read_response(sock).json()
+    assert (response["Status"], response["NumberTotalRows"]) == ("Success", 0)
+    assert c.end_txn(response["TxnId"], "abort")["status"] == "Success"
