@@ -38,7 +38,7 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
     if (instant == NULL)
         return;
     instant->tables[0].version = table->committed;
-    instant->stats.items++;
+    instant->stats.jobs++;
     for (uint32_t i = 0; i < txn->loads[0].tablet_count; i++) {
         const struct txn_load_tablet *part = &txn->loads[0].tablets[i];
 

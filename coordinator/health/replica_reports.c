@@ -92,7 +92,7 @@ static void add_difference(struct instant_stats *stats, struct work_totals befor
     uint64_t in = now.bytes_in - before.bytes_in;
     uint64_t out = now.bytes_out - before.bytes_out;
 
-    stats->items += now.items - before.items;
+    stats->jobs += now.items - before.items;
     stats->bytes_written += out;
     stats->bytes_freed += in > out ? in - out : 0;
 }

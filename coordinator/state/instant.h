@@ -26,9 +26,10 @@ enum instant_action {
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
 
-/* What a maintenance action did. Work items and bytes are summed over all replicas. */
+/* What a maintenance action did, summed over all replicas. The API prints these names; `jobs` counts
+ * work items. */
 #define INSTANT_STATS_FIELDS(F)                          \
-    F(UINT(uint64_t), items)                             \
+    F(UINT(uint64_t), jobs)                              \
     F(UINT(uint64_t), bytes_written)                     \
     F(UINT(uint64_t), bytes_freed)                       \
     F(UINT(uint64_t), versions) /* expired by a clean */ \

@@ -262,7 +262,7 @@ static void test_background_work_is_summarized(void **unused)
     run_daemon(0);
     fake_clock_advance_ms(&f.scene.clock, 1000);
     for (int i = 0; i < 2; i++) {
-        f.work.compaction = (struct instant_stats){.items = 3, .bytes_written = 50};
+        f.work.compaction = (struct instant_stats){.jobs = 3, .bytes_written = 50};
         assert_int_equal(run_daemon(0), 0);
         fake_clock_advance_ms(&f.scene.clock, SUMMARY_MS / 2);
     }

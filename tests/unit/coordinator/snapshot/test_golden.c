@@ -576,7 +576,7 @@ static void test_golden_records(void **unused)
         {.type = COMMAND_ACTION_END,
          .action = {.table = 1,
                     .id = 2,
-                    .stats = {.items = 3,
+                    .stats = {.jobs = 3,
                               .bytes_written = 4,
                               .bytes_freed = 5,
                               .versions = 6,
