@@ -11,11 +11,16 @@ project(tidegate VERSION 0.1.0 LANGUAGES C)
 
 list(APPEND CMAKE_MODULE_PATH "${CMAKE_SOURCE_DIR}/cmake")
 set(TIDEGATE_DEPS "${CMAKE_SOURCE_DIR}/build/deps"
-    CACHE PATH "where scripts/setup put the libraries built from source packages")
+    CACHE PATH "where scripts/build-libraries put its libraries")
 set(SANITIZE "" CACHE STRING "sanitizers: address,undefined or thread")
 option(FUZZ "build the libFuzzer targets (clang only)" OFF)
 option(BENCH "build the benchmarks" OFF)
-option(TIDEGATE_WERROR "treat warnings as errors" ON)
+# Each new compiler brings new warnings, which must not stop a user's build.
+set(compiler_of_ci OFF)
+if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)\\.")
+  set(compiler_of_ci ON)
+endif()
+option(TIDEGATE_WERROR "treat warnings as errors" ${compiler_of_ci})
 
 include(Flags)        # language, warnings, sanitizers
 include(Dependencies) # dep_* targets, one per third-party library

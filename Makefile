@@ -61,7 +61,7 @@ all: setup
 	$(NINJA) programs
 
 install: all
-	scripts/setup package
+	scripts/setup install
 	umask 022 && cmake --install build --prefix "$(PREFIX)"
 
 deb: all
@@ -96,7 +96,7 @@ test: setup-test
 	$(PYTHON) tests/run.py test
 
 ci: setup-ci
-	scripts/setup java
+	scripts/setup java lint
 	$(PYTHON) tests/run.py --strict $(STAGES)
 
 test-engines: setup-test all

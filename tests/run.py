@@ -190,6 +190,10 @@ def lint(report):
     report.check("ruff-format", [VENV_BIN / "ruff", "format", "--diff"])
     report.check("ruff", [VENV_BIN / "ruff", "check"])
     report.check("docs", ["make", "docs"])
+    if os.path.exists(actionlint := "build/deps/actionlint/bin/actionlint"):
+        report.check("actionlint", [actionlint, *files([".github/workflows"], "*.yml")])
+    else:
+        report.skipped.append("actionlint: scripts/setup needs micromamba or conda to install it")
     compiler = """cc -std=c17 -D_GNU_SOURCE -Wall -Wextra -Wshadow -Wconversion -Werror -I.
         -isystem build/deps/include -isystem /usr/share/include/llhttp -fsyntax-only"""
     report.check("headers", compiler.split() + files(PRODUCT, "*.h"))

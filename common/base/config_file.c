@@ -119,7 +119,8 @@ int config_read_text(const struct config_option *options, size_t count, struct s
         return tg_fail(msg, TG_INVALID, "%s: longer than %d bytes", path, CONFIG_FILE_MAX);
     if (text.len > 0 && memchr(text.data, 0, text.len) != NULL)
         return tg_fail(msg, TG_INVALID, "%s: contains a NUL byte; expected a text file", path);
-    /* Debian's libinih is configured through global variables. */
+#ifndef TG_INIH_PRECONFIGURED
+    /* Debian's libinih is configured here; scripts/build-libraries compiles these options in. */
     ini_use_stack = false;
     ini_max_line = CONFIG_LINE_MAX + 3;
     ini_initial_alloc = CONFIG_LINE_MAX + 3;
@@ -127,6 +128,7 @@ int config_read_text(const struct config_option *options, size_t count, struct s
     ini_allow_multiline = false;
     ini_allow_inline_comments = false;
     ini_stop_on_first_error = true;
+#endif
 
     struct file_reader reader = {
         .options = options, .count = count, .path = path, .into = into, .msg = msg, .rest = text};

@@ -11,6 +11,7 @@ import select
 import signal
 import subprocess
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pyarrow as pa
 import pytest
@@ -556,5 +557,5 @@ def test_terminal(tool):
             (b"7770.*> ", b"quit\n"),
         ],
     )
-    real_file = "/usr/share/unicode/UnicodeData.txt"
+    real_file = str(next(Path("/usr/share/unicode").rglob("UnicodeData.txt")))
     on_terminal(["load", "d.t", real_file, "--create"], [(rb"no header.*\[#+ +\].*Loaded", b"")])

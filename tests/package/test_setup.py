@@ -1,0 +1,233 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The set-up scripts on other systems, with stand-ins for package managers and download servers."""
+
+import hashlib
+import io
+import os
+import shutil
+import subprocess
+import tarfile
+import threading
+from functools import partial
+from http.server import HTTPServer, SimpleHTTPRequestHandler
+
+import pytest
+
+import tide
+
+pytestmark = pytest.mark.unsanitized
+
+TOOLS = """ar as cc cp curl cut dirname env find flock grep gzip ld mkdir mktemp mv nproc pkg-config
+    realpath rm sed sha256sum sort tail tar tr xargs"""
+PACKAGES = """
+build  lemon       lemon                  lemon
+build  libuv.pc    libuv1-dev             libuv-devel
+build  absent.h    libnew-dev|libold-dev  old-devel
+build  /absent|/   data                   -
+demo   absent      demo-only              demo-only
+"""
+# A package is installed if a file of its name is in $HOME/installed.
+INSTALL = 'echo "${0##*/} $*" >>~/calls; for name; do : >~/installed/"$name"; done'
+MANAGERS = {
+    "apt": {
+        "dpkg-query": '[ "$2" = dpkg ] || [ -e ~/installed/"$4" ] && echo installed',
+        "apt-cache": '[ "$2" = libnew-dev ] || echo "Candidate: 1"',
+        "apt-get": INSTALL,
+        "dnf": "exit 1",
+    },
+    "dnf": {
+        "rpm": '[ "$2" = rpm ] || [ -e ~/installed/"$3" ]',
+        "dnf": INSTALL,
+        "apt-get": "exit 1",
+    },
+}
+LIBRARY = {"src/yyjson.c": b"int pinned_function(void) { return 1; }\n", "src/yyjson.h": b"\n"}
+
+
+class System:
+    """A copy of the scripts, which sees only TOOLS and the stand-ins."""
+
+    def __init__(self, home):
+        self.home = home
+        self.library = home / "build/deps/lib/libyyjson.a"
+        shutil.copytree(tide.SOURCE / "scripts", home / "scripts")
+        (home / "scripts/packages.txt").write_text(PACKAGES)
+        (home / "scripts/pins.txt").write_text("")
+        for folder in ("bin", "installed", "pc", "www"):
+            (home / folder).mkdir()
+        for tool in TOOLS.split():
+            (home / "bin" / tool).symlink_to(shutil.which(tool, path=os.defpath))
+        self.programs({"id": "echo 0"})
+
+    def programs(self, scripts):
+        for name, script in scripts.items():
+            (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
+            (self.home / "bin" / name).chmod(0o755)
+
+    def module(self, name, version):
+        text = f"Name: {name}\nDescription: -\nVersion: {version}\nlibdir={self.home}/pc\n"
+        (self.home / f"pc/{name}.pc").write_text(text)
+
+    def pin(self, *sources, files=LIBRARY, name="yyjson"):
+        sums = "".join(f"{hashlib.sha256(v).hexdigest()}  ./{k}\n" for k, v in files.items())
+        rows = [
+            "version 0.10.0",
+            "files src",
+            f"sha256 {hashlib.sha256(sums.encode()).hexdigest()}",
+        ]
+        rows += [f"from {source}" for source in sources]
+        (self.home / "scripts/pins.txt").write_text("".join(f"{name} {row}\n" for row in rows))
+
+    def publish(self, name, files):
+        """A str as the content of a file is the target of a link."""
+        with tarfile.open(self.home / "www" / name, "w:gz") as archive:
+            for path, content in files.items():
+                member = tarfile.TarInfo(f"{name}/{path}")
+                if isinstance(content, str):
+                    member.type, member.linkname, content = tarfile.SYMTYPE, content, b""
+                member.size = len(content)
+                archive.addfile(member, io.BytesIO(content))
+
+    def run(self, script, *args, status=0, **env):
+        env |= dict(HOME=self.home, PATH=self.home / "bin", PKG_CONFIG_LIBDIR=self.home / "pc")
+        command = [self.home / "scripts" / script, *args]
+        result = subprocess.run(command, env=env, capture_output=True, text=True, input="")
+        assert result.returncode == status, result
+        return result.stdout + result.stderr
+
+
+@pytest.fixture
+def system(tmp_path):
+    return System(tmp_path)
+
+
+@pytest.fixture
+def url(system):
+    handler = partial(SimpleHTTPRequestHandler, directory=system.home / "www")
+    with HTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever, args=[0.01]).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("manager", "names"), [("apt", "libuv1-dev libold-dev data"), ("dnf", "libuv-devel old-devel")]
+)
+def test_installs_only_what_is_missing(system, manager, names):
+    system.programs(MANAGERS[manager])
+    (system.home / "installed/lemon").touch()
+    system.programs({"id": "echo 1000", "sudo": "exit 1"})
+    advice = system.run("setup", status=1).split("run this as root:")[1]
+    assert manager in advice and advice.endswith(f" {names}\n")
+
+    system.programs({"sudo": 'shift; echo sudo >>~/calls; exec env "$@"'})
+    assert f"installing {names}\n" in system.run("setup")
+    calls = (system.home / "calls").read_text()
+    sudo, install = calls.splitlines()[-2:]
+    assert sudo == "sudo" and " install -y " in install and install.endswith(f" {names}")
+    assert system.run("setup") == ""
+    assert (system.home / "calls").read_text() == calls
+
+
+def test_failed_installation_is_shown(system):
+    system.programs(MANAGERS["dnf"] | {"dnf": "echo No match for argument: lemon; exit 1"})
+    assert "No match for argument: lemon" in system.run("setup", status=1)
+
+
+def test_other_systems_name_what_is_missing(system):
+    assert ":\n    lemon\n    libuv.pc\n    absent.h\nscripts" in system.run("setup", status=1)
+    system.programs({"lemon": ""})
+    system.module("libuv", "1")
+    (system.home / "pc/absent.h").touch()
+    assert system.run("setup", CPATH=system.home / "pc") == ""
+
+
+def test_checks_find_the_installed_packages(tmp_path):
+    """The real table, on this machine, which has everything."""
+    env = os.environ | {"PACKAGE_MANAGER": "none", "TIDEGATE_DEPS": str(tmp_path)}
+    table = (tide.SOURCE / "scripts/packages.txt").read_text().splitlines()
+    rows = [row.split()[1:] for row in table if row.startswith(("build", "demo", "test"))]
+    shutil.copytree(tide.SOURCE / "scripts", tmp_path / "scripts")
+    rows = [f"demo {check} {apt} {dnf}\n" for check, apt, dnf in rows]  # this group only checks
+    (tmp_path / "scripts/packages.txt").write_text("".join(rows))
+    subprocess.run([tmp_path / "scripts/setup", "demo"], env=env, check=True)
+
+
+def test_only_the_pinned_content_is_built(system, url):
+    bad = {
+        "changed": LIBRARY | {"src/yyjson.h": b"#error\n"},
+        "added": LIBRARY | {"src/stdio.h": b""},
+        "link": LIBRARY | {"src/stdio.h": "yyjson.h"},
+    }
+    for name, files in bad.items():
+        system.publish(name, files)
+    (system.home / "www/page").write_text("<html>")
+    sources = [f"{url}/{name}" for name in ["page", *bad, "good"]]
+    system.pin(*sources)
+    (system.home / "scripts/packages.txt").write_text("")
+    output = system.run("setup", status=1)
+    assert output.count("differs from the pin") == len(bad) and "404" in output
+    assert all(source in output for source in sources) and not system.library.exists()
+
+    system.publish("good", LIBRARY | {"README": b"not pinned, so it may differ"})
+    assert system.run("setup") == f"setup: yyjson 0.10.0 from {url}/good\n"
+    assert b"pinned_function" in system.library.read_bytes()
+    assert system.run("setup") == ""
+
+    # A new pin replaces the library, even if the system has one by now. A failure is not recorded.
+    system.module("yyjson", "0.10.0")
+    broken = LIBRARY | {"src/yyjson.c": b"#error\n"}
+    system.publish("broken", broken)
+    system.pin(f"{url}/broken", files=broken)
+    assert "#error" in system.run("setup", status=123)
+    assert not system.library.exists()
+
+
+def test_source_package_and_offline_build(system, url):
+    (system.home / "www/pool/universe").mkdir(parents=True)
+    system.publish("yyjson.orig", LIBRARY)
+    (system.home / "www/yyjson.orig").rename(system.home / "www/pool/universe/yyjson.orig")
+    system.pin(f"{url}/gone", "apt:yyjson.orig")
+    system.programs(
+        {
+            "apt-get": f"echo stable {url}/pool/main; echo stable {url}/pool/universe",
+            "apt-helper": 'curl -sSf "$4" -o "$5"',
+        }
+    )
+    folder = system.home / "offline sources"
+    system.run("build-libraries", "--download", folder, APT_HELPER="apt-helper")
+    assert not system.library.exists()
+    shutil.rmtree(system.home / "www/pool")
+    assert f"from file:{folder}" in system.run("build-libraries", TIDEGATE_SOURCES=folder)
+    assert system.library.exists()
+
+
+@pytest.mark.parametrize(
+    ("name", "version", "static", "fits"),
+    [
+        ("yyjson", "0.9.0", False, False),
+        ("yyjson", "0.11.0", False, True),
+        ("raft", "0.10.0", True, True),
+        ("raft", "0.10.0", False, False),
+        ("raft", "0.11.0", True, False),
+    ],
+)
+def test_system_library_is_used_if_it_fits(system, name, version, static, fits):
+    system.pin(name=name)
+    system.module(name, version)
+    if static:
+        (system.home / "pc/libraft.a").touch()
+    output = system.run("build-libraries", status=0 if fits else 1)
+    assert fits or f"could not get the source of {name}" in output
+
+
+@pytest.mark.slow
+def test_cmake_names_everything_that_is_missing(system):
+    system.module("raft", "0.18.0")
+    system.module("libuv", "1.44.2")
+    command = ["cmake", "-S", tide.SOURCE, "-B", system.home, "-DTIDEGATE_DEPS=/absent"]
+    env = os.environ | {"PKG_CONFIG_LIBDIR": str(system.home / "pc"), "PKG_CONFIG_PATH": ""}
+    result = subprocess.run(command, env=env, capture_output=True, text=True)
+    assert result.returncode != 0 and "libuv" not in result.stderr
+    for name in ("lmdb", "libsodium", "yyjson>=", 'found "0.18.0"'):
+        assert name in result.stderr
