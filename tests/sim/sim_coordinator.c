@@ -533,6 +533,11 @@ struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordina
     return newest;
 }
 
+int sim_coordinator_node(const struct sim_coordinator *coordinator)
+{
+    return (int)coordinator->i;
+}
+
 bool sim_coordinator_is_up(const struct sim_coordinator *coordinator)
 {
     return coordinator->up;
@@ -580,25 +585,24 @@ void sim_coordinator_on_applied(struct sim_coordinator *coordinator,
 struct sim_response {
     struct sim_coordinator *coordinator;
     uint64_t incarnation;
-    sim_coordinator_done *done;
+    dispatch_done *done;
     void *data;
 };
 
 static void sim_response_end(void *data, int err, const char *message, struct slice header)
 {
     struct sim_response response = *(struct sim_response *)data;
-    (void)message;
     free(data);
     /* The coordinator crashed while handling the request. */
     if (!response.coordinator->up || response.coordinator->incarnation != response.incarnation)
-        response.done(response.data, TG_UNKNOWN_OUTCOME, slice_of(NULL, 0));
+        response.done(response.data, TG_UNKNOWN_OUTCOME, "", slice_of(NULL, 0));
     else
-        response.done(response.data, err, header);
+        response.done(response.data, err, message, header);
 }
 
 /* Mutants that respond without going through the log. Returns true if it responded. */
 static bool mutant_respond(struct sim_coordinator *coordinator, uint16_t type, struct slice message,
-                           sim_coordinator_done *done, void *data)
+                           dispatch_done *done, void *data)
 {
     unsigned mutant = coordinator->net->options->mutant;
     struct buf header = BUF_INIT;
@@ -619,13 +623,13 @@ static bool mutant_respond(struct sim_coordinator *coordinator, uint16_t type, s
         msg_txn_2pc_reply_encode(&reply, &header);
     }
     if (responds)
-        done(data, 0, slice_of(header.data, header.len));
+        done(data, 0, "", slice_of(header.data, header.len));
     buf_close(&header);
     return responds;
 }
 
 void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, struct slice header,
-                          sim_coordinator_done *done, void *data)
+                          dispatch_done *done, void *data)
 {
     if (sim_coordinator_is_leader(coordinator) &&
         mutant_respond(coordinator, type, header, done, data))

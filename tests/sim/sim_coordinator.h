@@ -10,14 +10,12 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_status.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/rpc/dispatch.h"
 #include "coordinator/state/state.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
 
 struct sim_coordinator;
-
-/* Receives the RPC response. `header` is valid only during the call. */
-typedef void sim_coordinator_done(void *data, int err, struct slice header);
 
 struct sim_coordinator *sim_coordinator_open(struct sim_net *net, unsigned i,
                                              struct sim_participant *participants);
@@ -38,6 +36,8 @@ bool sim_coordinator_granted(const struct sim_coordinator *coordinator, struct r
 uint64_t sim_coordinator_applied(const struct sim_coordinator *coordinator);
 /* NULL while it is down. */
 const struct state *sim_coordinator_state(const struct sim_coordinator *coordinator);
+/* Its index in the network. */
+int sim_coordinator_node(const struct sim_coordinator *coordinator);
 /* The addresses of coordinator i. */
 void sim_coordinator_info(unsigned i, struct coordinator_info *info);
 /* Proposes an admin command without reporting the result. */
@@ -57,6 +57,6 @@ void sim_coordinator_on_applied(struct sim_coordinator *coordinator,
 
 /* Dispatches a request as the RPC server would. */
 void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, struct slice header,
-                          sim_coordinator_done *done, void *data);
+                          dispatch_done *done, void *data);
 
 #endif

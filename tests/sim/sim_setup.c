@@ -61,9 +61,10 @@ static void on_heartbeat_response(void *data)
         heartbeat_drop(heartbeat);
 }
 
-static void on_heartbeat_handled(void *data, int err, struct slice header)
+static void on_heartbeat_handled(void *data, int err, const char *error, struct slice header)
 {
     struct sim_heartbeat *heartbeat = data;
+    (void)error;
     heartbeat->err = err;
     if (err == 0)
         TG_CHECK(msg_heartbeat_reply_decode(header, &heartbeat->reply) == 0);
