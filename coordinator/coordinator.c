@@ -17,7 +17,7 @@
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
 
-enum { MEMORY_BYTES_MIN = 64 << 20, SQL_MEMORY_BYTES = 64 << 20 };
+enum { SQL_MEMORY_BYTES = 64 << 20 };
 
 /* ---- components ---- */
 
@@ -26,17 +26,10 @@ enum { MEMORY_BYTES_MIN = 64 << 20, SQL_MEMORY_BYTES = 64 << 20 };
  * default is half of a participant's. */
 static void init_memory(struct coordinator *c)
 {
-    const uint64_t option = c->options->memory_bytes;
-    const uint64_t limit = MAX(option > 0 ? option : memory_budget_default() / 2, MEMORY_BYTES_MIN);
-    const char *const raise = "retry later or raise memory_bytes";
-
-    c->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};
-    c->client_memory.budget = (struct memory_budget){
-        .parent = &c->memory, .limit = limit / 2, .holders = "connections", .advice = raise};
-    c->sql_memory = (struct memory_budget){.parent = &c->memory,
-                                           .limit = SQL_MEMORY_BYTES,
-                                           .holders = "statements",
-                                           .advice = "select less"};
+    memory_budget_init_root(&c->memory, c->options->memory_bytes, memory_budget_default() / 2);
+    memory_budget_init(&c->client_memory.budget, &c->memory, c->memory.limit / 2, "connections",
+                       NULL);
+    memory_budget_init(&c->sql_memory, &c->memory, SQL_MEMORY_BYTES, "statements", "select less");
 }
 
 static int open_tls(struct coordinator *c, struct tg_errmsg *msg)

@@ -40,7 +40,6 @@
 #include "participant/task/kafka/kafka_source.h"
 #include "participant/task/object/object_source.h"
 
-enum { MEMORY_BYTES_MIN = 64 << 20 };
 enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_CHECK_MS = 1000 };
 
 struct participant {
@@ -319,26 +318,16 @@ static int open_compactor(struct participant *p)
 static void open_memory(struct participant *p)
 {
     const struct participant_options *o = p->options;
-    const uint64_t limit =
-        MAX(o->memory_bytes > 0 ? o->memory_bytes : memory_budget_default(), MEMORY_BYTES_MIN);
-    const char *const raise = "retry later or raise memory_bytes";
 
-    p->memory = (struct memory_budget){.limit = limit, .holders = "requests", .advice = raise};
-    p->load_memory = (struct memory_budget){
-        .parent = &p->memory,
-        .limit = MIN(o->loads_memory_bytes, limit / 2),
-        .holders = "loads",
-        .advice =
-            o->loads_memory_bytes < limit / 2 ? "retry later or raise loads_memory_bytes" : raise};
-    p->read_memory = (struct memory_budget){
-        .parent = &p->memory, .limit = limit / 4 * 3, .holders = "reads", .advice = raise};
-    p->sql_memory = (struct memory_budget){
-        .parent = &p->read_memory,
-        .limit = o->sql_memory_bytes,
-        .holders = "statements",
-        .advice = "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT};
-    p->client_memory.budget = (struct memory_budget){
-        .parent = &p->memory, .limit = limit / 4, .holders = "connections", .advice = raise};
+    memory_budget_init_root(&p->memory, o->memory_bytes, memory_budget_default());
+    const uint64_t limit = p->memory.limit;
+    memory_budget_init(&p->load_memory, &p->memory, MIN(o->loads_memory_bytes, limit / 2), "loads",
+                       o->loads_memory_bytes < limit / 2 ? "retry later or raise loads_memory_bytes"
+                                                         : NULL);
+    memory_budget_init(&p->read_memory, &p->memory, limit / 4 * 3, "reads", NULL);
+    memory_budget_init(&p->sql_memory, &p->read_memory, o->sql_memory_bytes, "statements",
+                       "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT);
+    memory_budget_init(&p->client_memory.budget, &p->memory, limit / 4, "connections", NULL);
     p->trim.budget = &p->memory;
     memory_trim_configure(limit);
 }

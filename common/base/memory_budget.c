@@ -12,7 +12,24 @@
 #include "common/base/fair_share.h"
 
 enum { CGROUP_LIST_BYTES = 8192, CGROUP_PATH_BYTES = 1024, MIB = 1024 * 1024 };
-enum { SMALL_CHARGE_BYTES = 16 * 1024 };
+enum { SMALL_CHARGE_BYTES = 16 * 1024, ROOT_BYTES_MIN = 64 * MIB };
+
+void memory_budget_init_root(struct memory_budget *root, uint64_t memory_bytes, uint64_t fallback)
+{
+    const uint64_t limit = memory_bytes > 0 ? memory_bytes : fallback;
+
+    memory_budget_init(root, NULL, limit > ROOT_BYTES_MIN ? limit : ROOT_BYTES_MIN, "requests",
+                       "retry later or raise memory_bytes");
+}
+
+void memory_budget_init(struct memory_budget *budget, struct memory_budget *parent, uint64_t limit,
+                        const char *holders, const char *advice)
+{
+    *budget = (struct memory_budget){.parent = parent,
+                                     .limit = limit,
+                                     .holders = holders,
+                                     .advice = advice != NULL ? advice : parent->advice};
+}
 
 static uint64_t room(const struct memory_budget *budget, uint64_t used)
 {

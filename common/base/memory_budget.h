@@ -36,6 +36,13 @@ struct memory_budget {
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };
 
+/* Sets up a node's root from its option memory_bytes, or from `fallback` if that is 0. The limit is at
+ * least 64 MiB. */
+void memory_budget_init_root(struct memory_budget *root, uint64_t memory_bytes, uint64_t fallback);
+/* Sets up a budget within `parent`. If `advice` is NULL, the parent's applies. */
+void memory_budget_init(struct memory_budget *budget, struct memory_budget *parent, uint64_t limit,
+                        const char *holders, const char *advice);
+
 /* Returns false, and charges nothing, if the bytes do not fit. */
 bool memory_budget_charge(struct memory_budget *budget, uint64_t bytes);
 /* The same, but they must also leave `spare` sixteenths of each budget free. */
