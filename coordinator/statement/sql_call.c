@@ -25,7 +25,8 @@ struct sql_call {
     struct loop_call post;
     struct dml_context ctx; /* its error is the call's */
     struct memory_budget *memory;
-    size_t held; /* for its text and result sets */
+    size_t held;            /* for its text and result sets */
+    struct process process; /* listed while no participant or MySQL connection stands for it */
 
     /* On a participant. */
     struct backend backend;
@@ -56,6 +57,7 @@ static void finish(struct sql_call *call, struct sql_outcome outcome)
 {
     outcome.err = call->ctx.err;
     outcome.message = call->ctx.msg.text;
+    process_remove(&call->process);
     if (!is_canceled(call))
         call->receiver.done(call->receiver.data, &outcome);
     for (uint32_t i = 0; i < call->result_set_count; i++)
@@ -320,6 +322,7 @@ static void continue_select(struct loop_call *step)
     if (finish_if_stopped(call))
         return;
     if (call->statement.kind == DML_NONE) {
+        process_remove(&call->process);
         backend_list_choose(&call->frontend->backends, &call->wait);
     } else if (call->result_set_count < call->statement.table_count) {
         sql_local_request(&call->statement, call->result_set_count, &request);
@@ -393,6 +396,48 @@ static bool run_on_processes(struct sql_call *call)
     return true;
 }
 
+/* Only a SELECT is shown, because other statements may contain a password. */
+static void describe(const struct process *process, struct process_row *row)
+{
+    const struct sql_call *call = process->data;
+
+    PROCESS_ROW_SET(row->db, call->open.session.db);
+    PROCESS_ROW_SET(row->command, "Query");
+    PROCESS_ROW_SET(row->state, "running");
+    if (call->kind == DML_SELECT)
+        process_row_set(row->info, sizeof row->info, buf_slice(&call->open.text));
+}
+
+static void kill_call(struct process *process, bool query_only, const char *reason)
+{
+    struct sql_call *call = process->data;
+    struct tg_errmsg msg;
+    const int err =
+        call->kind == DML_SELECT
+            ? tg_fail(&msg, TG_CANCELED, "%s", reason)
+            : tg_fail(&msg, TG_UNKNOWN_OUTCOME, "%s; the statement may still take effect", reason);
+
+    (void)query_only;
+    call->receiver.done(call->receiver.data,
+                        &(struct sql_outcome){.err = err, .message = msg.text});
+    sql_call_cancel(call);
+}
+
+/* Lists a statement from HTTP. Its id is above those of MySQL connections. */
+static void list_process(struct sql_call *call)
+{
+    static const struct process_ops OPS = {describe, kill_call};
+
+    if (call->open.session.encoding != SQL_ROWS_JSON)
+        return;
+    call->process =
+        (struct process){.ops = &OPS,
+                         .data = call,
+                         .user = call->open.session.user,
+                         .id = UINT32_MAX - random_below(call->frontend->random, INT32_MAX)};
+    process_add(guard_processes(call->frontend->options.login.guard), &call->process);
+}
+
 /* ---- The receiver's side ---- */
 
 static void on_started(struct loop_call *step)
@@ -404,6 +449,8 @@ static void on_started(struct loop_call *step)
     call->kind = dml_kind_of(buf_slice(&call->open.text));
     if (call->kind == DML_NONE && run_on_processes(call))
         return;
+    if (call->kind == DML_NONE || call->kind == DML_SELECT)
+        list_process(call);
     if (call->kind == DML_NONE)
         run_on_leader(call);
     else if (call->kind == DML_SELECT)
@@ -458,6 +505,7 @@ void sql_call_resume(struct sql_call *call)
 void sql_call_cancel(struct sql_call *call)
 {
     atomic_store(&call->canceled, true);
+    process_remove(&call->process);
     close_cursor(call);
     if (call->is_paused)
         finish(call, (struct sql_outcome){0});

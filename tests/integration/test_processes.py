@@ -130,6 +130,16 @@ def test_list_and_kill(start):
     others.sendall(b"0\r\n\r\n")
     assert tide.read_response(others).json()["Status"] == "Success"
 
+    regexp = "+".join(
+        f"length(regexp_replace(repeat(concat(rand(), 'x'), 40000), '.', '{n}'))"
+        for n in range(1000)
+    )
+    local = ann.start_sql(f"SELECT {regexp}")
+    (row,) = wait_processes(c, "Query")
+    assert (row["User"], row["Node"], row["Info"][:13]) == ("ann", "coordinator-1", "SELECT length")
+    c.sql(f"KILL {row['Id']}")
+    assert "killed by user 'root'" in tide.read_response(local).text()
+
     c.participants[1].kill()
     (row,) = wait_processes(c, "Unknown")
     assert (row["Id"], row["Node"]) == (None, "participant-2")
