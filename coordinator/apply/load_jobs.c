@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/fair_share.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
@@ -102,16 +103,27 @@ static int begin_first_attempt(struct state *state, const struct database *db,
     return apply_txn_begin(state, &begin, result);
 }
 
+/* The reserve needs level 2, because release 0.1 cannot decode more jobs than the limit. */
+static bool can_add(const struct state *state, const char *owner)
+{
+    const struct load_jobs *jobs = &state->load_jobs;
+    uint32_t held = 0;
+
+    for (uint32_t i = 0; i < jobs->count; i++)
+        held += state->feature_level < 2 || strcmp(jobs->list[i].owner, owner) == 0;
+    return fair_share_available(LOAD_JOBS_LIMIT, jobs->count, held) > 0;
+}
+
 int apply_load_job_create(struct state *state, const struct command_load_job *command,
                           struct apply_result *result)
 {
     const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
     if (db == NULL || db->id == SYSTEM_DB_ID)
         return tg_fail(&result->msg, TG_NOT_FOUND, "the database was dropped or is read-only");
-    if (state->load_jobs.count == LOAD_JOBS_MAX)
+    if (!can_add(state, command->job.owner))
         return tg_fail(&result->msg, TG_LIMIT,
-                       "the cluster already has %d load jobs; stop some or wait for them to finish",
-                       LOAD_JOBS_MAX);
+                       "the cluster already has %u load jobs; stop some or wait for them to finish",
+                       state->load_jobs.count);
     if (command->job.kind == BROKER_LOAD) {
         int err = begin_first_attempt(state, db, command, result);
         if (err != 0 || result->repeated)

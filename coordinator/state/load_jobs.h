@@ -5,7 +5,11 @@
 
 #include "common/catalog/load_job.h"
 
-enum { LOAD_JOBS_MAX = 256, LOAD_JOBS_KEPT = 1000 };
+enum {
+    LOAD_JOBS_LIMIT = 256,                                 /* which one user may take */
+    LOAD_JOBS_MAX = LOAD_JOBS_LIMIT + LOAD_JOBS_LIMIT / 8, /* with the reserve of fair_share.h */
+    LOAD_JOBS_KEPT = 1000
+};
 
 /* Both lists are oldest first. */
 #define LOAD_JOBS_FIELDS(F)                               \

@@ -620,13 +620,27 @@ static void test_lists_are_bounded(void **state)
         sql("STOP ROUTINE LOAD FOR j");
     }
     assert_int_equal(coordinator_scene_state(&f.scene)->load_jobs.ended_count, LOAD_JOBS_KEPT);
-    for (int i = 0; i <= LOAD_JOBS_MAX; i++) {
+    for (int i = 0; i <= LOAD_JOBS_LIMIT; i++) {
         char text[128];
         snprintf(text, sizeof text, "LOAD LABEL l%d (DATA INFILE ('http://h/a') INTO TABLE t)", i);
-        expect(text, i < LOAD_JOBS_MAX ? "exec_status" : "already has 256 load jobs");
+        expect(text, i < LOAD_JOBS_LIMIT ? "exec_status" : "already has 256 load jobs");
     }
     run();
     assert_int_equal(f.call_count, 8);
+
+    sql("CREATE USER ann IDENTIFIED BY 'a'");
+    sql("GRANT LOAD_PRIV ON d.t TO ann");
+    f.user = "ann";
+    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 1;
+    expect(LOAD, "already has 256 load jobs");
+    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 2;
+    for (int i = 0; i <= 16; i++) {
+        char text[128];
+        snprintf(text, sizeof text, "LOAD LABEL a%d (DATA INFILE ('http://h/a') INTO TABLE t)", i);
+        expect(text, i < 16 ? "exec_status" : "already has 272 load jobs");
+    }
+    f.user = "root";
+    expect(LOAD, "already has 272 load jobs");
     sql("CANCEL LOAD WHERE STATE = 'PENDING'");
 }
 
