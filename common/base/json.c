@@ -15,17 +15,19 @@ static const yyjson_read_flag read_flags = YYJSON_READ_NUMBER_AS_RAW;
 /* Longer documents are allocated separately, so that one large document does not grow the pool
  * permanently. The pool needs about 13 times the document's length. */
 enum { POOLED_LENGTH_MAX = 256 * 1024 };
+/* Without a pool, a document up to this length is not charged. It takes at most 17 times as much. */
+enum { UNCHARGED_LENGTH_MAX = 4096 };
 
 struct json_doc {
     yyjson_doc *doc;
-    bool in_pool; /* embedded in a json_pool */
+    bool in_pool;                /* embedded in a json_pool */
+    struct memory_charge charge; /* unless it is in the pool's buffer */
 };
 
 struct json_pool {
     struct json_doc doc;
     void *buffer;
     size_t size;
-    struct memory_charge large; /* for a document outside the buffer */
 };
 
 struct json_pool *json_pool_open(void)
@@ -37,8 +39,8 @@ void json_pool_close(struct json_pool *pool)
 {
     if (pool == NULL)
         return;
-    yyjson_doc_free(pool->doc.doc);
-    (void)memory_charge_set(&pool->large, 0);
+    pool->doc.in_pool = true;
+    json_doc_close(&pool->doc);
     memory_free(pool->buffer);
     free(pool);
 }
@@ -74,16 +76,20 @@ static size_t parsed_bytes(const char *text, size_t len)
     return len + values * sizeof(yyjson_val);
 }
 
+static int heap_parse(struct json_doc *doc, char *text, size_t len, yyjson_read_err *failure)
+{
+    if (len > UNCHARGED_LENGTH_MAX && !memory_charge_set(&doc->charge, parsed_bytes(text, len)))
+        return TG_NOMEM;
+    doc->doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
+    return 0;
+}
+
 static int pool_parse(struct json_pool *pool, char *text, size_t len, yyjson_read_err *failure)
 {
-    yyjson_doc_free(pool->doc.doc);
-    pool->doc = (struct json_doc){.in_pool = true};
-    if (!memory_charge_set(&pool->large, len > POOLED_LENGTH_MAX ? parsed_bytes(text, len) : 0))
-        return TG_NOMEM;
-    if (len > POOLED_LENGTH_MAX) {
-        pool->doc.doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
-        return 0;
-    }
+    pool->doc.in_pool = true;
+    json_doc_close(&pool->doc);
+    if (len > POOLED_LENGTH_MAX)
+        return heap_parse(&pool->doc, text, len, failure);
     int err = pool_grow(pool, len);
     if (err != 0)
         return err;
@@ -94,7 +100,7 @@ static int pool_parse(struct json_pool *pool, char *text, size_t len, yyjson_rea
     /* The pool fits any valid document. Unclosed brackets take more, and must still be reported as a
      * syntax error. */
     if (pool->doc.doc == NULL && failure->code == YYJSON_READ_ERROR_MEMORY_ALLOCATION)
-        pool->doc.doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
+        return heap_parse(&pool->doc, text, len, failure);
     return 0;
 }
 
@@ -110,17 +116,13 @@ int json_doc_parse(const void *text, size_t len, struct json_pool *pool, struct 
         return tg_fail(msg, TG_NOMEM, "JSON: out of memory");
     /* yyjson modifies its input only with YYJSON_READ_INSITU. */
     char *input = (char *)(uintptr_t)text;
-    int err = 0;
-    if (pool == NULL)
-        into->doc = yyjson_read_opts(input, len, read_flags, NULL, &failure);
-    else
-        err = pool_parse(pool, input, len, &failure);
+    int err = pool == NULL ? heap_parse(into, input, len, &failure)
+                           : pool_parse(pool, input, len, &failure);
     if (into->doc != NULL) {
         *doc = into;
         return 0;
     }
-    if (pool == NULL)
-        free(into);
+    json_doc_close(into);
     if (err != 0 || failure.code == YYJSON_READ_ERROR_MEMORY_ALLOCATION)
         return tg_fail(msg, TG_NOMEM, "JSON: out of memory");
     return tg_fail(msg, TG_SYNTAX, "JSON at byte %zu: %s", failure.pos,
@@ -153,6 +155,8 @@ void json_doc_close(struct json_doc *doc)
         return;
     yyjson_doc_free(doc->doc);
     doc->doc = NULL;
+    if (doc->charge.bytes > 0)
+        (void)memory_charge_set(&doc->charge, 0);
     if (!doc->in_pool)
         free(doc);
 }

@@ -5,13 +5,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/memory_account.h"
+
 enum { INDEX_MAX = 1000000000 };
 
 void json_path_close(struct json_path *path)
 {
     for (uint32_t i = 0; i < path->count; i++)
-        free(path->steps[i].name);
-    free(path->steps);
+        memory_free(path->steps[i].name);
+    memory_free(path->steps);
     *path = (struct json_path){0};
 }
 
@@ -23,9 +25,10 @@ static int bad_path(const char *text, size_t len, const char *reason, struct tg_
 
 static int add_name(struct json_path *path, const char *name, size_t len)
 {
-    char *copy = strndup(name, len);
+    char *copy = memory_calloc(len + 1);
     if (copy == NULL)
         return TG_NOMEM;
+    memcpy(copy, name, len);
     path->steps[path->count++] = (struct json_path_step){.name = copy};
     return 0;
 }
@@ -89,7 +92,7 @@ int json_path_parse(const char *text, size_t len, struct json_path *path, struct
         return bad_path(text, len, "it must begin with $", msg);
     if (len == 1 || (len == 2 && text[1] == '.'))
         return 0;
-    path->steps = calloc(JSON_PATH_STEPS_MAX, sizeof *path->steps);
+    path->steps = memory_calloc(JSON_PATH_STEPS_MAX * sizeof *path->steps);
     if (path->steps == NULL)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     while (at < len) {

@@ -113,14 +113,21 @@ static uint8_t unwrap(struct expr *e, const struct expr_value *v, struct expr_va
     return state;
 }
 
+static uint8_t check_document(struct expr *e, struct slice text)
+{
+    struct json_doc *doc;
+    const int err = json_doc_parse(text.data, text.len, NULL, &doc, NULL);
+
+    json_doc_close(doc);
+    return err == 0 ? EXPR_VALUE : err == TG_NOMEM ? expr_no_memory(e->program) : EXPR_MALFORMED;
+}
+
 /* CAST to CHAR(n) or VARCHAR(n) keeps n characters. */
 static uint8_t text_to_text(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     out->s = v[0].s;
     if (e->type.kind != TYPE_CHAR && e->type.kind != TYPE_VARCHAR)
-        return type_check_bytes(e->type, (const char *)out->s.data, out->s.len) == TYPE_BAD
-                   ? EXPR_MALFORMED
-                   : EXPR_VALUE;
+        return type_is_document(e->type) ? check_document(e, out->s) : EXPR_VALUE;
     out->s.len = 0;
     for (uint32_t i = 0; i < e->type.length && out->s.len < v[0].s.len; i++)
         out->s.len = expr_next_char(v[0].s, out->s.len);

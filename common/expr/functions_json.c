@@ -17,7 +17,7 @@ static void open_path(struct expr *e)
     e->data = calloc(1, sizeof(struct json_path));
     if (e->data == NULL)
         expr_no_memory(p);
-    else
+    else if (!expr_is_stopped(p)) /* a path can be a megabyte long */
         p->err = json_path_parse((const char *)text.data, text.len, e->data, &p->msg);
 }
 

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 #include "common/expr/expr_node.h"
 
@@ -118,6 +119,34 @@ static int count_step(pcre2_callout_block *block, void *data)
     return r->steps > 0 ? 0 : PCRE2_ERROR_MATCHLIMIT;
 }
 
+/* PCRE2 keeps these in the compiled code, and passes them on to its match data. */
+static void *charged_alloc(size_t bytes, void *data)
+{
+    (void)data;
+    return memory_alloc(bytes);
+}
+
+static void charged_free(void *block, void *data)
+{
+    (void)data;
+    memory_free(block);
+}
+
+/* Sets *code as pcre2_compile does. */
+static void compile(struct regex *r, struct slice pattern, int *code, size_t *offset)
+{
+    const uint32_t options = PCRE2_UTF | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY |
+                             PCRE2_NEVER_BACKSLASH_C | PCRE2_AUTO_CALLOUT;
+    pcre2_general_context *memory = pcre2_general_context_create(charged_alloc, charged_free, NULL);
+    pcre2_compile_context *context = memory != NULL ? pcre2_compile_context_create(memory) : NULL;
+
+    *code = PCRE2_ERROR_HEAP_FAILED;
+    if (context != NULL && (r->context = pcre2_match_context_create(memory)) != NULL)
+        r->code = pcre2_compile(pattern.data, pattern.len, options, code, offset, context);
+    pcre2_compile_context_free(context);
+    pcre2_general_context_free(memory);
+}
+
 static void regex_close(void *data)
 {
     struct regex *r = data;
@@ -201,15 +230,13 @@ static bool admit_pattern(struct expr_program *p, struct slice pattern)
 
 static void regex_open(struct expr *e)
 {
-    const uint32_t options = PCRE2_UTF | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY |
-                             PCRE2_NEVER_BACKSLASH_C | PCRE2_AUTO_CALLOUT;
     const struct slice pattern = expr_constant(e->args[1]).s;
     struct regex *r = e->data = calloc(1, sizeof *r);
     uint32_t references = 0;
-    size_t offset, size = 0;
+    size_t offset = 0, size = 0;
     int code;
 
-    if (r == NULL || (r->context = pcre2_match_context_create(NULL)) == NULL) {
+    if (r == NULL) {
         expr_no_memory(e->program);
         return;
     }
@@ -217,7 +244,11 @@ static void regex_open(struct expr *e)
         return;
     r->program = e->program;
     r->pattern = pattern.data;
-    r->code = pcre2_compile(pattern.data, pattern.len, options, &code, &offset, NULL);
+    compile(r, pattern, &code, &offset);
+    if (code == PCRE2_ERROR_HEAP_FAILED) {
+        expr_no_memory(e->program);
+        return;
+    }
     if (r->code == NULL) {
         uint8_t reason[128];
         pcre2_get_error_message(code, reason, sizeof reason);

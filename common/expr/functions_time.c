@@ -7,6 +7,7 @@
 
 #include "common/base/ascii.h"
 #include "common/base/calendar.h"
+#include "common/base/memory_account.h"
 #include "common/expr/civil_time.h"
 #include "common/expr/decimal.h"
 #include "common/expr/expr_node.h"
@@ -267,14 +268,17 @@ static uint8_t format_epoch(struct expr *e, const struct expr_value *v, struct e
     return state != EXPR_VALUE ? state : date_format(e, args, out);
 }
 
+struct conversion {
+    struct time_zone zones[2]; /* from and to; must be first */
+    struct memory_charge periods;
+};
+
 static void open_zones(struct expr *e)
 {
-    struct time_zone *zones = e->data = calloc(2, sizeof *zones);
+    struct conversion *c = e->data = memory_calloc(sizeof *c);
 
     with_clock(e);
-    if (zones == NULL)
-        expr_no_memory(e->program);
-    for (int i = 0; zones != NULL && i < 2; i++) {
+    for (int i = 0; c != NULL && i < 2; i++) {
         struct slice text = vector_bytes(e->args[i + 1]->column, 0);
         struct time_zone zone;
         char name[128] = "";
@@ -282,20 +286,25 @@ static void open_zones(struct expr *e)
         memcpy(name, text.data, MIN(text.len, sizeof name - 1));
         int err = strlen(name) == text.len ? time_zone_open(name, &zone) : TG_NOT_FOUND;
         if (err == 0)
-            zones[i] = zone;
+            c->zones[i] = zone;
         else
             expr_fail(e->program, TG_INVALID, "could not open time zone '%s': %s", name,
                       tg_strerror(err));
     }
+    if (c == NULL ||
+        !memory_charge_set(&c->periods, (c->zones[0].period_count + c->zones[1].period_count) *
+                                            sizeof(struct time_zone_period)))
+        expr_no_memory(e->program);
 }
 
 static void close_zones(void *data)
 {
-    struct time_zone *zones = data;
+    struct conversion *c = data;
 
-    time_zone_close(&zones[0]);
-    time_zone_close(&zones[1]);
-    free(zones);
+    time_zone_close(&c->zones[0]);
+    time_zone_close(&c->zones[1]);
+    (void)memory_charge_set(&c->periods, 0);
+    memory_free(c);
 }
 
 static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct expr_value *out)

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "common/base/memory_account.h"
 #include "common/types/type_fast.h"
 
 enum {
@@ -162,7 +163,10 @@ enum type_parse_result type_check_bytes(struct column_type type, const char *tex
     if (!type_is_document(type))
         return TYPE_PARSED;
     struct json_doc *doc;
+    struct memory_account *account =
+        memory_account_enter(NULL); /* a refusal could not be reported */
     int err = json_doc_parse(text, len, NULL, &doc, NULL);
+    memory_account_enter(account);
     TG_CHECK_MEMORY(err != TG_NOMEM);
     if (err != 0)
         return TYPE_BAD;

@@ -214,6 +214,22 @@ static void test_order_and_limit(void **state)
     session.select_limit = 0;
 }
 
+/* One call fits. `count` of them, each on another s, do not. */
+static void fails_in_sum(const char *call, int count)
+{
+    const char *s = strstr(call, "(s,") != NULL ? strstr(call, "(s,") + 1 : call;
+    struct buf text = BUF_INIT;
+
+    buf_append_str(&text, "select 1 from t where k < 0");
+    for (int i = 0; i < count; i++) {
+        buf_printf(&text, " and (%.*sconcat(s, '%d')%s) is null", (int)(s - call), call, i, s + 1);
+        if (i == 0)
+            GIVES(buf_cstr(&text), "");
+    }
+    fails(buf_cstr(&text), "more; advice");
+    buf_close(&text);
+}
+
 static void test_memory_is_bounded(void **state)
 {
     (void)state;
@@ -223,6 +239,15 @@ static void test_memory_is_bounded(void **state)
     fails("select count(distinct k) from big", "more; advice");
     fails("select count(*) from big group by k", "more; advice");
     fails("select repeat('x', 1000) from big", "more; advice");
+    /* Memory of libraries: parsed JSON, and the frames of a match. */
+    GIVES("select length(concat('[', repeat('1,', 50000), '1]'))", "[100003]");
+    fails("select json_valid(concat('[', repeat('1,', 50000), '1]'))", "more; advice");
+    fails("select length(cast(concat('[', repeat('1,', 50000), '1]') as json))", "more; advice");
+    fails("select repeat('ab', 3000) regexp '^(a|b)*$'", "more; advice");
+    /* Memory of each call: compiled patterns, zones and paths. */
+    fails_in_sum("s regexp '(abcdefgh){500}'", 30);
+    fails_in_sum("convert_tz(s, 'Europe/London', 'America/Chicago')", 90);
+    fails_in_sum("json_length(s, concat('$.', repeat('k', 50000)))", 30);
     memory.limit = 64 << 20;
 }
 
