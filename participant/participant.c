@@ -244,6 +244,8 @@ static struct store_options store_options_of(const struct participant_options *f
 static int open_store(struct participant *p, struct tg_errmsg *msg)
 {
     struct store_options options = store_options_of(p->options);
+
+    options.memory = &p->memory;
     int err = store_open(p->options->data_dir, &options, &p->store, msg);
     if (err == 0) {
         static const char *const entries[] = {"lock",         "reserve",     "meta",

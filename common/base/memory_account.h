@@ -33,6 +33,12 @@ struct memory_account;
 
 /* Exits if the few bytes of the account cannot be allocated. */
 struct memory_account *memory_account_open(const struct memory_account_options *options);
+/* An account that is never refused and never waits, for work that is bounded otherwise. */
+static inline struct memory_account *memory_account_open_unlimited(struct memory_budget *budget)
+{
+    return memory_account_open(
+        &(struct memory_account_options){.budget = budget, .guaranteed_bytes = SIZE_MAX});
+}
 /* Releases all charges. Blocks that are still allocated stay valid. No thread may be in the account. */
 void memory_account_close(struct memory_account *account);
 

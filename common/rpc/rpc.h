@@ -34,6 +34,8 @@ typedef void rpc_handler(void *ctx, struct rpc_request *request);
 uint16_t rpc_request_type(const struct rpc_request *request);
 struct slice rpc_request_header(const struct rpc_request *request);
 struct slice rpc_request_payload(const struct rpc_request *request);
+/* Frees the header and payload early. They still count toward RPC_QUEUED_BYTES_MAX until the response. */
+void rpc_request_free_body(struct rpc_request *request);
 /* Responds with err (0 or an enum tg_err) and copies of header and payload. The response is
  * discarded if the connection has closed. */
 void rpc_request_reply(struct rpc_request *request, int err, struct slice header,

@@ -65,6 +65,13 @@ struct slice rpc_request_payload(const struct rpc_request *request)
     return request->frame.payload;
 }
 
+void rpc_request_free_body(struct rpc_request *request)
+{
+    free(request->body);
+    request->body = NULL;
+    request->frame.header.data = request->frame.payload.data = NULL;
+}
+
 static size_t rpc_request_bytes(const struct rpc_request *request)
 {
     return request->frame.header.len + request->frame.payload.len;

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/memory_account.h"
 #include "common/expr/schema_program.h"
 #include "participant/index/block_summary.h"
 #include "participant/rowset/run_cursor.h"
@@ -11,6 +12,9 @@
 enum { WRITE_BLOCKS = 256, WRITE_ROWS = 512 * 1024 /* per transaction: at most about 1 MiB */ };
 
 enum { DEFAULTS_BYTES_MAX = 64 * 1024 * 1024 /* of added columns, in one block */ };
+
+/* A build that is refused more is repeated later. Meanwhile, reads scan the blocks. */
+enum { MEMORY_GUARANTEED = 32 * 1024 * 1024, MEMORY_WAIT_MS = 10000 };
 
 /* ---- One index of one rowset ---- */
 
@@ -76,6 +80,12 @@ static int build_group(struct index_build *build, const struct schema *schema,
                        const struct index_def *index, struct rowset_reader *reader,
                        const struct summary_group *group, uint32_t first, struct tg_errmsg *msg)
 {
+    struct memory_account *account =
+        memory_account_open(&(struct memory_account_options){.budget = store_memory(build->store),
+                                                             .guaranteed_bytes = MEMORY_GUARANTEED,
+                                                             .wait_ms = MEMORY_WAIT_MS,
+                                                             .stop = {build->stop}});
+    struct memory_account *outer = memory_account_enter(account);
     struct summarizer s = {.index = index, .decoder = block_decoder_open()};
     struct run_column *columns = calloc(schema->column_count, sizeof *columns);
     struct run_plan plan = {.columns = columns};
@@ -104,6 +114,9 @@ static int build_group(struct index_build *build, const struct schema *schema,
     schema_program_close(&s.program);
     block_decoder_close(s.decoder);
     free(columns);
+    memory_account_enter(outer);
+    memory_account_explain(account, err, msg);
+    memory_account_close(account);
     /* Blocks on which the terms cannot be evaluated stay without a summary. */
     return err == TG_INVALID || err == TG_TOO_LARGE ? 0 : err;
 }

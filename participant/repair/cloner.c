@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/memory_account.h"
 #include "common/base/thread_pool.h"
 #include "participant/repair/tablet_verify.h"
 
@@ -199,7 +200,12 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
     if (known != 0 && (clone->request.check_from == 0 || known < clone->request.check_from))
         clone->request.check_from = known;
     clone->unfinished = take_unfinished(cloner, clone->request.tablet, 0).copy;
+    /* Requests may depend on the repair, so it must not wait for their memory. */
+    struct memory_account *account = memory_account_open_unlimited(store_memory(clone->store));
+    memory_account_enter(account);
     int err = clone_tablet_run(clone, &end, &msg);
+    memory_account_enter(NULL);
+    memory_account_close(account);
     keep_unfinished(cloner, clone->request.tablet, clone->unfinished);
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,

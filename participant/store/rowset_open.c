@@ -5,17 +5,22 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/memory_account.h"
 #include "participant/store/rowset_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
-/* Limits on the buffered tails of all open rowsets. Above the soft limit, tails are written as 64
- * KiB extents; above the hard limit, they are flushed completely. A load into very many tablets
- * thus costs disk space instead of memory. */
-enum { TAILS_SOFT_BYTES = 48 * 1024 * 1024, TAILS_HARD_BYTES = 96 * 1024 * 1024 };
+/* The limit on the buffered tails of all open rowsets, unless a sixteenth of the node's memory is less.
+ * Above it, tails are written as 64 KiB extents; above twice as much, they are flushed completely. A
+ * load into very many tablets thus costs disk space instead of memory.
+ *
+ * Tails and queued extents are charged without waiting. Other requests then yield to them, and a
+ * replica never waits for memory that a load holds while it waits for the replica. */
+enum { TAILS_SOFT_BYTES = 48 * 1024 * 1024 };
 
 enum { STAGED_RECORD_BYTES = 64 };
 
@@ -27,8 +32,9 @@ enum {
 };
 
 struct open_table {
-    atomic_size_t tail_bytes; /* sum over all open rowsets */
-    pthread_mutex_t lock;     /* protects everything below */
+    struct memory_budget *memory; /* may be NULL */
+    atomic_size_t tail_bytes;     /* sum over all open rowsets */
+    pthread_mutex_t lock;         /* protects everything below */
     struct open_rowset *buckets[OPEN_BUCKETS];
     uint32_t count;
     txn_id low_water;
@@ -38,14 +44,24 @@ struct open_table {
 
 /* ---- the table ---- */
 
-int open_table_init(struct open_table **table)
+int open_table_init(struct memory_budget *memory, struct open_table **table)
 {
     struct open_table *created = calloc(1, sizeof *created);
     if (created == NULL)
         return TG_NOMEM;
+    created->memory = memory;
     pthread_mutex_init(&created->lock, NULL);
     *table = created;
     return 0;
+}
+
+static void count_tail(struct open_table *table, size_t before, size_t after)
+{
+    atomic_fetch_add(&table->tail_bytes, after - before); /* wraps for a decrease */
+    if (after > before)
+        memory_budget_force(table->memory, after - before);
+    else
+        memory_budget_release(table->memory, before - after);
 }
 
 void open_table_free(struct open_table *table)
@@ -213,7 +229,7 @@ void open_rowset_release(struct open_rowset *open)
     if (atomic_fetch_sub(&open->refs, 1) != 1)
         return;
     TG_CHECK(open->pending == 0 && open->waiter == NULL);
-    atomic_fetch_sub(&open->table->tail_bytes, open->tail.len);
+    count_tail(open->table, open->tail.len, 0);
     digest_stream_close(open->digest);
     buf_close(&open->tail);
     pthread_cond_destroy(&open->staged_changed);
@@ -406,6 +422,7 @@ static void extent_done(struct store_work *work, int err)
     pthread_mutex_unlock(&open->lock);
     if (waiter != NULL)
         waiter->ready(waiter, err);
+    memory_budget_release(open->table->memory, self->bytes.len);
     buf_close(&self->bytes);
     free(self);
     open_rowset_release(open);
@@ -432,8 +449,10 @@ static int submit_extent(struct store *store, struct open_rowset *open, struct b
     *bytes = (struct buf)BUF_INIT;
     atomic_fetch_add(&open->refs, 1);
     open->pending++;
+    memory_budget_force(open->table->memory, len);
     err = store_writer_submit(store->block_writer[self->class], &self->work);
     if (err != 0) {
+        memory_budget_release(open->table->memory, len);
         open->pending--;
         atomic_fetch_sub(&open->refs, 1);
         buf_close(&self->bytes);
@@ -462,16 +481,24 @@ static int flush_tail(struct store *store, struct open_rowset *open, size_t keep
             err = submit_extent(store, open, &extent);
         at += len;
     }
-    buf_consume(&open->tail, at);
-    return err;
+    if (at == 0)
+        return err;
+    /* Moving the rest to the front would keep the memory. */
+    struct buf rest = BUF_INIT;
+    buf_append(&rest, open->tail.data + at, open->tail.len - at);
+    buf_close(&open->tail);
+    open->tail = rest;
+    return err != 0 ? err : rest.err;
 }
 
 int open_rowset_flush(struct store *store, struct open_rowset *open)
 {
+    struct memory_account *account = memory_account_enter(NULL);
     size_t before = open->tail.len;
     if (open->err == 0)
         open->err = flush_tail(store, open, 0);
-    atomic_fetch_sub(&open->table->tail_bytes, before - open->tail.len);
+    memory_account_enter(account);
+    count_tail(open->table, before, open->tail.len);
     return open->err;
 }
 
@@ -496,17 +523,21 @@ static int append_bytes(struct store *store, struct open_rowset *open, struct sl
 
 static void enforce_memory_limit(struct store *store, struct open_rowset *open)
 {
+    const struct memory_budget *memory = open->table->memory;
+    const uint64_t soft =
+        memory != NULL ? MIN(memory->limit / 16, TAILS_SOFT_BYTES) : TAILS_SOFT_BYTES;
     size_t all = atomic_load(&open->table->tail_bytes);
-    if (open->err != 0 || all <= TAILS_SOFT_BYTES)
+    if (open->err != 0 || all <= soft)
         return;
     size_t before = open->tail.len;
-    open->err = flush_tail(store, open, all > TAILS_HARD_BYTES ? 0 : EXTENT_64K_BYTES - 1);
-    atomic_fetch_sub(&open->table->tail_bytes, before - open->tail.len);
+    open->err = flush_tail(store, open, all > 2 * soft ? 0 : EXTENT_64K_BYTES - 1);
+    count_tail(open->table, before, open->tail.len);
 }
 
 int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t offset,
                        struct slice bytes)
 {
+    struct memory_account *account = memory_account_enter(NULL); /* that of a local load */
     pthread_mutex_lock(&open->lock);
     int err = open->err;
     /* Ignore a retransmitted piece. The seal's digest detects differing content. */
@@ -517,12 +548,12 @@ int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t o
         } else {
             size_t before = open->tail.len;
             open->err = append_bytes(store, open, bytes);
-            /* If the tail shrank, unsigned wraparound makes this a subtraction. */
-            atomic_fetch_add(&open->table->tail_bytes, open->tail.len - before);
+            count_tail(open->table, before, open->tail.len);
             enforce_memory_limit(store, open);
             err = open->err;
         }
     }
     pthread_mutex_unlock(&open->lock);
+    memory_account_enter(account);
     return err;
 }

@@ -15,6 +15,7 @@
 #include "common/base/checksum.h"
 #include "common/types/ids.h"
 
+struct memory_budget;
 struct store;
 struct open_table;
 
@@ -47,7 +48,7 @@ struct open_rowset {
     int err; /* sticky: a write failed, or the transaction is dead */
 };
 
-int open_table_init(struct open_table **table);
+int open_table_init(struct memory_budget *memory, struct open_table **table);
 void open_table_free(struct open_table *table);
 
 /* Returns a new reference, or NULL. */

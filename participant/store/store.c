@@ -41,6 +41,11 @@ void store_options_init(struct store_options *options)
                                       .cache_bytes = CACHE_BYTES};
 }
 
+struct memory_budget *store_memory(const struct store *store)
+{
+    return store->options.memory;
+}
+
 /* ---- identity ---- */
 
 enum { IDENTITY_BYTES = 512 };
@@ -318,7 +323,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     if (err == 0 && is_new)
         err = initialize(store);
     if (err == 0)
-        err = open_table_init(&store->open);
+        err = open_table_init(store->options.memory, &store->open);
     if (err == 0)
         err = rowset_cache_init(store->options.cache_bytes, &store->cache);
     if (err == 0)

@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/types/ids.h"
 
+struct memory_budget;
 struct store;
 
 struct store_options {
@@ -24,6 +25,8 @@ struct store_options {
     uint64_t disk_reserve_bytes; /* new rowsets are rejected below this much free space */
     uint64_t writer_queue_bytes; /* bytes queued per writer before backpressure starts */
     uint64_t cache_bytes;        /* cache of rowset metadata and inline content */
+    /* The node's root, or NULL. Rows that wait to be written count toward it, but are never refused. */
+    struct memory_budget *memory;
 };
 
 /* Sets the defaults. */
@@ -37,6 +40,9 @@ int store_open(const char *dir, const struct store_options *options, struct stor
 /* Completes all queued work, including its callbacks, and closes the store. No other call may be in
  * progress. Accepts NULL. */
 void store_close(struct store *store);
+
+/* The option of that name, for background work on the store. */
+struct memory_budget *store_memory(const struct store *store);
 
 /* Returns the free pages of a store that is not open to the file system, by replacing each file with
  * a compact copy. It is safe to interrupt. Errors as for store_open. */

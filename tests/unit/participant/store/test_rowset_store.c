@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "common/base/memory_budget.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/store_internal.h"
 #include "tests/lib/test_dir.h"
@@ -289,6 +290,28 @@ static void test_open_rowsets_memory_bounded(void **state)
     buf_close(&content);
 }
 
+/* A replica must accept rows while requests hold all memory, because they may wait for it. */
+static void test_open_rowsets_are_charged_but_never_refused(void **state)
+{
+    struct fixture *fixture = *state;
+    enum { TABLETS = 40, LEN = 200000, LIMIT = 16 << 20 };
+    static struct memory_budget memory = {.limit = LIMIT, .used = LIMIT};
+    struct buf content = BUF_INIT;
+    uint64_t rowsets;
+    uint64_t bytes;
+    fixture->options.memory = &memory;
+    fixture_reopen(fixture);
+    fixture_content(1, LEN, &content);
+    for (tablet_id tablet = 1; tablet <= TABLETS; tablet++)
+        assert_int_equal(fixture_send(fixture, 10, 1, tablet, 0, buf_slice(&content), NULL), 0);
+    rowset_store_open_count(fixture->store, &rowsets, &bytes);
+    assert_in_range(bytes, LEN, LIMIT / 8);
+    assert_in_range(atomic_load(&memory.used) - LIMIT, bytes, TABLETS * LEN);
+    fixture_close(fixture);
+    assert_int_equal(atomic_load(&memory.used), LIMIT);
+    buf_close(&content);
+}
+
 static void test_seals_are_atomic(void **state)
 {
     struct fixture *fixture = *state;
@@ -417,6 +440,7 @@ int main(void)
         TEST(test_corrupt_cache_entry_evicted),
         TEST(test_corrupt_metadata_detected),
         TEST(test_open_rowsets_memory_bounded),
+        TEST(test_open_rowsets_are_charged_but_never_refused),
         TEST(test_seals_are_atomic),
         TEST(test_seal_waits_for_durable_content),
     };
