@@ -396,7 +396,7 @@ static int open_tasks(struct participant *p, struct tg_errmsg *msg)
 {
     struct task_source sources[2] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
 
-    int err = kafka_source_open(&p->options->job_hosts, &p->kafka);
+    int err = kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
     if (err == 0)
         err = task_service_open(api_load_context(p->api.load), sources,

@@ -4,8 +4,10 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "common/base/checksum.h"
+#include "common/base/fair_share.h"
 #include "common/format/frame.h"
 #include "participant/task/kafka/kafka_fetch.h"
 
@@ -14,6 +16,8 @@
 enum {
     RESPONSE_MS = 30000, /* for a partition to deliver a message or report its end */
     TURN_MS = 5000,      /* the longest interval while other tasks wait for a thread */
+    QUIET_MS = 1000,     /* without a backlog, after which a task returns its memory */
+    MEMORY_POLL_MS = 10,
     BACKLOG_MESSAGES =
         100000 /* enough to commit on reaching the end, before the interval is over */
 };
@@ -34,6 +38,9 @@ struct batch {
     uint32_t responded; /* counts of partitions */
     uint32_t reached_end;
     uint64_t began_ms;
+    struct memory_budget *memory;
+    size_t charged;     /* KAFKA_PREFETCH_BYTES or 0 */
+    uint64_t behind_ms; /* when it last had a backlog */
     uint64_t messages;
     bool is_full;
     bool has_ended;
@@ -198,6 +205,25 @@ static bool time_is_up(const struct batch *b)
                       (b->responded > 0 && b->fetch.outage.text[0] != '\0'));
 }
 
+static bool charge(struct batch *b, size_t bytes)
+{
+    return memory_budget_resize(b->memory, fair_share_user(b->task->order.owner), &b->charged,
+                                bytes);
+}
+
+/* librdkafka's queue fills only while there is a backlog, so idle jobs are not charged for it. Returns
+ * false if the batch must end, because a new backlog does not fit. */
+static bool follow_backlog(struct batch *b)
+{
+    if (kafka_fetch_is_behind(&b->fetch)) {
+        b->behind_ms = now_ms();
+        return charge(b, KAFKA_PREFETCH_BYTES) || b->messages == 0;
+    }
+    if (b->reached_end == b->fetch.active_count || now_ms() - b->behind_ms >= QUIET_MS)
+        (void)charge(b, 0);
+    return true;
+}
+
 /* Waits until there is a frame to read or the batch has ended. */
 static int advance(struct batch *b, struct tg_errmsg *msg)
 {
@@ -211,7 +237,7 @@ static int advance(struct batch *b, struct tg_errmsg *msg)
         } else if ((err = next_message(b, &message, msg)) == 0 && message != NULL) {
             err = take(b, message, msg);
         } else {
-            b->is_full = time_is_up(b);
+            b->is_full = !follow_backlog(b) || time_is_up(b);
         }
     }
     return err != 0 ? kafka_task_error(b->task, err, msg) : 0;
@@ -259,14 +285,18 @@ static int add_partitions(struct batch *b, struct tg_errmsg *msg)
     return 0;
 }
 
-int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_errmsg *msg)
+int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
+                     struct tg_errmsg *msg)
 {
     struct batch *b = tg_must_calloc(1, sizeof *b);
 
     task->options.framed = true;
     b->task = task;
     b->source = (struct load_source){.read = read_frames, .ctx = b};
-    b->began_ms = now_ms();
+    b->memory = prefetch;
+    while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&task->stop))
+        nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
+    b->began_ms = b->behind_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
     int err = add_partitions(b, msg);
     if (err == 0)
@@ -274,6 +304,7 @@ int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_e
     if (err == 0 && !b->has_ended)
         err = task_load(task, (struct load_request){.source = &b->source}, msg);
     kafka_fetch_close(&b->fetch);
+    (void)charge(b, 0);
     free(b);
     return err;
 }

@@ -6,8 +6,12 @@
 #include "participant/task/kafka/kafka_client.h"
 #include "participant/task/task.h"
 
-/* Implements task_source.load. */
-int kafka_batch_load(struct kafka_client *client, struct task *task, struct tg_errmsg *msg);
+/* An estimate of the most that librdkafka fetches ahead, with the limits in kafka_client.c. */
+enum { KAFKA_PREFETCH_BYTES = 16 * 1024 * 1024 };
+
+/* Implements task_source.load. Waits until its memory fits `prefetch`. */
+int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch, struct task *task,
+                     struct tg_errmsg *msg);
 /* Prefixes `msg` with the task's topic and returns err. */
 int kafka_task_error(const struct task *task, int err, struct tg_errmsg *msg);
 

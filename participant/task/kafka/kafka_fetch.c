@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 
-enum { WAIT_MS = 100 };
+enum { WAIT_MS = 100, BEHIND_BYTES = 256 * 1024 };
 
 void kafka_fetch_open(struct kafka_fetch *fetch, struct kafka_client *client)
 {
@@ -88,6 +88,15 @@ static int refill(struct kafka_fetch *fetch, struct tg_errmsg *msg)
         fetch->count = rd_kafka_consume_batch_queue(fetch->queue, WAIT_MS, fetch->messages, 1);
     }
     return 0;
+}
+
+bool kafka_fetch_is_behind(const struct kafka_fetch *fetch)
+{
+    size_t bytes = 0;
+
+    for (ssize_t i = 0; i < fetch->count; i++)
+        bytes += fetch->messages[i]->len + fetch->messages[i]->key_len;
+    return fetch->count == KAFKA_FETCH_MESSAGES || bytes > BEHIND_BYTES;
 }
 
 int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **message,

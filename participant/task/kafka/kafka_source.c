@@ -3,6 +3,7 @@
 #include "participant/task/kafka/kafka_source.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/thread_pool.h"
@@ -21,6 +22,7 @@ struct cached_client {
 
 struct kafka_source {
     const struct host_policy *hosts;
+    struct memory_budget prefetch;
     struct thread_pool *closer; /* closing a client can block, such as on a name lookup */
     pthread_mutex_t lock;       /* guards `idle` */
     struct cached_client *idle[IDLE_MAX];
@@ -95,7 +97,8 @@ static int load(void *source, struct task *task, struct tg_errmsg *msg)
     int err = kafka_task_error(task, acquire(source, &task->order, &cached, msg), msg);
 
     if (err == 0)
-        err = kafka_batch_load(&cached->client, task, msg);
+        err = kafka_batch_load(&cached->client, &((struct kafka_source *)source)->prefetch, task,
+                               msg);
     return release(source, cached, err);
 }
 
@@ -112,7 +115,8 @@ static void expire_clients(void *ctx)
     pthread_mutex_unlock(&source->lock);
 }
 
-int kafka_source_open(const struct host_policy *hosts, struct task_source *source)
+int kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
+                      struct task_source *source)
 {
     const struct thread_pool_options closer = {.threads_max = IDLE_MAX};
     struct kafka_source *kafka = malloc(sizeof *kafka);
@@ -120,6 +124,8 @@ int kafka_source_open(const struct host_policy *hosts, struct task_source *sourc
     if (kafka == NULL)
         return TG_NOMEM;
     *kafka = (struct kafka_source){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
+    memory_budget_init(&kafka->prefetch, memory,
+                       MAX(memory->limit / 4, KAFKA_PREFETCH_BYTES / 2 * 3), "Routine Loads", NULL);
     if (thread_pool_open(&closer, &kafka->closer) != 0) {
         free(kafka);
         return TG_NOMEM;

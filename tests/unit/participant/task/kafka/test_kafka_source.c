@@ -4,12 +4,16 @@
 
 #include <librdkafka/rdkafka.h>
 #include <librdkafka/rdkafka_mock.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <cmocka.h>
+
+#include "participant/task/kafka/kafka_batch.h"
 
 enum { FETCH_REQUEST = 1, MESSAGES = 3 };
 
@@ -18,6 +22,7 @@ static rd_kafka_mock_cluster_t *mock;
 static struct host_policy hosts;
 static struct task_source source;
 static struct task task;
+static struct memory_budget memory;
 
 static void create_topic(const char *topic, int64_t time_ms)
 {
@@ -49,7 +54,8 @@ static int setup(void **state)
     task.order.limits = (struct job_limits){.batch_seconds = 1, .batch_rows = 1, .batch_bytes = 1};
     properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
     create_topic("t", 1000);
-    return kafka_source_open(&hosts, &source);
+    memory_budget_init_root(&memory, 1, 0);
+    return kafka_source_open(&hosts, &memory, &source);
 }
 
 static int teardown(void **state)
@@ -58,6 +64,7 @@ static int teardown(void **state)
     kafka_source_close(&source);
     rd_kafka_destroy(producer);
     msg_task_close(&task.order);
+    assert_int_equal(atomic_load(&memory.used), 0);
     return 0;
 }
 
@@ -136,11 +143,41 @@ static void test_client_of_a_deleted_topic_closes(void **state)
     run(TASK_PROBE, at(0), "the topic does not exist");
 }
 
+static atomic_bool has_ended;
+
+static void *run_until_the_interval_ends(void *offset)
+{
+    *(int64_t *)offset = run(TASK_LOAD, at(0), NULL).offset;
+    atomic_store(&has_ended, true);
+    return NULL;
+}
+
+static void test_only_a_backlog_is_charged(void **state)
+{
+    (void)state;
+    pthread_t thread;
+    int64_t offset = 0;
+
+    task.order.limits =
+        (struct job_limits){.batch_seconds = 2, .batch_rows = 99, .batch_bytes = 99};
+    rd_kafka_mock_broker_set_rtt(mock, 1, 50);
+    assert_int_equal(pthread_create(&thread, NULL, run_until_the_interval_ends, &offset), 0);
+    while (atomic_load(&memory.used) != KAFKA_PREFETCH_BYTES)
+        assert_false(atomic_load(&has_ended) || usleep(1000) != 0);
+    while (atomic_load(&memory.used) != 0)
+        usleep(1000);
+    usleep(1000);
+    assert_false(atomic_load(&has_ended));
+    pthread_join(thread, NULL);
+    assert_int_equal(offset, MESSAGES);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_reused_client_starts_at_the_given_offset, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_only_a_backlog_is_charged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_errors_skip_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(test_another_log_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(test_advertised_brokers_are_restricted, setup, teardown),
