@@ -210,9 +210,14 @@ size_t stream_unsent(const struct stream *stream)
 
 size_t stream_buffered(const struct stream *stream)
 {
+    enum {
+        TLS_STATE_BYTES = 24 * 1024
+    }; /* OpenSSL's allocator is global, so this is an estimate */
     const struct stream_tls *tls = stream->tls;
 
-    return tls != NULL ? tls->session.in.len + tls->session.out.len + tls->sending.len : 0;
+    return tls != NULL
+               ? TLS_STATE_BYTES + tls->session.in.len + tls->session.out.len + tls->sending.len
+               : 0;
 }
 
 void stream_shutdown(struct stream *stream)

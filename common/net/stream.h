@@ -61,7 +61,7 @@ int stream_write(struct stream *stream, const uv_buf_t *bufs, unsigned count);
 int stream_write_now(struct stream *stream, uv_buf_t *bufs, unsigned count);
 /* Bytes of the pending write that the socket has not taken; with TLS, approximately. */
 size_t stream_unsent(const struct stream *stream);
-/* Bytes of ciphertext that the stream holds. */
+/* Bytes of ciphertext and TLS state that the stream holds. */
 size_t stream_buffered(const struct stream *stream);
 /* Ends the output; input continues. No write may be pending. */
 void stream_shutdown(struct stream *stream);

@@ -290,6 +290,14 @@ def test_the_connection_limit_is_reported_over_tls(cluster):
         wait_until("one is refused", lambda: not tide.hold_connection(stack, node), every=0)
 
 
+def test_connections_are_charged(cluster):
+    node = cluster(1, 1, tls=True).participants[0]
+    with contextlib.ExitStack() as stack:
+        for _ in range(10):
+            assert tide.hold_connection(stack, node)
+        assert node.metric("tidegate_connections_memory_bytes") >= 10 * 24 << 10
+
+
 def test_cert_command(tmp_path):
     assert "create-ca" in cert("create-node", tmp_path, "a", status=1)
     cert("create-ca", tmp_path, "--days", 5)
