@@ -300,15 +300,13 @@ int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_item *item)
     return enqueue(pool, item, 0);
 }
 
-/* Removes the first queued work item that is `wanted` or has this `run` function. */
-static struct thread_pool_item *remove_item(struct thread_pool *pool,
-                                            const struct thread_pool_item *wanted,
-                                            void (*run)(void *data))
+struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, thread_pool_match *matches,
+                                           const void *arg)
 {
     struct thread_pool_item **link = &pool->head;
 
     pthread_mutex_lock(&pool->lock);
-    while (*link != NULL && *link != wanted && (*link)->run != run)
+    while (*link != NULL && !matches(*link, arg))
         link = &(*link)->next;
     struct thread_pool_item *item = *link;
     if (item != NULL)
@@ -317,14 +315,14 @@ static struct thread_pool_item *remove_item(struct thread_pool *pool,
     return item;
 }
 
-struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
+static bool is_item(const struct thread_pool_item *item, const void *wanted)
 {
-    return remove_item(pool, NULL, run);
+    return item == wanted;
 }
 
 bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_item *item)
 {
-    return remove_item(pool, item, NULL) != NULL;
+    return thread_pool_steal(pool, is_item, item) != NULL;
 }
 
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)

@@ -55,9 +55,11 @@ void thread_pool_close(struct thread_pool *pool);
 int thread_pool_submit(struct thread_pool *pool, struct thread_pool_item *item);
 /* Like thread_pool_submit, but returns TG_BUSY unless the work item can start at once. */
 int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_item *item);
-/* Removes and returns the oldest queued work item with this `run` function, or NULL. The pool will not run
- * it. Takes time linear in the length of the queue. */
-struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data));
+/* Removes and returns the oldest queued work item that matches, or NULL. The pool will not run it. Takes time
+ * linear in the length of the queue. `matches` runs under the pool's lock. */
+typedef bool thread_pool_match(const struct thread_pool_item *item, const void *arg);
+struct thread_pool_item *thread_pool_steal(struct thread_pool *pool, thread_pool_match *matches,
+                                           const void *arg);
 
 /* Removes the work item from the queue, so that the pool will not run it. Returns false if it has started. Also
  * linear. */

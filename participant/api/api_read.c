@@ -129,6 +129,11 @@ static bool on_blocked(void *work, bool blocked)
     return read_work_set_blocked(work, blocked);
 }
 
+static void on_stop(void *service, const atomic_bool *stop)
+{
+    read_withdraw(service, stop);
+}
+
 static void free_read(struct http_read *read)
 {
     read_request_close(&read->request);
@@ -186,6 +191,7 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
                              .stop = read_stream_stop(read->stream),
                              .user = fair_share_user(read->user),
                              .data = read};
+    read_stream_on_stop(read->stream, on_stop, service);
     struct read_work *work = read_start(service, &read->request, &sink, on_done);
     read_stream_on_blocked(read->stream, on_blocked, work);
 }

@@ -33,6 +33,8 @@ struct read_stream {
     struct chunk *pending;                        /* loop only */
     bool (*on_blocked)(void *data, bool blocked); /* worker only */
     void *blocked_data;
+    void (*on_stop)(void *data, const atomic_bool *stop); /* loop only */
+    void *stop_data;
     struct process process; /* loop only, like the next four */
     void (*respond)(struct http_exchange *exchange, int err, const char *message);
     bool responded; /* with a complete response */
@@ -95,6 +97,8 @@ static void on_close(void *data)
     s->exchange = NULL;
     process_remove(&s->process);
     stop_reader(s);
+    if (!s->responded && s->on_stop != NULL)
+        s->on_stop(s->stop_data, &s->stop);
     release(s);
 }
 
@@ -156,6 +160,13 @@ void read_stream_list(struct read_stream *s, struct process_list *list, const ch
 const atomic_bool *read_stream_stop(const struct read_stream *stream)
 {
     return &stream->stop;
+}
+
+void read_stream_on_stop(struct read_stream *stream,
+                         void (*on_stop)(void *data, const atomic_bool *stop), void *data)
+{
+    stream->on_stop = on_stop;
+    stream->stop_data = data;
 }
 
 void read_stream_headers(struct read_stream *stream, const char *content_type, const char *headers)

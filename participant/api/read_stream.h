@@ -31,6 +31,9 @@ void read_stream_list(struct read_stream *stream, struct process_list *list, con
                                       const char *message));
 /* Returns a flag that is set when the exchange closes. */
 const atomic_bool *read_stream_stop(const struct read_stream *stream);
+/* Calls `on_stop` on the loop if the flag is set before the stream has ended or failed. */
+void read_stream_on_stop(struct read_stream *stream,
+                         void (*on_stop)(void *data, const atomic_bool *stop), void *data);
 
 /* Sets the content type and extra header lines. Call before the first write. */
 void read_stream_headers(struct read_stream *stream, const char *content_type, const char *headers);

@@ -161,13 +161,16 @@ static bool take_output(void *data, struct scan_output *output)
     struct scanner *s = data;
     struct connection *c = s->owner;
 
+    if (output->is_last && output->error != NULL) { /* only the message waits for the client */
+        tg_fail(&s->error, 0, "could not scan: %s", output->error);
+        buf_close(&s->batch);
+        s->cursor = NULL;
+    }
     if (!is_awaited(s))
-        return false;
+        return s->cursor == NULL;
     s->used_ms = now_ms(s->server);
     if (output->is_last) {
         s->cursor = NULL;
-        if (output->error != NULL)
-            tg_fail(&s->error, 0, "could not scan: %s", output->error);
         respond(c, &(struct thrift_response){.error = output->error});
         if (c->call.method == THRIFT_OPEN_SCANNER)
             close_scanner(s);

@@ -172,6 +172,12 @@ static void execute_stealable(void *data)
     execute(data);
 }
 
+static bool is_stealable(const struct thread_pool_item *item, const void *unused)
+{
+    (void)unused;
+    return item->run == execute_stealable;
+}
+
 static void wake_express(struct read_service *service)
 {
     /* Fails only during close, when the main pool runs whatever is left. */
@@ -184,7 +190,7 @@ static void run_express(void *data)
     struct read_service *service = data;
 
     atomic_store(&service->express_queued, false);
-    struct thread_pool_item *item = thread_pool_steal(service->main_pool, execute_stealable);
+    struct thread_pool_item *item = thread_pool_steal(service->main_pool, is_stealable, NULL);
     if (item == NULL)
         return;
     wake_express(service); /* more may be waiting */
@@ -204,6 +210,20 @@ static void schedule(struct read_work *work)
         enqueue(work, execute_stealable);
         wake_express(service);
     }
+}
+
+static bool has_stop_flag(const struct thread_pool_item *item, const void *stop)
+{
+    return (item->run == execute || item->run == execute_stealable) &&
+           ((const struct read_work *)item->data)->sink.stop == stop;
+}
+
+void read_withdraw(struct read_service *service, const atomic_bool *stop)
+{
+    struct thread_pool_item *item = thread_pool_steal(service->main_pool, has_stop_flag, stop);
+
+    if (item != NULL)
+        finish(item->data, TG_CANCELED, "");
 }
 
 bool read_work_set_blocked(struct read_work *work, bool blocked)

@@ -33,6 +33,9 @@ void read_service_close(struct read_service *service);
 struct read_work *read_start(struct read_service *service, const struct read_request *request,
                              const struct read_sink *sink, read_done *done);
 
+/* If the read with this stop flag waits for a thread, ends it now. Loop only. */
+void read_withdraw(struct read_service *service, const atomic_bool *stop);
+
 /* A pinned version, for callers that run read_output_run() themselves. It starts zeroed and must not
  * move. */
 struct read_snapshot {

@@ -7,6 +7,7 @@
 #include "common/base/fair_share.h"
 
 enum { QUEUE_MAX = 256, MEMORY_WAIT_MS = 10000, STACK_BYTES = 2 * 1024 * 1024 };
+enum { STALL_MS = 2000 /* as for an HTTP read */, STALL_POLL_MS = 250 };
 
 int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool)
 {
@@ -31,16 +32,10 @@ void sql_cursor_poll(struct sql_cursor *c)
         c->ops->destroy(c);
     } else {
         c->worker = WORKER_RUNNING;
+        if (c->stall != NULL)
+            loop_timer_stop(c->stall);
         completion_signal(&c->taken, 0);
     }
-}
-
-static void on_chunk(struct loop_call *post)
-{
-    struct sql_cursor *c = post->data;
-
-    c->worker = WORKER_WAITING;
-    sql_cursor_poll(c);
 }
 
 static void on_finished(struct loop_call *post)
@@ -49,6 +44,7 @@ static void on_finished(struct loop_call *post)
 
     c->worker = WORKER_FINISHED;
     process_remove(&c->process);
+    loop_timer_close(c->stall);
     if (c->work.ctx.err == TG_CANCELED && c->kill_reason[0] != 0)
         tg_fail(&c->work.ctx.msg, TG_CANCELED, "%s", c->kill_reason);
     sql_cursor_poll(c);
@@ -100,6 +96,31 @@ static void describe(const struct process *process, struct process_row *row)
 }
 
 static const struct process_ops PROCESS_OPS = {describe, kill_work};
+
+static void on_stall(void *data)
+{
+    struct sql_cursor *c = data;
+
+    if (memory_budget_is_contended(c->work.node->memory) || thread_pool_is_exhausted(c->pool))
+        kill_work(
+            &c->process, true,
+            "the client read nothing for 2 seconds while other requests waited for memory or a "
+            "thread; read faster, run fewer at once, or raise memory_bytes");
+}
+
+static void on_chunk(struct loop_call *post)
+{
+    struct sql_cursor *c = post->data;
+
+    c->worker = WORKER_WAITING;
+    sql_cursor_poll(c);
+    if (c->worker != WORKER_WAITING)
+        return;
+    if (c->stall == NULL)
+        c->stall = loop_timer_open(c->work.node->loop, on_stall, c);
+    if (c->stall != NULL)
+        loop_timer_start(c->stall, STALL_MS, STALL_POLL_MS);
+}
 
 void sql_cursor_yield(struct sql_cursor *c)
 {

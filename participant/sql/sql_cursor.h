@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A work item whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
- * until that is taken, so the two share the work item and the output without locks. */
+ * until that is taken, so the two share the work item and the output without locks. If the client stalls
+ * while other requests wait for memory or a thread, the work ends with TG_CANCELED. */
 #ifndef TG_PARTICIPANT_SQL_SQL_CURSOR_H
 #define TG_PARTICIPANT_SQL_SQL_CURSOR_H
 
@@ -34,7 +35,8 @@ struct sql_cursor {
     enum { WORKER_RUNNING, WORKER_WAITING, WORKER_FINISHED } worker;
     atomic_bool has_started; /* it is no longer in the pool's queue */
     bool is_canceled;
-    char kill_reason[2 * NAME_BYTES];
+    struct loop_timer *stall; /* runs while a chunk waits; NULL until one has */
+    char kill_reason[3 * NAME_BYTES];
 };
 
 /* `running` workers compute at once, and `waiting` more may wait for slow clients. */

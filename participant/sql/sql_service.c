@@ -76,6 +76,8 @@ static bool send_output(struct sql_cursor *base, bool is_last)
     struct rpc_cursor *c = (struct rpc_cursor *)base;
     struct msg_sql_reply reply = c->last;
 
+    if (is_last && c->base.work.ctx.err != 0)
+        buf_close(&c->encoder.rows); /* the client may never ask for the error */
     if (c->fetch == NULL)
         return false;
     reply.done = is_last;

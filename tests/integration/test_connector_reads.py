@@ -292,6 +292,20 @@ def test_one_user_cannot_hold_all_connections_and_scanners(cluster):
         assert sorted(drain(root, open_scanner(root, make_plan(c)))) == rows
 
 
+@pytest.mark.slow
+def test_stalled_scanner_yields_its_memory(cluster):
+    c = start(cluster, 1, 1, participant=["memory_bytes=64m"])
+    c.create_table("wide", "k INT, s STRING")
+    c.load_ok("wide", "".join(f"{k}\t{k:04000}\n" for k in range(2000)))
+    plan, node, scanners = make_plan(c, table="wide"), c.participants[0], []
+    with connect(node.thrift) as client:
+        while node.metric("tidegate_read_pins") == len(scanners):
+            scanners.append(open_scanner(client, plan, table="wide", batch_rows=100))
+            assert get_next(client, scanners[-1], 0)
+        with pytest.raises(ScanError, match="read nothing for 2 seconds"):
+            drain(client, scanners[0])
+
+
 def test_abandoned_reads_expire(cluster):
     options = ["thrift_idle_s=3", "scan_plan_ttl_s=1"]
     c = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY, participant=options)

@@ -130,13 +130,11 @@ def test_list_and_kill(start):
     others.sendall(b"0\r\n\r\n")
     assert tide.read_response(others).json()["Status"] == "Success"
 
-    regexp = "+".join(
-        f"length(regexp_replace(repeat(concat(rand(), 'x'), 40000), '.', '{n}'))"
-        for n in range(1000)
-    )
-    local = ann.start_sql(f"SELECT {regexp}")
+    slow = ",".join(f"regexp_replace(repeat(column_name, 200000), '.|{n}', '')" for n in range(900))
+    local = ann.start_sql(f"SELECT {slow} FROM information_schema.columns")
     (row,) = wait_processes(c, "Query")
-    assert (row["User"], row["Node"], row["Info"][:13]) == ("ann", "coordinator-1", "SELECT length")
+    assert (row["User"], row["Node"], row["Info"][:13]) == ("ann", "coordinator-1", "SELECT regexp")
+    tide.wait_until("it runs", lambda: c.coordinators[0].metric("tidegate_memory_bytes") > 2 << 20)
     c.sql(f"KILL {row['Id']}")
     assert "killed by user 'root'" in tide.read_response(local).text()
 
@@ -157,6 +155,18 @@ def test_killed_result_is_never_complete(start):
     for sock in streams:
         with pytest.raises(tide.NETWORK_ERRORS):
             tide.read_response(sock)
+
+
+@pytest.mark.slow
+def test_stalled_statement_yields_its_memory(start):
+    c, ann, _ = start(1, "sql_memory_bytes=64m")
+    ordered = "SELECT repeat(v, 2) FROM d.large ORDER BY k DESC"
+    stalled = ann.connect()
+    stalled._execute_command(pymysql.constants.COMMAND.COM_QUERY, ordered)
+    assert stalled._sock.recv(1, socket.MSG_PEEK)
+    assert len(c.sql(ordered)["data"]) == ROWS
+    with pytest.raises(pymysql.OperationalError, match="read nothing for 2 seconds"):
+        stalled._read_query_result()
 
 
 def test_drop_user_ends_requests_but_no_precommitted_transaction(start, runs_kafka_client):
@@ -204,6 +214,16 @@ def test_one_user_cannot_hold_all_slots_and_workers(start):
     queued = next(row for row in rows if row["State"] == "queued")
     c.sql(f"KILL {queued['Id']}")
     wait_processes(c, *busy[1:])
+
+    def pins():
+        return c.participants[0].metric("tidegate_read_pins")
+
+    tide.wait_until("the statement has ended", lambda: pins() == 4)
+    for _ in range(5):
+        ann.start_scan("many", f"?where={SLOW}")
+    tide.wait_until("the reads are queued", lambda: pins() == 9)
+    c.sql(f"KILL {max(row['Id'] for row in processes(c.sql('SHOW PROCESSLIST')))}")
+    assert pins() == 8
 
 
 def test_idle_uploads_of_one_user_leave_memory_for_others(start):

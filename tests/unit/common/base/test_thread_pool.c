@@ -103,6 +103,11 @@ static void test_limits(void **state)
     release_and_close(3);
 }
 
+static bool runs_like(const struct thread_pool_item *item, const void *other)
+{
+    return item->run == ((const struct thread_pool_item *)other)->run;
+}
+
 static void test_steal(void **state)
 {
     (void)state;
@@ -112,10 +117,10 @@ static void test_steal(void **state)
     for (int i = 0; i < 3; i++)
         assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
     sem_wait(&started);
-    assert_ptr_equal(thread_pool_steal(pool, hold_blocked), &items[2]);
-    assert_null(thread_pool_steal(pool, hold_blocked));
+    assert_ptr_equal(thread_pool_steal(pool, runs_like, &items[2]), &items[2]);
+    assert_null(thread_pool_steal(pool, runs_like, &items[2]));
     assert_int_equal(thread_pool_submit(pool, &items[2]), 0);
-    assert_ptr_equal(thread_pool_steal(pool, hold), &items[1]);
+    assert_ptr_equal(thread_pool_steal(pool, runs_like, &items[0]), &items[1]);
     release_and_close(2);
 }
 
