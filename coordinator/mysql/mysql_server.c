@@ -17,7 +17,6 @@
 enum {
     SWEEP_INTERVAL_MS = 500,
     KEEPALIVE_S = 60,
-    PACKET_TIMEOUT_MS = 60000,
     /* Closing a socket with unread input resets it, and the client would not see the last error. */
     LINGER_MS = 5000
 };
@@ -387,7 +386,8 @@ static bool has_timed_out(const struct connection *c, uint64_t now_ms)
         return waited_ms >= LINGER_MS;
     if (c->sending.len > 0)
         return waited_ms / 1000 >= variables_number(&session->sql, "net_write_timeout");
-    if (c->packet_ms != 0 && now_ms - c->packet_ms >= PACKET_TIMEOUT_MS)
+    if (c->packet_ms != 0 &&
+        (now_ms - c->packet_ms) / 1000 >= variables_number(&session->sql, "net_read_timeout"))
         return true;
     return !session->running && waited_ms / 1000 >= variables_number(&session->sql, "wait_timeout");
 }

@@ -56,6 +56,7 @@ static const struct variable {
     {"lower_case_table_names", "0", FIXED, NULL},
     {"max_allowed_packet", "1048576", FIXED, NULL},
     {"net_buffer_length", "16384", FIXED, NULL},
+    {"net_read_timeout", "60", POSITIVE, NULL},
     {"net_write_timeout", "60", POSITIVE, NULL},
     {"performance_schema", "0", FIXED, NULL},
     {"query_cache_size", "0", FIXED, NULL},

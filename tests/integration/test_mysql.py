@@ -287,9 +287,11 @@ def test_slow_and_departing_clients(c, db):
         assert query(client, "SELECT 1") == [(1,)]
     stall().close()
     tide.wait_until("the query is canceled", lambda: node.metric(RUNNING) == 0)
-    with stall("SET net_write_timeout = 1"), connect(node) as idle:
+    with stall("SET net_write_timeout = 1"), connect(node) as idle, connect(node) as slow:
         query(idle, "SET wait_timeout = 1")
-        tide.wait_until("both time out", lambda: node.metric(CONNECTIONS) == 1)
+        query(slow, "SET net_read_timeout = 1")
+        slow._sock.sendall(b"\x10\0\0\0\3SELECT")
+        tide.wait_until("all time out", lambda: node.metric(CONNECTIONS) == 1)
     with stall():
         node.stop()
     assert "stopped status=0" in node.log()
