@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "common/base/thread_pool.h"
 #include "common/base/uuid.h"
 #include "common/http/http_query.h"
 #include "common/http/http_relay.h"
@@ -30,16 +29,6 @@ enum {
     OPTIONS_MAX = 128, /* names that load_options_parse asks for */
     TXN_2PC_TIMEOUT_MS = 30000,
     TXN_2PC_SLACK_MS = 3000 /* per attempt, on top of the wait for visibility */
-};
-
-struct api_load {
-    struct api_load_options options;
-    struct load_services services;
-    struct load_calls calls;
-    struct load_context context;
-    struct load_history history;
-    char address[ADDRESS_BYTES];
-    bool https;
 };
 
 /* ---- Request validation ---- */
@@ -213,7 +202,7 @@ static void choose_base_url(const struct api_load *api, const struct http_reques
     if (valid && header_equals(request, "via", HTTP_RELAY_VIA))
         snprintf(url, LOAD_BASE_URL_BYTES, "%s://%s/api/nodes/%u",
                  header_equals(request, "x-forwarded-proto", "https") ? "https" : "http", host,
-                 atomic_load(&api->options.identity->node));
+                 atomic_load(&api->context->identity->node));
     else if (valid && request->on_plain_port)
         snprintf(url, LOAD_BASE_URL_BYTES, "http://%s/api", host);
     else
@@ -390,7 +379,7 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
 {
     char label[UUID_TEXT_SIZE];
 
-    uuid_generate(api->options.random, label);
+    uuid_generate(api->random, label);
     choose_base_url(api, http, upload->base_url);
     /* Parse the options first because every response echoes some, but report their errors last. */
     int options_err = (upload->is_plain ? read_options_with_url
@@ -399,7 +388,7 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
     if (err == 0) /* waiting does not help against a limit on an option */
         err = options_err == TG_LIMIT ? TG_INVALID : options_err;
     if (err == 0 && http->framing == HTTP_BODY_LENGTH) /* the load checks again as it reads */
-        err = load_check_size(&api->context, &upload->options, http->content_length, msg);
+        err = load_check_size(api->context, &upload->options, http->content_length, msg);
     return err;
 }
 
@@ -436,7 +425,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
                                    .data = upload};
     struct tg_errmsg msg = {{0}};
 
-    upload->loop = api->options.loop;
+    upload->loop = api->context->loop;
     upload->exchange = exchange;
     upload->is_plain = is_plain;
     upload->needs_body =
@@ -445,7 +434,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
         (struct load_source){.read = read_source, .is_ahead = source_is_ahead, .ctx = upload};
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
-    body_queue_init(&upload->queue, api->options.clock, request.size_hint, post_resume, upload);
+    body_queue_init(&upload->queue, api->context->clock, request.size_hint, post_resume, upload);
     memcpy(upload->peer, http->peer, sizeof http->peer);
     memcpy(upload->user, params->user, sizeof upload->user);
     memcpy(upload->db, params->value[0], sizeof upload->db);
@@ -455,8 +444,8 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
         struct load_result result = {.status = LOAD_FAIL, .err = err};
 
         memcpy(result.message, msg.text, sizeof result.message);
-        load_history_add(&api->history, atomic_load(&api->options.identity->node),
-                         clock_wall_us(api->options.clock), &request, &result);
+        load_history_add(api->context->history, atomic_load(&api->context->identity->node),
+                         clock_wall_us(api->context->clock), &request, &result);
         finish_upload(upload, &result);
         return;
     }
@@ -465,7 +454,7 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
         request.prefetch = receive_body;
     else
         upload->source.accept = post_accept;
-    upload->load = load_start(&api->context, &request);
+    upload->load = load_start(api->context, &request);
     http_exchange_on_close(exchange, on_upload_close, upload);
 }
 
@@ -557,90 +546,18 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     }
     /* A nonzero random request key makes retries idempotent. */
     do {
-        pending->message.request_hi = random_u64(api->options.random);
-        pending->message.request_lo = random_u64(api->options.random);
+        pending->message.request_hi = random_u64(api->random);
+        pending->message.request_lo = random_u64(api->random);
     } while (pending->message.request_hi == 0 || pending->message.request_lo == 0);
-    pending->message.wait_visible_ms = api->options.commit_visible_wait_ms;
+    pending->message.wait_visible_ms = api->commit_visible_wait_ms;
     msg_txn_2pc_encode(&pending->message, &header);
     pending->exchange = exchange;
     http_exchange_on_close(exchange, on_2pc_close, pending);
-    leader_client_call(api->options.coordinators, MSG_TXN_2PC, &header, TXN_2PC_TIMEOUT_MS,
-                       api->options.commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply,
-                       pending);
+    leader_client_call(api->coordinators, MSG_TXN_2PC, &header, TXN_2PC_TIMEOUT_MS,
+                       api->commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply, pending);
 }
 
-/* ---- Lifecycle and error logs ---- */
-
-/* The queue is short: once all CPUs are busy, each load does its own work. */
-static int open_helpers(struct load_context *context)
-{
-    const unsigned cpus = thread_pool_cpus();
-    const struct thread_pool_options options = {.threads_max = cpus, .queue_max = 2 * cpus};
-
-    return cpus > 1 ? thread_pool_open(&options, &context->helpers) : 0;
-}
-
-int api_load_open(const struct api_load_options *options, struct api_load **api,
-                  struct tg_errmsg *msg)
-{
-    struct api_load *a = calloc(1, sizeof *a);
-
-    if (a == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create the load API: out of memory");
-    a->options = *options;
-    a->services = (struct load_services){
-        .coordinators = options->coordinators, .peers = options->peers, .store = options->store};
-    load_calls_init(&a->calls, &a->services);
-    /* All memtables get half of the budget. The rest is for input, flushes and replication. */
-    const uint64_t memtable_bytes = MIN(options->load_memory_bytes, options->memory->limit / 4);
-    a->context = (struct load_context){.calls = &a->calls,
-                                       .clock = options->clock,
-                                       .live = options->requests,
-                                       .processes = options->processes,
-                                       .history = &a->history,
-                                       .identity = options->identity,
-                                       .loop = options->loop,
-                                       .loads_max = (unsigned)options->loads_max,
-                                       .memory_bytes = memtable_bytes,
-                                       .memory_total_bytes = 2 * memtable_bytes,
-                                       .memory = options->memory,
-                                       .body_bytes_max = options->body_bytes_max,
-                                       .json_body_bytes_max = options->json_body_bytes_max,
-                                       .publish_wait_ms = options->publish_timeout_ms};
-    int err = error_logs_open(options->error_log_dir, options->clock, options->random,
-                              &a->context.errors, msg);
-    if (err == 0 &&
-        ((err = open_helpers(&a->context)) != 0 || (err = load_context_open(&a->context)) != 0))
-        tg_fail(msg, err, "could not create the load thread pool: %s", tg_strerror(err));
-    if (err != 0) {
-        api_load_close(a);
-        return err;
-    }
-    load_metrics_init();
-    *api = a;
-    return 0;
-}
-
-void api_load_close(struct api_load *api)
-{
-    if (api == NULL)
-        return;
-    load_context_close(&api->context);
-    thread_pool_close(api->context.helpers);
-    error_logs_close(api->context.errors);
-    free(api);
-}
-
-struct load_context *api_load_context(struct api_load *api)
-{
-    return &api->context;
-}
-
-void api_load_set_address(struct api_load *api, const char *address, bool https)
-{
-    api->https = https;
-    snprintf(api->address, sizeof api->address, "%s", address);
-}
+/* ---- Error logs ---- */
 
 void api_load_error_log(struct api_load *api, struct http_exchange *exchange,
                         const struct http_params *params)
@@ -652,7 +569,7 @@ void api_load_error_log(struct api_load *api, struct http_exchange *exchange,
     (void)params;
     int err = http_request_query(http_exchange_request(exchange), "file", 0, name, sizeof name);
     if (err == 0)
-        err = error_logs_read(api->context.errors, name, &text);
+        err = error_logs_read(api->context->errors, name, &text);
     if (err == 0)
         http_exchange_respond(exchange, 200, "text/plain;charset=utf-8", NULL, text.data, text.len);
     else

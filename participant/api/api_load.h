@@ -7,50 +7,20 @@
 #ifndef TG_PARTICIPANT_API_API_LOAD_H
 #define TG_PARTICIPANT_API_API_LOAD_H
 
-#include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/http/http_router.h"
 #include "common/leader/leader_client.h"
-#include "common/net/loop.h"
-#include "participant/link/live_requests.h"
-#include "participant/link/node_identity.h"
-#include "participant/link/peer_client.h"
-#include "participant/store/store.h"
+#include "participant/ingest/load.h"
 
-struct api_load;
-struct load_context;
-
-/* All pointers must outlive the api_load. */
-struct api_load_options {
-    struct loop *loop;
-    struct clock *clock;
-    struct random_source *random;
+/* Filled in by its owner. The pointers are borrowed. */
+struct api_load {
+    struct load_context *context;
     struct leader_client *coordinators;
-    struct peer_clients *peers;
-    struct store *store;
-    struct live_requests *requests;
-    struct process_list *processes; /* may be NULL */
-    const struct node_identity *identity;
-    const char *error_log_dir;    /* created if missing */
-    uint64_t loads_max;           /* concurrent loads */
-    uint64_t load_memory_bytes;   /* memtable limit of one load */
-    struct memory_budget *memory; /* of all loads; borrowed */
-    uint64_t body_bytes_max;
-    uint64_t json_body_bytes_max;    /* for JSON bodies that must be parsed whole */
-    uint64_t publish_timeout_ms;     /* how long a load waits to become visible */
-    uint64_t commit_visible_wait_ms; /* the same for a 2PC commit, which then succeeds regardless */
+    struct random_source *random;
+    uint64_t commit_visible_wait_ms; /* after which a 2PC commit succeeds without being visible */
+    char address[ADDRESS_BYTES];     /* "host:port" in ErrorURL; "" for the request's Host header */
+    bool https;
 };
-
-/* Returns TG_NOMEM or TG_IO on failure. */
-int api_load_open(const struct api_load_options *options, struct api_load **api,
-                  struct tg_errmsg *msg);
-/* Stops all loads and waits for them; see load_context_close(). Accepts NULL. */
-void api_load_close(struct api_load *api);
-/* Sets the "host:port" used in ErrorURL, which defaults to the request's Host header. Loop only. */
-void api_load_set_address(struct api_load *api, const char *address, bool https);
-
-/* For metrics, and for loads from other sources. */
-struct load_context *api_load_context(struct api_load *api);
 
 /* Route handlers. */
 /* params: database, table. */
