@@ -36,7 +36,8 @@
 #   make test-package  install the package and load into it in Debian 12 and 13 chroots (root)
 
 JOBS ?= $(shell nproc)
-STAGES ?= lint clang slow browser privileged chaos flink failpoints fuzz asan
+# Stages that mostly wait come first, while the later ones are built. Chaos needs an idle machine.
+STAGES ?= slow browser privileged flink failpoints lint clang fuzz asan chaos
 PREFIX ?= /usr/local
 MINUTES ?= 2
 KILLS ?= 200

@@ -63,6 +63,10 @@ foreach(source IN LISTS sources)
   string(REPLACE "/" "_" flat "${folder}")
   string(REGEX REPLACE "^_" "" name "${flat}_${stem}")
   tidegate_test(test_${name} "${source}" unit 300)
+  # Optimizing a test's own code takes longer than it saves. The product and helpers stay optimized.
+  if(NOT SANITIZE)
+    target_compile_options(test_${name} PRIVATE $<$<CONFIG:Release>:-O0>)
+  endif()
   # A test may call its module's third-party libraries directly.
   get_property(foreign GLOBAL PROPERTY "TIDEGATE_FOREIGN_tg_${flat}")
   target_link_libraries(test_${name} PRIVATE ${foreign})

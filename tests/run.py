@@ -5,6 +5,9 @@
 
 A failed step does not stop later ones, but nothing is tested if its build failed. Each step logs
 to build/log. With --strict, or if CI is set in the environment, an unexpected skip is a failure.
+
+Tests of real processes mostly wait. To use that time, the C tests run beside them, and the builds
+and linters of later stages start at once, at the lowest priority.
 """
 
 import argparse
@@ -30,6 +33,15 @@ ENVIRONMENT = {
 }
 # One of its cases needs failpoints. It may skip everywhere except in the failpoints stage.
 FAILPOINT_TEST = "test_participant_store_rowset_drop"
+# Stages with their own build, in build-STAGE: its CMake options, and its targets if not all.
+BUILDS = {
+    "clang": ("-DCMAKE_C_COMPILER=clang -DCMAKE_BUILD_TYPE=None -DBENCH=ON", []),
+    "failpoints": ("-DFAILPOINTS=ON", ["programs", FAILPOINT_TEST]),
+    "fuzz": ("-DCMAKE_C_COMPILER=clang -DFUZZ=ON", ["check_fuzz"]),
+    "asan": ("-DSANITIZE=address,undefined", []),
+    "asan_full": ("-DSANITIZE=address,undefined", []),
+    "tsan": ("-DSANITIZE=thread", []),
+}
 # Longer inputs only slow these fuzz targets down. The default is 4096 bytes.
 FUZZ_MAX_LEN = dict(
     addresses=256,
@@ -147,8 +159,8 @@ def without_aslr():
     return prefix if subprocess.run([*prefix, "true"], capture_output=True).returncode == 0 else []
 
 
-def ctest(report, name, directory, *args, env=None, may_skip=(FAILPOINT_TEST,)):
-    command = ["ctest", "--test-dir", directory, "-j", TEST_JOBS, "--no-tests=error", *args]
+def ctest(report, name, directory, *args, env=None, may_skip=(FAILPOINT_TEST,), jobs=TEST_JOBS):
+    command = ["ctest", "--test-dir", directory, "-j", jobs, "--no-tests=error", *args]
     command += ["--test-output-size-passed", 1 << 24, "--test-output-size-failed", 1 << 24]
     command += ["--output-on-failure", "--output-junit"]
     report.suite(name, without_aslr() + command, env, may_skip)
@@ -159,6 +171,14 @@ def pytest(report, name, directory, *args, env=None, jobs=TEST_JOBS):
     command += [*args, "-o", "junit_logging=out-err", "--junit-xml"]
     env = {"TIDEGATE_BIN": str(SOURCE / directory / "bin"), **(env or {})}
     report.suite(name, without_aslr() + command, env)
+
+
+def ctest_and_pytest(report, prefix, directory, labels, marks, env=None, jobs=TEST_JOBS):
+    with ThreadPoolExecutor() as pool:
+        name = f"{prefix}c-tests"
+        c_tests = pool.submit(ctest, report, name, directory, *labels, env=env, jobs=JOBS)
+        pytest(report, f"{prefix}python-tests", directory, "-m", marks, env=env, jobs=jobs)
+        c_tests.result()
 
 
 def files(directories, pattern):
@@ -173,8 +193,8 @@ BASIC = "not (slow or privileged or failpoints or chaos or browser)"
 def test(report):
     """the Release build and the fast, unprivileged tests"""
     if build(report, "build"):
-        ctest(report, "c-tests", "build", "-LE", "slow")
-        pytest(report, "python-tests", "build", "-m", BASIC)
+        # Without sanitizers, a fast Python test uses about a quarter of a core.
+        ctest_and_pytest(report, "", "build", ["-LE", "slow"], BASIC, jobs=TEST_JOBS * 3 // 2)
 
 
 def unit(report):
@@ -209,19 +229,12 @@ def lint(report):
 
 def clang(report):
     """everything compiles without warnings under clang"""
-    build(
-        report, "build-clang", "-DCMAKE_C_COMPILER=clang", "-DCMAKE_BUILD_TYPE=None", "-DBENCH=ON"
-    )
 
 
 def slow(report):
     """long unprivileged tests, simulations and fault sweeps"""
     if build(report, "build"):
-        # The simulation computes on one core while the process tests mostly wait.
-        with ThreadPoolExecutor() as pool:
-            simulation = pool.submit(ctest, report, "slow-c-tests", "build", "-L", "slow")
-            pytest(report, "slow-python-tests", "build", "-m", "slow and not privileged")
-            simulation.result()
+        ctest_and_pytest(report, "slow-", "build", ["-L", "slow"], "slow and not privileged")
 
 
 def browser(report):
@@ -252,17 +265,12 @@ def flink(report):
 def failpoints(report):
     """a kill at each failpoint"""
     directory = "build-failpoints"
-    if build(report, directory, "-DFAILPOINTS=ON", targets=["programs", FAILPOINT_TEST]):
-        ctest(report, "failpoints-c", directory, "-R", FAILPOINT_TEST, may_skip=())
-        pytest(report, "failpoints-python", directory, "-m", "failpoints", jobs=0)
+    ctest(report, "failpoints-c", directory, "-R", FAILPOINT_TEST, may_skip=())
+    pytest(report, "failpoints-python", directory, "-m", "failpoints", jobs=0)
 
 
 def fuzz(report):
     """each fuzz target for FUZZ_SECONDS (default 5) or FUZZ_EXECS; FUZZ_ONLY selects targets"""
-    if not build(
-        report, "build-fuzz", "-DCMAKE_C_COMPILER=clang", "-DFUZZ=ON", targets=["check_fuzz"]
-    ):
-        return
     limit = f"-max_total_time={os.environ.get('FUZZ_SECONDS', 5)}"
     if executions := os.environ.get("FUZZ_EXECS"):
         limit = f"-runs={executions}"
@@ -291,35 +299,27 @@ def fuzz(report):
         list(pool.map(run_target, sources))
 
 
-def sanitize(report, name, sanitizers, selection):
+def sanitize(report, name, selection):
     directory = f"build-{name}"
     env = {"TIDEGATE_TEST_SHORT": "1"}
-    if build(report, directory, f"-DSANITIZE={sanitizers}"):
-        ctest(report, f"{name}-c-tests", directory, "-LE", "slow", env=env)
-        pytest(
-            report,
-            f"{name}-python-tests",
-            directory,
-            "-m",
-            f"{selection} and not unsanitized",
-            env=env,
-        )
-        pytest(report, f"{name}-chaos", directory, "-m", "chaos", env=env, jobs=0)
+    marks = f"{selection} and not unsanitized"
+    ctest_and_pytest(report, f"{name}-", directory, ["-LE", "slow"], marks, env)
+    pytest(report, f"{name}-chaos", directory, "-m", "chaos", env=env, jobs=0)
 
 
 def asan(report):
     """the tests of `test` and a chaos round under ASan and UBSan"""
-    sanitize(report, "asan", "address,undefined", BASIC)
+    sanitize(report, "asan", BASIC)
 
 
 def asan_full(report):
     """the slow and privileged process tests too (not part of `make ci`)"""
-    sanitize(report, "asan", "address,undefined", "not (failpoints or chaos)")
+    sanitize(report, "asan_full", "not (failpoints or chaos)")
 
 
 def tsan(report):
     """the same under TSan (not part of `make ci`)"""
-    sanitize(report, "tsan", "thread", "not (failpoints or chaos)")
+    sanitize(report, "tsan", "not (failpoints or chaos)")
 
 
 STAGES = {
@@ -343,6 +343,33 @@ STAGES = {
 }
 
 
+def prepare(report, name):
+    """The part of a stage that only computes. Returns whether the rest is to be run."""
+    if name == "lint":
+        lint(report)
+        return False
+    options, targets = BUILDS[name]
+    return build(report, f"build-{name}", *options.split(), targets=targets)
+
+
+def run_stages(report, names):
+    # On Linux, nice() applies to the calling thread and to the processes that it starts.
+    background = ThreadPoolExecutor(1, initializer=os.nice, initargs=[19])
+    prepared = {n: background.submit(prepare, report, n) for n in names if n in (*BUILDS, "lint")}
+    seconds = {}
+    try:
+        for name in names:
+            print(f"==== {name}: {STAGES[name].__doc__}", flush=True)
+            start = time.monotonic()
+            if name not in prepared or prepared[name].result():
+                STAGES[name](report)
+            seconds[name] = time.monotonic() - start
+    finally:
+        background.shutdown(cancel_futures=True)
+    seconds["total"] = sum(seconds.values())
+    print("\ntime: " + ", ".join(f"{name} {value:.0f} s" for name, value in seconds.items()))
+
+
 def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawTextHelpFormatter
@@ -355,14 +382,7 @@ def main():
     os.environ.update({**ENVIRONMENT, **os.environ})
     report = Report(SOURCE / "build/log", options.strict)
     report.logs.mkdir(parents=True, exist_ok=True)
-    seconds = {}
-    for name in options.stages:
-        print(f"==== {name}: {STAGES[name].__doc__}", flush=True)
-        start = time.monotonic()
-        STAGES[name](report)
-        seconds[name] = time.monotonic() - start
-    seconds["total"] = sum(seconds.values())
-    print("\ntime: " + ", ".join(f"{name} {value:.0f} s" for name, value in seconds.items()))
+    run_stages(report, options.stages)
     return report.finish()
 
 

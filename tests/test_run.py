@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The test runner never reports a skip or a failure as a pass."""
 
+import os
+import threading
+
 import pytest
 import run
 
@@ -42,3 +45,21 @@ def test_empty_suite_and_missing_tool_fail(tmp_path):
     run.ctest(report, "c", tmp_path)
     report.check("linter", ["no-such-program"])
     assert [name for name, _ in report.failed] == ["python", "c", "linter"]
+
+
+@pytest.mark.parametrize("builds", [True, False])
+def test_later_stage_is_built_early_at_low_priority(tmp_path, monkeypatch, builds):
+    def build(report, directory, *_, **__):
+        report.step(directory, ["sh", "-c", f"nice >{tmp_path}/nice; {str(builds).lower()}"])
+        built.set()
+        return not report.failed
+
+    built, priority = threading.Event(), os.nice(0)
+    monkeypatch.setattr(run, "build", build)
+    monkeypatch.setitem(run.STAGES, "slow", lambda report: report.passed.append(built.wait(60)))
+    monkeypatch.setitem(run.STAGES, "asan", lambda report: report.passed.append(os.nice(0)))
+    report = run.Report(tmp_path, strict=False)
+    run.run_stages(report, ["slow", "asan"])
+    assert int((tmp_path / "nice").read_text()) == min(priority + 19, 19)
+    assert report.passed == ([True, priority] if builds else [True])
+    assert report.finish() == (0 if builds else 1)
