@@ -30,13 +30,18 @@ static const struct tablet *find_placed(const struct state *state, tablet_id id,
                                                                                        : NULL;
 }
 
+static unsigned key_hash(struct report_key key)
+{
+    return tablet_id_hash(key.tablet + (key.node << 24));
+}
+
 static struct report_entry *find_entry(const struct replica_reports *reports, tablet_id tablet,
                                        node_id node)
 {
     struct report_key key = {tablet, node};
     struct report_entry *entry;
 
-    HASH_FIND(hh, reports->entries, &key, sizeof key, entry);
+    HASH_FIND_BYHASHVALUE(hh, reports->entries, &key, sizeof key, key_hash(key), entry);
     return entry;
 }
 
@@ -135,7 +140,7 @@ static void record(struct replica_reports *reports, const struct participant_inf
     if (entry == NULL) {
         entry = state_alloc(1, sizeof *entry);
         entry->key = (struct report_key){report->tablet, participant->node};
-        HASH_ADD(hh, reports->entries, key, sizeof entry->key, entry);
+        HASH_ADD_BYHASHVALUE(hh, reports->entries, key, sizeof entry->key, key_hash(entry->key), entry);
     }
     free(entry->report.spans);
     entry->epoch = participant->epoch;

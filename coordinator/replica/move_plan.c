@@ -24,6 +24,7 @@ struct plan {
     /* Current replica counts: overall, and of the table being planned. */
     int32_t has_total[NODES_MAX];
     int32_t has[NODES_MAX];
+    const struct table *counted; /* that table */
     /* The same counts after all in-flight moves have completed. */
     int32_t total[NODES_MAX];
     int32_t of_table[NODES_MAX];
@@ -306,29 +307,35 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
 
 /* ---- planning one table ---- */
 
-static void count_replicas(struct plan *p, const struct tablet *tablet)
+static void count_replicas(const struct plan *p, const struct tablet *tablet, int32_t *counts)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         int index = participant_index(p, tablet->replicas[i].node);
 
         if (index >= 0)
-            p->has[index]++;
+            counts[index]++;
     }
 }
 
 static bool is_moving(const struct tablet *tablet)
 {
-    return count_of(tablet_all(tablet)) > tablet->table->replication;
+    return tablet->replica_count > tablet->table->replication &&
+           count_of(tablet_all(tablet)) > tablet->table->replication;
 }
 
 /* Counts the table's replicas per node, anticipating the removal that ends each move. */
 static void count_table(struct plan *p, const struct table *table)
 {
+    bool any_moving = false;
+
+    p->counted = table;
     memset(p->has, 0, sizeof p->has);
-    for (uint32_t i = 0; i < table->tablet_count; i++)
-        count_replicas(p, table->tablets[i]);
-    memcpy(p->of_table, p->has, sizeof p->of_table);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
+        count_replicas(p, table->tablets[i], p->has);
+        any_moving |= is_moving(table->tablets[i]);
+    }
+    memcpy(p->of_table, p->has, sizeof p->of_table);
+    for (uint32_t i = 0; any_moving && i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
         unsigned old = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
         int victim = is_moving(tablet) ? choose_victim(p, tablet, old) : -1;
@@ -346,9 +353,14 @@ static void plan_table(struct plan *p, const struct table *table)
         if (tablet_joining(tablet) != 0) {
             check_joining(p, tablet);
         } else if (is_moving(tablet)) {
+            if (p->counted != table)
+                count_table(p, table);
             end_move(p, tablet);
         } else if (p->joining < MOVES_MAX) {
             enum move_reason reason = find_reason(p, tablet);
+
+            if (reason != 0 && p->counted != table)
+                count_table(p, table);
             int target = reason != 0 && has_source(p, tablet) ? choose_target(p, tablet) : -1;
 
             if (target >= 0)
@@ -478,6 +490,8 @@ static void plan_balance(struct plan *p)
 
 static void count_cluster(struct plan *p)
 {
+    bool any_moving = false;
+
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
         for (uint32_t i = 0; i < table->tablet_count && !table->dropped; i++) {
@@ -488,20 +502,18 @@ static void count_cluster(struct plan *p)
             p->joining += slot >= 0;
             if (index >= 0)
                 p->into[index]++;
-            for (unsigned j = 0; j < tablet->replica_count; j++) {
-                index = participant_index(p, tablet->replicas[j].node);
-                if (index >= 0)
-                    p->has_total[index]++;
-            }
+            count_replicas(p, tablet, p->has_total);
+            any_moving |= is_moving(tablet);
         }
     }
-    for (const struct table *table = p->state->catalog.tables; table != NULL;
+    memcpy(p->total, p->has_total, sizeof p->total);
+    for (const struct table *table = p->state->catalog.tables; any_moving && table != NULL;
          table = table->hh.next) {
         if (table->dropped)
             continue;
         count_table(p, table);
         for (uint32_t i = 0; i < NODES_MAX; i++)
-            p->total[i] += p->of_table[i];
+            p->total[i] -= p->has[i] - p->of_table[i];
     }
 }
 
@@ -515,10 +527,8 @@ uint32_t move_plan(const struct state *state, const struct health *health,
     count_cluster(&p);
     for (const struct table *table = state->catalog.tables;
          table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {
-        if (table->dropped)
-            continue;
-        count_table(&p, table);
-        plan_table(&p, table);
+        if (!table->dropped)
+            plan_table(&p, table);
     }
     bool busy = false;
     for (uint32_t i = 0; i < p.count; i++)

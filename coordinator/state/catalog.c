@@ -40,10 +40,15 @@ struct table *catalog_table_by_id(const struct catalog *catalog, table_id id)
     return found;
 }
 
+unsigned tablet_id_hash(tablet_id id)
+{
+    return (unsigned)((id / 1024 * UINT64_C(0x9e3779b97f4a7c15) >> 32) + id % 1024);
+}
+
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id)
 {
     struct tablet *found;
-    HASH_FIND(hh, catalog->tablets, &id, sizeof id, found);
+    HASH_FIND_BYHASHVALUE(hh, catalog->tablets, &id, sizeof id, tablet_id_hash(id), found);
     return found;
 }
 
@@ -116,7 +121,7 @@ void catalog_rename_table(struct catalog *catalog, struct table *table, const ch
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
-    HASH_ADD(hh, catalog->tablets, id, sizeof tablet->id, tablet);
+    HASH_ADD_BYHASHVALUE(hh, catalog->tablets, id, sizeof tablet->id, tablet_id_hash(tablet->id), tablet);
     tablet->table->has_losses |= tablet->loss_count > 0;
     catalog->lagging_count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
     catalog_update_lagging(catalog, tablet);

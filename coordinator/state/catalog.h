@@ -199,6 +199,9 @@ struct database *catalog_database_by_id(const struct catalog *catalog, db_id id)
 struct table *catalog_table(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
+/* For hash tables. Consecutive ids mostly get consecutive values, so that looking up all tablets of a
+ * table reads memory in order. */
+unsigned tablet_id_hash(tablet_id id);
 
 /* Lookups by name that fail with TG_NOT_FOUND and Doris's error message. */
 int catalog_find_db(const struct catalog *catalog, const char *name, struct database **found,
