@@ -87,8 +87,6 @@ static void propose(const struct job_view *view, struct job_planner *planner,
     step.batch.job = planner->job;
     step.batch.generation = planner->generation;
     step.batch.error_url = planner->error_url[0] != '\0' ? planner->error_url : NULL;
-    if (view->state->feature_level < 2)
-        step.batch.counts.changed = 0;
     planner->proposals++;
     view->propose(view->data, &(struct command){.type = type, .job_step = step});
 }

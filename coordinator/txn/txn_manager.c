@@ -521,8 +521,6 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
                     &call->command.load_done.auto_report);
     if (message->batch.job != 0)
         record_copy(job_batch_record, &message->batch, &call->command.load_done.batch);
-    if (consensus_state(m->consensus)->feature_level < 2)
-        call->command.load_done.batch.counts.changed = 0;
     call->respond = respond_to_load;
     propose(call);
 }

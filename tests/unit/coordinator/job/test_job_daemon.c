@@ -231,13 +231,15 @@ static int load(const struct call *call, int64_t to, uint64_t filtered, uint8_t 
 
 static void complete(struct call *call, int64_t to, uint64_t filtered)
 {
+    uint32_t level = coordinator_scene_state(&f.scene)->feature_level;
+
     assert_int_equal(load(call, to, filtered, 7), 0);
     answer(call,
            (struct msg_task_reply){.outcome = TASK_DONE,
                                    .loads = 1,
                                    .batch.counts = {.loaded = 9,
                                                     .filtered = filtered,
-                                                    .changed = 2,
+                                                    .changed = level >= 2 ? 2 : 0,
                                                     .bytes = 100 * call->order.object_count}});
 }
 
@@ -443,6 +445,7 @@ static void test_grants_and_secrets(void **state)
 static void test_broker_load_commits_once_all_tasks_are_done(void **state)
 {
     (void)state;
+    ((struct state *)coordinator_scene_state(&f.scene))->feature_level = 2;
     sql(LOAD " PROPERTIES ('max_filter_ratio' = '0.1')");
     expect("SHOW LOAD", "l,PENDING,0%");
     list(7);
@@ -460,7 +463,7 @@ static void test_broker_load_commits_once_all_tasks_are_done(void **state)
     assert_int_equal(versions(), 1);
     expect("SHOW LOAD", "l,LOADING,100%"); /* not visible yet */
     expect("SHOW LOAD", "ScannedRows:30,LoadBytes:700,FileNumber:7");
-    expect("SHOW LOAD", "ChangedValues:0"); /* feature level 1 cannot record them */
+    expect("SHOW LOAD", "ChangedValues:6");
     expect("CANCEL LOAD WHERE LABEL = 'l'", "no uncompleted job");
     expect(LOAD, "has already been used");
 }
