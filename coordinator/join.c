@@ -3,62 +3,41 @@
 #include "coordinator/join.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc_pool.h"
 
-enum { JOIN_PATH_BYTES = 1200, JOIN_TEXT_BYTES = 64, JOIN_PEERS_MAX = DISPATCH_PEERS_MAX };
+enum { JOIN_TEXT_BYTES = 64, JOIN_PEERS_MAX = DISPATCH_PEERS_MAX };
 
 /* ---- the nonce ---- */
-
-/* Returns TG_NOT_FOUND if there is no nonce for this id. A read error is fatal: the stored nonce
- * may already be admitted, and a replacement never would be. */
-static int read_nonce(const char *path, uint64_t id, uint64_t *nonce, struct tg_errmsg *msg)
-{
-    char text[JOIN_TEXT_BYTES] = "";
-    uint64_t owner = 0;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-
-    if (fd < 0 && errno == ENOENT)
-        return TG_NOT_FOUND;
-    ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof text - 1);
-    int saved_errno = errno;
-    if (fd >= 0)
-        close(fd);
-    if (n < 0)
-        return tg_fail(msg, TG_IO, "could not read \"%s\": %s", path, strerror(saved_errno));
-    if (n == 0 || sscanf(text, "%" SCNu64 " %" SCNx64, &owner, nonce) != 2 || owner != id ||
-        *nonce == 0)
-        return TG_NOT_FOUND;
-    return 0;
-}
 
 int join_nonce(const char *data_dir, uint64_t id, struct random_source *random, uint64_t *nonce,
                struct tg_errmsg *msg)
 {
-    char path[JOIN_PATH_BYTES];
     char text[JOIN_TEXT_BYTES];
+    uint64_t owner = 0;
+    int code = private_dir_read(data_dir, "join", text, sizeof text);
 
-    snprintf(path, sizeof path, "%s/join", data_dir);
-    int err = read_nonce(path, id, nonce, msg);
-    if (err != TG_NOT_FOUND)
-        return err;
+    /* The stored nonce may already be admitted, and a replacement never would be. */
+    if (code != 0 && code != ENOENT)
+        return tg_fail(msg, TG_IO, "could not read \"%s/join\": %s", data_dir, strerror(code));
+    if (code == 0 && sscanf(text, "%" SCNu64 " %" SCNx64, &owner, nonce) == 2 && owner == id &&
+        *nonce != 0)
+        return 0;
     do
         *nonce = random_u64(random);
     while (*nonce == 0);
     snprintf(text, sizeof text, "%" PRIu64 " %016" PRIx64 "\n", id, *nonce);
-    int code = private_dir_write(data_dir, "join", text);
+    code = private_dir_write(data_dir, "join", text);
     return code == 0 ? 0
                      : tg_fail(msg, code == ENOSPC ? TG_NOSPACE : TG_IO,
-                               "could not write \"%s\": %s", path, strerror(code));
+                               "could not write \"%s/join\": %s", data_dir, strerror(code));
 }
 
 /* ---- waiting ---- */

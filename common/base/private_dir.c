@@ -45,6 +45,21 @@ void private_dir_tighten(const char *dir, const char *const *entries)
             (void)nftw(path, tighten, OPEN_DIRS_MAX, FTW_PHYS);
 }
 
+int private_dir_read(const char *dir, const char *name, char *text, size_t size)
+{
+    char path[PATH_MAX];
+
+    if (snprintf(path, sizeof path, "%s/%s", dir, name) >= (int)sizeof path)
+        return ENAMETOOLONG;
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t len = fd < 0 ? -1 : read(fd, text, size - 1);
+    int code = len < 0 ? errno : 0;
+    if (fd >= 0)
+        close(fd);
+    text[len > 0 ? len : 0] = '\0';
+    return code;
+}
+
 int private_dir_write(const char *dir, const char *name, const char *text)
 {
     char temporary[NAME_MAX + 1];

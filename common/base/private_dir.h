@@ -3,6 +3,8 @@
 #ifndef TG_COMMON_BASE_PRIVATE_DIR_H
 #define TG_COMMON_BASE_PRIVATE_DIR_H
 
+#include <stddef.h>
+
 /* Sets the umask, which also covers files created by libraries. Call it early in main(). */
 void private_dir_set_umask(void);
 
@@ -12,6 +14,9 @@ void private_dir_set_umask(void);
  * root of a mounted volume often belongs to another user. Call it before starting to serve. */
 void private_dir_tighten(const char *dir, const char *const *entries);
 
+/* Reads the start of the file `name` in `dir` as a string of at most size - 1 bytes. Returns 0 or an
+ * errno. */
+int private_dir_read(const char *dir, const char *name, char *text, size_t size);
 /* Replaces the file `name` in `dir` with the text, atomically and durably. Returns 0 or an errno. */
 int private_dir_write(const char *dir, const char *name, const char *text);
 

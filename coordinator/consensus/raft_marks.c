@@ -3,13 +3,10 @@
 #include "coordinator/consensus/raft_marks.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
@@ -134,23 +131,17 @@ int raft_marks_parse(const char *text, struct raft_marks *marks, struct tg_errms
 
 int raft_marks_load(const char *dir, struct raft_marks *marks, struct tg_errmsg *msg)
 {
-    char path[PATH_MAX];
-    char text[RAFT_MARKS_TEXT_BYTES] = "";
+    char text[RAFT_MARKS_TEXT_BYTES];
+    int code = private_dir_read(dir, MARKS_FILE, text, sizeof text);
 
     *marks = (struct raft_marks){0};
-    snprintf(path, sizeof path, "%s/" MARKS_FILE, dir);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno == ENOENT)
+    if (code == ENOENT)
         return 0;
-    ssize_t len = fd < 0 ? -1 : read(fd, text, sizeof text - 1);
-    int code = errno;
-    if (fd >= 0)
-        close(fd);
-    if (len < 0)
-        return tg_fail(msg, TG_IO, "could not read \"%s\": %s", path, strerror(code));
+    if (code != 0)
+        return tg_fail(msg, TG_IO, "could not read \"%s/" MARKS_FILE "\": %s", dir, strerror(code));
     if (raft_marks_parse(text, marks, NULL) != 0 || marks->count == 0)
-        return tg_fail(msg, TG_CORRUPT, "\"%s\" is corrupt; copy it from another coordinator",
-                       path);
+        return tg_fail(msg, TG_CORRUPT,
+                       "\"%s/" MARKS_FILE "\" is corrupt; copy it from another coordinator", dir);
     return 0;
 }
 
