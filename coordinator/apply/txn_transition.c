@@ -301,15 +301,7 @@ static void set_finished(struct state *state, struct txn *txn)
             database->running_txns--;
     }
     txn->confirmed = txn->state == TXN_VISIBLE;
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        free(txn->loads[i].tablets);
-        txn->loads[i].tablets = NULL;
-        txn->loads[i].tablet_count = 0;
-        record_close(load_intent_record, &txn->loads[i].intent);
-    }
-    free(txn->publish);
-    txn->publish = NULL;
-    txn->publish_count = 0;
+    txn_strip(txn);
     for (uint32_t i = 0; i < txn->table_count; i++) {
         struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         if (txn->state == TXN_ABORTED)

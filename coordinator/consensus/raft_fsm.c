@@ -105,7 +105,7 @@ int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg)
     int err = raft_fsm_check_snapshot(bytes, &body, &index, msg);
     if (err != 0 || (err = state_init(&state)) != 0)
         return err;
-    err = state_decode(&state, body, msg);
+    err = state_decode_stripped(&state, body, msg);
     state_close(&state);
     return err;
 }

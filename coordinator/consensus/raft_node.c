@@ -35,8 +35,6 @@ enum {
     NODE_APPEND_FATAL_MS = 20000,
     NODE_DRAIN_MS_MAX = 500, /* how long shutdown waits for writes to drain */
     NODE_DRAIN_POLL_MS = 2,  /* polling interval of that wait */
-    /* Checking a snapshot builds a second state, for which a large one may leave no memory. */
-    NODE_CHECKED_SNAPSHOT_BYTES_MAX = 32 * 1024 * 1024,
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
     NODE_SEGMENT_BYTES_MIN = 512 * 1024,
     /* libraft stores the capacity of three segments, in KiB, in 16 bits. */
@@ -153,7 +151,7 @@ static int node_put_snapshot(struct raft_io *io, unsigned trailing,
 {
     struct raft_node *node = raft_core_of(io->data)->options.data;
     TG_CHECK(node->check.request == NULL);
-    if (trailing == 0 || snapshot->bufs[0].len > NODE_CHECKED_SNAPSHOT_BYTES_MAX)
+    if (trailing == 0)
         return node->write_snapshot(io, trailing, request, snapshot, cb);
     node->check =
         (struct snapshot_check){.item = {.run = node_check_snapshot, .data = node},

@@ -171,16 +171,6 @@ void state_encode(const struct state *state, struct buf *out)
     timeline_encode(&state->timeline, out);
 }
 
-/* Apply relies on the next completion time being later than all recorded ones. */
-static bool times_are_closed(const struct state *state)
-{
-    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        if (table->visible > 0 && table_version_time(table, table->visible) > state->timestamp_us)
-            return false;
-    }
-    return true;
-}
-
 const char *state_format_advice(uint64_t format)
 {
     return format > SNAPSHOT_FORMAT ? "upgrade this coordinator"
@@ -201,7 +191,7 @@ int state_check_format(struct slice prefix, struct tg_errmsg *msg)
     return 0;
 }
 
-int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
+static int decode(struct state *state, struct slice bytes, bool strip, struct tg_errmsg *msg)
 {
     TG_CHECK(state->seq == 0);
     int err = state_check_format(bytes, msg);
@@ -220,10 +210,8 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
     if (parts != SNAPSHOT_PARTS)
         cursor_fail(&cursor, TG_UNSUPPORTED);
     decode_participants(&cursor, &state->participants);
-    catalog_decode(&cursor, &state->catalog);
-    if (!times_are_closed(state))
-        cursor_fail(&cursor, TG_CORRUPT);
-    txn_table_decode(&cursor, state);
+    catalog_decode(&cursor, state, strip);
+    txn_table_decode(&cursor, state, strip);
     record_read(statements_record, &cursor, &state->statements);
     decode_coordinators(&cursor, &state->coordinators);
     timeline_decode(&cursor, &state->timeline, state->timestamp_us);
@@ -232,6 +220,16 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
         return tg_fail(msg, err, "could not decode the snapshot at byte %zu: %s", cursor.at,
                        tg_strerror(err));
     return 0;
+}
+
+int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
+{
+    return decode(state, bytes, false, msg);
+}
+
+int state_decode_stripped(struct state *state, struct slice bytes, struct tg_errmsg *msg)
+{
+    return decode(state, bytes, true, msg);
 }
 
 uint64_t state_hash(const struct state *state)

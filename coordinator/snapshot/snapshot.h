@@ -12,6 +12,9 @@ void state_encode(const struct state *state, struct buf *out);
 /* Decodes into an initialized, empty state, which the caller closes even on error. Returns 0,
  * TG_CORRUPT, TG_UNSUPPORTED (written by an incompatible version) or TG_NOMEM. */
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg);
+/* Makes the same checks in less memory: each table and transaction is reduced to what later records can
+ * refer to (table_strip, txn_strip) once it has passed. The state is fit only for closing. */
+int state_decode_stripped(struct state *state, struct slice bytes, struct tg_errmsg *msg);
 /* Returns TG_UNSUPPORTED if the first bytes of an encoded state name another format, else 0. */
 int state_check_format(struct slice prefix, struct tg_errmsg *msg);
 /* What an operator can do about data of another format. */

@@ -342,16 +342,25 @@ static bool fits_catalog(const struct catalog *catalog, const struct table *tabl
     return table->dropped || (database != NULL && catalog_table(database, table->name) == NULL);
 }
 
-static void decode_table(struct cursor *cursor, struct catalog *catalog)
+/* Apply relies on the next completion time being later than all recorded ones. */
+static bool times_are_closed(const struct state *state, const struct table *table)
 {
+    return table->visible == 0 || table_version_time(table, table->visible) <= state->timestamp_us;
+}
+
+static void decode_table(struct cursor *cursor, struct state *state, bool strip)
+{
+    struct catalog *catalog = &state->catalog;
     struct table *table = state_alloc(1, sizeof *table);
     record_read(table_record, cursor, table);
-    if (cursor->err == 0 && !fits_catalog(catalog, table))
+    if (cursor->err == 0 && !(fits_catalog(catalog, table) && times_are_closed(state, table)))
         cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0) {
         table_free(table);
         return;
     }
+    if (strip)
+        table_strip(table);
     catalog_add_table(catalog, table);
     for (uint32_t i = 0; i < table->tablet_count; i++)
         catalog_add_tablet(catalog, table->tablets[i]);
@@ -362,8 +371,9 @@ static int compare_tablets(const struct tablet *a, const struct tablet *b)
     return (a->id > b->id) - (a->id < b->id);
 }
 
-void catalog_decode(struct cursor *cursor, struct catalog *catalog)
+void catalog_decode(struct cursor *cursor, struct state *state, bool strip)
 {
+    struct catalog *catalog = &state->catalog;
     mp_expect_array(cursor, 2);
     /* Their limits are left to apply, which exempts the archive and its dropped predecessors. */
     uint32_t databases = mp_read_array(cursor, UINT32_MAX);
@@ -371,6 +381,6 @@ void catalog_decode(struct cursor *cursor, struct catalog *catalog)
         decode_database(cursor, catalog);
     uint32_t tables = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < tables; i++)
-        decode_table(cursor, catalog);
+        decode_table(cursor, state, strip);
     HASH_SRT(hh, catalog->tablets, compare_tablets); /* the order in which they were created */
 }

@@ -3,10 +3,11 @@
 #ifndef TG_COORDINATOR_SNAPSHOT_SNAPSHOT_CATALOG_H
 #define TG_COORDINATOR_SNAPSHOT_SNAPSHOT_CATALOG_H
 
-#include "coordinator/state/catalog.h"
+#include "coordinator/state/state.h"
 
 void catalog_encode(const struct catalog *catalog, struct buf *out);
-/* Errors are sticky in the cursor. */
-void catalog_decode(struct cursor *cursor, struct catalog *catalog);
+/* The header must have been decoded. For `strip`, see state_decode_stripped. Errors are sticky in the
+ * cursor. */
+void catalog_decode(struct cursor *cursor, struct state *state, bool strip);
 
 #endif

@@ -104,7 +104,7 @@ static void add_requests(struct cursor *cursor, struct txn_table *txns, struct t
     }
 }
 
-static void decode_txn(struct cursor *cursor, struct state *state, struct txn_list *list)
+static void decode_txn(struct cursor *cursor, struct state *state, struct txn_list *list, bool strip)
 {
     struct txn_table *txns = &state->txns;
     struct txn *txn = state_alloc(1, sizeof *txn);
@@ -118,6 +118,8 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         txn_free(txn);
         return;
     }
+    if (strip)
+        txn_strip(txn);
     txn_table_add(txns, txn);
     add_requests(cursor, txns, txn);
     if (list == &txns->finished || list == &txns->system) {
@@ -133,20 +135,20 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         database->running_txns++;
 }
 
-static void decode_list(struct cursor *cursor, struct state *state, struct txn_list *list)
+static void decode_list(struct cursor *cursor, struct state *state, struct txn_list *list, bool strip)
 {
     uint32_t count = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < count; i++)
-        decode_txn(cursor, state, list);
+        decode_txn(cursor, state, list, strip);
 }
 
-void txn_table_decode(struct cursor *cursor, struct state *state)
+void txn_table_decode(struct cursor *cursor, struct state *state, bool strip)
 {
     mp_expect_array(cursor, TABLE_PARTS);
-    decode_list(cursor, state, &state->txns.open);
-    decode_list(cursor, state, &state->txns.publishing);
-    decode_list(cursor, state, &state->txns.finished);
-    decode_list(cursor, state, &state->txns.system);
+    decode_list(cursor, state, &state->txns.open, strip);
+    decode_list(cursor, state, &state->txns.publishing, strip);
+    decode_list(cursor, state, &state->txns.finished, strip);
+    decode_list(cursor, state, &state->txns.system, strip);
     state->txns.evicted = mp_read_uint_max(cursor, state->next_txn);
     record_read(label_filter_record, cursor, &state->txns.evicted_labels);
     uint32_t width = request_key_record()->field_count;

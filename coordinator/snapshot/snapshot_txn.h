@@ -6,7 +6,8 @@
 #include "coordinator/state/state.h"
 
 void txn_table_encode(const struct txn_table *txns, struct buf *out);
-/* The header and the catalog must have been decoded. Errors are sticky in the cursor. */
-void txn_table_decode(struct cursor *cursor, struct state *state);
+/* The header and the catalog must have been decoded. For `strip`, see state_decode_stripped.
+ * Errors are sticky in the cursor. */
+void txn_table_decode(struct cursor *cursor, struct state *state, bool strip);
 
 #endif

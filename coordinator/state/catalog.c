@@ -150,15 +150,12 @@ static void tablet_free(struct tablet *tablet)
     free(tablet);
 }
 
-void table_free(struct table *table)
+void table_strip(struct table *table)
 {
-    for (uint32_t i = 0; table->tablets != NULL && i < table->tablet_count; i++)
-        tablet_free(table->tablets[i]);
     partition_map_close(&table->partitions);
-    free(table->tablets);
     free(table->truncations);
     free(table->auto_ranges);
-    free(table->auto_tracking.claims);
+    record_close(auto_tracking_record, &table->auto_tracking);
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);
@@ -166,6 +163,19 @@ void table_free(struct table *table)
     record_close(table_retention_record, &table->retention);
     schema_close(&table->schema);
     record_close(schema_history_record, &table->history);
+    table->truncations = NULL;
+    table->auto_ranges = NULL;
+    table->distribution = NULL;
+    table->comment = NULL;
+    table->truncation_count = table->auto_range_count = table->distribution_count = 0;
+}
+
+void table_free(struct table *table)
+{
+    for (uint32_t i = 0; table->tablets != NULL && i < table->tablet_count; i++)
+        tablet_free(table->tablets[i]);
+    free(table->tablets);
+    table_strip(table);
     free(table);
 }
 

@@ -291,6 +291,8 @@ void catalog_table_ref(struct table *table);
 void catalog_table_unref(struct catalog *catalog, struct table *table);
 /* Updates the list of lagging tablets; call it after changing a replica's status. */
 void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet);
+/* Frees all that a table owns except its tablets. It is then fit only for checking references. */
+void table_strip(struct table *table);
 /* Frees a table that is not indexed. */
 void table_free(struct table *table);
 /* Appends a committed version and returns its number. */

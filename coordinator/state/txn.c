@@ -31,6 +31,19 @@ struct txn_load *txn_find_request_load(const struct txn *txn, const struct reque
     return NULL;
 }
 
+void txn_strip(struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        free(txn->loads[i].tablets);
+        txn->loads[i].tablets = NULL;
+        txn->loads[i].tablet_count = 0;
+        record_close(load_intent_record, &txn->loads[i].intent);
+    }
+    free(txn->publish);
+    txn->publish = NULL;
+    txn->publish_count = 0;
+}
+
 uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet)
 {
     uint32_t low = 0;

@@ -91,6 +91,8 @@ struct txn {
 };
 
 void txn_free(struct txn *txn);
+/* Frees what only an unfinished transaction needs: its rowsets, intents and tablets to publish. */
+void txn_strip(struct txn *txn);
 /* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and frees it. */
 const struct record_layout *txn_record(void);
 

@@ -98,6 +98,16 @@ static void test_snapshot_that_does_not_decode_keeps_the_log(void **state)
         raft_cluster_commit(&cluster, 1);
     assert_true(raft_cluster_stats(&cluster, leader).snapshots_refused >= 2);
 
+    /* A large one is checked too. */
+    struct timeline_page *page = calloc(1, sizeof *page);
+    for (int i = 0; i < 40 * 1024; i++)
+        buf_append(&page->instants, (char[1024]){0}, 1024);
+    page->prev = core->state.timeline.sealed = page;
+    for (; core->shell.snapshot_size < page->instants.len; committed++)
+        raft_cluster_commit(&cluster, 1);
+    uint64_t taken = raft_cluster_stats(&cluster, leader).snapshots_taken;
+    raft_cluster_wait(&cluster, raft_cluster_stats(&cluster, leader).snapshots_refused == taken);
+
     raft_cluster_node_close(&cluster, leader);
     assert_int_equal(raft_cluster_node_open(&cluster, leader, &msg), 0);
     assert_int_equal(raft_cluster_stats(&cluster, leader).snapshots_restored, 0);

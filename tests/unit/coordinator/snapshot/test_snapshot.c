@@ -82,7 +82,29 @@ static int decode(const uint8_t *bytes, size_t len)
     assert_int_equal(state_init(&state), 0);
     int err = state_decode(&state, slice_of(bytes, len), &msg);
     state_close(&state);
+    assert_int_equal(state_init(&state), 0);
+    assert_int_equal(state_decode_stripped(&state, slice_of(bytes, len), &msg), err);
+    state_close(&state);
     return err;
+}
+
+static void test_stripped_state_is_small(void **unused)
+{
+    (void)unused;
+    struct state_builder b;
+    struct state stripped;
+    struct buf bytes = BUF_INIT;
+    fill(&b);
+    struct table *table = state_builder_find(&b, "d", "t");
+    table->comment = memset(calloc(1, TABLE_COMMENT_MAX + 1), 'x', TABLE_COMMENT_MAX);
+    state_encode(&b.state, &bytes);
+    assert_int_equal(state_init(&stripped), 0);
+    assert_int_equal(state_decode_stripped(&stripped, buf_slice(&bytes), NULL), 0);
+    assert_in_range(state_bytes(&stripped), 1, bytes.len / 4);
+    assert_int_equal(stripped.txns.publishing.first->publish_count, 0);
+    state_close(&stripped);
+    buf_close(&bytes);
+    state_builder_close(&b);
 }
 
 static void test_truncated_snapshot_fails(void **unused)
@@ -213,6 +235,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_labels_survive_snapshot),
         cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_stripped_state_is_small),
         cmocka_unit_test(test_truncated_snapshot_fails),
         cmocka_unit_test(test_corrupt_bytes_do_not_crash),
         cmocka_unit_test(test_finished_transaction_memory),
