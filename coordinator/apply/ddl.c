@@ -68,7 +68,9 @@ static void drop_table(struct state *state, struct database *database, struct ta
     timeline_drop(&state->timeline, timeline_of_table(table->id));
     state->read_epoch++;
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
-    txn_skip_dropped_table(state, table);
+    /* This visits every publishing transaction, and a database can have many tables. */
+    if (table->txn_refs > 1 || state->feature_level < 2)
+        txn_skip_dropped_table(state, table);
     catalog_table_unref(&state->catalog, table);
 }
 

@@ -47,6 +47,7 @@ static void bump_placement_epoch(struct state *state, struct tablet *tablet)
     state->catalog.moves++;
 }
 
+/* The caller clears the slot's bits in the transactions. */
 static void remove_replica(struct state *state, struct tablet *tablet, unsigned slot)
 {
     TG_CHECK(slot < tablet->replica_count && tablet->replicas[slot].node != 0);
@@ -55,7 +56,6 @@ static void remove_replica(struct state *state, struct tablet *tablet, unsigned 
     catalog_update_lagging(&state->catalog, tablet);
     while (tablet->replica_count > 1 && tablet->replicas[tablet->replica_count - 1].node == 0)
         tablet->replica_count--;
-    clear_slot(state, tablet, slot);
     bump_placement_epoch(state, tablet);
 }
 
@@ -159,6 +159,7 @@ int apply_replica_remove(struct state *state, const struct command_move *command
         err = check_remove(state, tablet, (unsigned)slot, &result->msg);
     if (err != 0)
         return err;
+    clear_slot(state, tablet, (unsigned)slot);
     remove_replica(state, tablet, (unsigned)slot);
     txn_finish_all_complete(state);
     return 0;
@@ -210,6 +211,7 @@ int apply_node_drop(struct state *state, const struct command_node *command,
     if (err != 0)
         return err;
     result->node = command->node;
+    txn_clear_seals(state, command->node);
     for (struct tablet *tablet = state->catalog.tablets; tablet != NULL; tablet = tablet->hh.next) {
         int slot = tablet_slot(tablet, command->node);
         if (slot >= 0)

@@ -140,29 +140,6 @@ static int check_rejoin(const struct state *state, const struct participant_info
     return *old != NULL ? 0 : check_new(state, message, msg);
 }
 
-/* Discards the node's seals and confirmations in unfinished transactions. */
-static void clear_seals(const struct state *state, struct txn_list *list, node_id node)
-{
-    for (struct txn *txn = list->first; txn != NULL; txn = txn->next) {
-        for (uint32_t i = 0; i < txn->load_count; i++) {
-            struct txn_load *load = &txn->loads[i];
-            for (uint32_t j = 0; j < load->tablet_count; j++) {
-                const struct tablet *tablet =
-                    catalog_tablet(&state->catalog, load->tablets[j].tablet);
-                int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
-                if (slot >= 0)
-                    load->tablets[j].sealed &= (uint8_t) ~(1u << slot);
-            }
-        }
-        for (uint32_t i = 0; i < txn->publish_count; i++) {
-            const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
-            int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
-            if (slot >= 0)
-                txn->publish[i].confirmed &= (uint8_t) ~(1u << slot);
-        }
-    }
-}
-
 /* After a rejoin, none of the node's replicas counts until it is verified.
  * A replica of an empty tablet stays healthy, but running loads may have written to the lost
  * directory. Advancing written_from treats them as planned without this replica. */
@@ -178,8 +155,7 @@ static void invalidate_replicas(struct state *state, node_id node)
         else
             tablet->replicas[slot].written_from = state->next_rowset;
     }
-    clear_seals(state, &state->txns.open, node);
-    clear_seals(state, &state->txns.publishing, node);
+    txn_clear_seals(state, node);
     txn_finish_all_complete(state);
 }
 

@@ -373,6 +373,34 @@ void txn_finish_all_complete(struct state *state)
     }
 }
 
+static void clear_seals(const struct state *state, struct txn_list *list, node_id node)
+{
+    for (struct txn *txn = list->first; txn != NULL; txn = txn->next) {
+        for (uint32_t i = 0; i < txn->load_count; i++) {
+            struct txn_load *load = &txn->loads[i];
+            for (uint32_t j = 0; j < load->tablet_count; j++) {
+                const struct tablet *tablet =
+                    catalog_tablet(&state->catalog, load->tablets[j].tablet);
+                int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
+                if (slot >= 0)
+                    load->tablets[j].sealed &= (uint8_t) ~(1u << slot);
+            }
+        }
+        for (uint32_t i = 0; i < txn->publish_count; i++) {
+            const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
+            int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
+            if (slot >= 0)
+                txn->publish[i].confirmed &= (uint8_t) ~(1u << slot);
+        }
+    }
+}
+
+void txn_clear_seals(struct state *state, node_id node)
+{
+    clear_seals(state, &state->txns.open, node);
+    clear_seals(state, &state->txns.publishing, node);
+}
+
 void txn_skip_dropped_table(struct state *state, struct table *table)
 {
     TG_CHECK(table->dropped);

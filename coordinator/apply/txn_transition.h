@@ -33,6 +33,8 @@ void txn_set_aborted(struct state *state, struct txn *txn, const struct request_
 bool txn_finish_if_complete(struct state *state, struct txn *txn);
 /* The same for all publishing transactions. Call it whenever a replica stops being awaited. */
 void txn_finish_all_complete(struct state *state);
+/* Discards the node's seals and confirmations in unfinished transactions. */
+void txn_clear_seals(struct state *state, node_id node);
 /* Stops publishing to a dropped table, which counts as published (rule 15). */
 void txn_skip_dropped_table(struct state *state, struct table *table);
 /* Extends the tablet's version chain with the transaction's rowsets. */

@@ -22,11 +22,9 @@ static bool load_needs(const struct txn_load *load, const struct tablet *tablet,
         return (planned & tablet_healthy(tablet) & bit) != 0 &&
                count(planned & others) < tablet->table->replication;
     }
-    for (uint32_t i = 0; i < load->tablet_count; i++)
-        if (load->tablets[i].tablet == tablet->id)
-            return (load->tablets[i].sealed & bit) != 0 &&
-                   count(load->tablets[i].sealed & others) < tablet->table->replication;
-    return false;
+    const struct txn_load_tablet *part = txn_load_part(load, tablet->id);
+    return part != NULL && (part->sealed & bit) != 0 &&
+           count(part->sealed & others) < tablet->table->replication;
 }
 
 const struct txn *move_blocker(const struct state *state, const struct tablet *tablet,
@@ -53,45 +51,46 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
     return 0;
 }
 
-/* Fails if the replica in this slot holds the only copy of some data. */
-static int check_loss(const struct state *state, const struct tablet *tablet, unsigned slot,
-                      struct tg_errmsg *msg)
+/* True if the node has a replica that counts, and no other replica is among `slots`. */
+static bool depends_on(const struct tablet *tablet, unsigned slots, node_id node)
 {
-    unsigned bit = 1u << slot;
-    node_id node = tablet->replicas[slot].node;
-    if (tablet->table->dropped || tablet->replicas[slot].joining)
-        return 0;
-    if ((tablet_healthy(tablet) & ~bit) == 0)
-        return tg_fail(
-            msg, TG_REFUSED,
-            "tablet %" PRIu64
-            " of table %s would be left without a healthy replica: participant %u has the last one",
-            tablet->id, tablet->table->name, node);
-    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
-        for (uint32_t i = 0; i < txn->load_count; i++)
-            for (uint32_t j = 0; j < txn->loads[i].tablet_count; j++) {
-                const struct txn_load_tablet *load = &txn->loads[i].tablets[j];
-                if (load->tablet == tablet->id && (load->sealed & bit) != 0 &&
-                    (load->sealed & ~bit & tablet_all(tablet)) == 0)
-                    return tg_fail(
-                        msg, TG_REFUSED,
-                        "participant %u has the only copy of the rows that transaction [%" PRIu64
-                        "] wrote to tablet %" PRIu64 "; commit or abort it first",
-                        node, txn->id, tablet->id);
-            }
+    int slot = tablet_slot(tablet, node);
+    return slot >= 0 && !tablet->table->dropped && !tablet->replicas[slot].joining &&
+           (slots & tablet_all(tablet) & ~(1u << slot)) == 0;
+}
+
+static int check_copies(const struct state *state, const struct txn *txn, node_id node,
+                        struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        for (uint32_t j = 0; j < txn->loads[i].tablet_count; j++) {
+            const struct txn_load_tablet *part = &txn->loads[i].tablets[j];
+            const struct tablet *tablet = catalog_tablet(&state->catalog, part->tablet);
+            if (tablet != NULL && depends_on(tablet, part->sealed, node) &&
+                (part->sealed >> tablet_slot(tablet, node) & 1) != 0)
+                return tg_fail(
+                    msg, TG_REFUSED,
+                    "participant %u has the only copy of the rows that transaction [%" PRIu64
+                    "] wrote to tablet %" PRIu64 "; commit or abort it first",
+                    node, txn->id, tablet->id);
+        }
     return 0;
 }
 
 int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *msg)
 {
+    int err = 0;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
-         tablet = tablet->hh.next) {
-        int slot = tablet_slot(tablet, node);
-        int err = slot < 0 ? 0 : check_loss(state, tablet, (unsigned)slot, msg);
-        if (err != 0)
-            return err;
-    }
-    return 0;
+         tablet = tablet->hh.next)
+        if (depends_on(tablet, tablet_healthy(tablet), node))
+            return tg_fail(
+                msg, TG_REFUSED,
+                "tablet %" PRIu64
+                " of table %s would be left without a healthy replica: participant %u has the last one",
+                tablet->id, tablet->table->name, node);
+    for (const struct txn *txn = state->txns.open.first; err == 0 && txn != NULL; txn = txn->next)
+        err = check_copies(state, txn, node, msg);
+    return err;
 }
 
 uint32_t move_replica_count(const struct state *state, node_id node)

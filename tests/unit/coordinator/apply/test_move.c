@@ -4,8 +4,10 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -353,12 +355,40 @@ static void test_drop_only_copy_of_open_transaction_fails(void **state)
     assert_int_equal(drop(b, 2), 0);
 }
 
+static clock_t time_drop(struct state_builder *b, node_id node)
+{
+    clock_t before = clock();
+    assert_int_equal(drop(b, node), 0);
+    return clock() - before;
+}
+
+static void test_drop_does_not_search_transactions_for_each_tablet(void **state)
+{
+    struct state_builder *b = *state;
+    struct state_builder_table table = {.db = "d", .buckets = BUCKETS_MAX, .replication = 3};
+    for (const char *names = "abcdefgh"; *names != '\0'; names++) {
+        table.table = names;
+        assert_int_equal(state_builder_table(b, &table), 0);
+    }
+    clock_t alone = time_drop(b, 4);
+    table.table = "last";
+    assert_int_equal(state_builder_table(b, &table), 0);
+    for (int i = 0; i < 100; i++) {
+        char label[LABEL_BYTES];
+        snprintf(label, sizeof label, "open%d", i);
+        assert_int_equal(state_builder_begin(b, 1, "d", "last", label, true), 0);
+        assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, UINT64_MAX, 7), 0);
+    }
+    assert_in_range(time_drop(b, 5), 0, 10 * alone);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_joining_replica_is_not_in_quorum),
         TEST(test_invalid_add_fails),
+        TEST(test_drop_does_not_search_transactions_for_each_tablet),
         TEST(test_remove_needs_healthy_replicas),
         TEST(test_older_transaction_blocks_remove),
         TEST(test_newer_transaction_allows_remove),
