@@ -183,6 +183,10 @@ void coordinator_metrics_refresh(void *data)
     metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",
                       c->options->state_memory_max);
+    metrics_set_gauge("tidegate_cluster_tablets", "tablets of all tables",
+                      HASH_CNT(hh, state->catalog.tablets));
+    metrics_set_gauge("tidegate_cluster_tablets_limit", "the leader's option max_tablets",
+                      state_tablets_max(state));
     metrics_set_gauge("tidegate_timeline_bytes",
                       "memory of the completed instants that are not archived",
                       state->timeline.bytes);

@@ -82,17 +82,22 @@ static void set_limits(struct coordinator *c)
             .state_full = c->measured_bytes >= c->options->state_memory_max}};
     const struct limits *wanted = &command.limits.limits;
 
+    if (state->feature_level >= 2 && c->options->max_tablets != TABLETS_DEFAULT_MAX)
+        command.limits.tablets_max = (uint32_t)c->options->max_tablets;
     if (c->limits_in_flight ||
-        (now->running_txns_per_db_max == wanted->running_txns_per_db_max &&
+        (now->tablets_max == command.limits.tablets_max &&
+         now->running_txns_per_db_max == wanted->running_txns_per_db_max &&
          now->unpublished_per_table_max == wanted->unpublished_per_table_max &&
          now->label_memory_max == wanted->label_memory_max &&
          now->label_keep_ms == wanted->label_keep_ms && now->state_full == wanted->state_full))
         return;
     log_info("coordinator",
              "limits max_running_txn_num_per_db=%u max_unpublished_per_table=%u "
-             "label_memory_max=%" PRIu64 " label_keep_s=%" PRIu64 " state_full=%d",
+             "label_memory_max=%" PRIu64 " label_keep_s=%" PRIu64 " max_tablets=%" PRIu64
+             " state_full=%d",
              wanted->running_txns_per_db_max, wanted->unpublished_per_table_max,
-             wanted->label_memory_max, c->options->label_keep_s, wanted->state_full);
+             wanted->label_memory_max, c->options->label_keep_s, c->options->max_tablets,
+             wanted->state_full);
     c->limits_in_flight = true;
     c->limits.done = on_limits_set;
     c->limits.data = c;

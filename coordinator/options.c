@@ -103,6 +103,10 @@ const struct config_option coordinator_option_table[] = {
         max_unpublished_per_table, 1, UINT32_MAX, "1000",
         "Maximum committed but not yet visible transactions per table. The leader's value applies.",
         NULL),
+    NUMBER(max_tablets, 1024, 1048576, "131072",
+           "Maximum tablets in the cluster; tables are limited to an eighth of it. The leader's "
+           "value applies.",
+           NULL),
     BYTES(label_memory_max, 64 * 1024, GIB / 4, "64m",
           "Memory limit for finished transactions. They are archived from a quarter of it; at the "
           "limit, new transactions are rejected. The leader's value applies.",

@@ -58,6 +58,7 @@ struct coordinator_options {
     uint64_t publish_wait_s;
     uint64_t max_running_txn_num_per_db;
     uint64_t max_unpublished_per_table;
+    uint64_t max_tablets;
     uint64_t label_memory_max;
     uint64_t state_memory_max;
 

@@ -121,6 +121,14 @@ groups:
           summary: The replicated state uses over 80% of state_memory_max.
           runbook: docs/operate/monitoring.md#tidegatestatenearlimit
 
+      - alert: TidegateTabletsNearLimit
+        expr: tidegate_cluster_tablets / tidegate_cluster_tablets_limit > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has over 80% of max_tablets.
+          runbook: docs/operate/monitoring.md#tidegatetabletsnearlimit
+
       - alert: TidegateCompactionFailing
         expr: rate(tidegate_compaction_failures_total[10m]) > 0
         for: 15m

@@ -177,6 +177,21 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_cluster_tablets{cluster="bad"}
+        values: 90+0x60
+      - series: tidegate_cluster_tablets_limit{cluster="bad"}
+        values: 100+0x60
+      - series: tidegate_cluster_tablets{cluster="good"}
+        values: 70+0x60
+      - series: tidegate_cluster_tablets_limit{cluster="good"}
+        values: 100+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateTabletsNearLimit", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_compaction_failures_total{cluster="bad"}
         values: 0+1x60
       - series: tidegate_compaction_failures_total{cluster="good"}

@@ -47,6 +47,7 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     state->limits.label_memory_max = limits->label_memory_max;
     state->limits.label_keep_ms = limits->label_keep_ms;
     state->limits.state_full = limits->state_full;
+    state->limits.tablets_max = command->tablets_max;
     return 0;
 }
 

@@ -41,7 +41,9 @@ enum { BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024, COMMAND_REASON_B
     F(UINT(uint64_t), label_keep_ms)                                                      \
     F(BOOL, state_full)
 RECORD_DECLARE(limits, LIMITS_FIELDS);
-#define COMMAND_LIMITS_FIELDS(F) F(INLINE(limits), limits)
+#define COMMAND_LIMITS_FIELDS(F) \
+    F(INLINE(limits), limits)    \
+    F(SINCE(2, RANGE(uint32_t, 0, TABLETS_MAX)), tablets_max) /* 0 for TABLETS_DEFAULT_MAX */
 
 /* RAISE_FEATURE_LEVEL is proposed once every node accepts the level. */
 #define COMMAND_FEATURE_LEVEL_FIELDS(F) \

@@ -121,8 +121,10 @@ static int check_table(const struct state *state, const struct command_create_ta
         if (command->distribution[i] >= command->schema.column_count)
             return tg_fail(msg, TG_INVALID, "a distribution column does not exist");
     }
-    if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX)
-        return tg_fail(msg, TG_LIMIT, "too many tables (limit %d)", TABLES_MAX);
+    if (HASH_CNT(hh, state->catalog.tables) >= state_tables_max(state))
+        return tg_fail(msg, TG_LIMIT,
+                       "too many tables in the cluster (limit %u); drop some, or raise max_tablets",
+                       state_tables_max(state));
     if (command->distribution_count == 0 && command->schema.key_model != KEY_DUPLICATE)
         return tg_fail(msg, TG_INVALID, "only a DUPLICATE table can be distributed randomly");
     struct dynamic_policy policy;

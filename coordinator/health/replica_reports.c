@@ -140,7 +140,8 @@ static void record(struct replica_reports *reports, const struct participant_inf
     if (entry == NULL) {
         entry = state_alloc(1, sizeof *entry);
         entry->key = (struct report_key){report->tablet, participant->node};
-        HASH_ADD_BYHASHVALUE(hh, reports->entries, key, sizeof entry->key, key_hash(entry->key), entry);
+        HASH_ADD_BYHASHVALUE(hh, reports->entries, key, sizeof entry->key, key_hash(entry->key),
+                             entry);
     }
     free(entry->report.spans);
     entry->epoch = participant->epoch;

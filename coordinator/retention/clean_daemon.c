@@ -11,7 +11,8 @@
 #include "coordinator/retention/clustering_plan.h"
 #include "coordinator/retention/partition_plan.h"
 
-enum { ROUND_COMMANDS = 512 }; /* then the remaining tables wait for the next round */
+/* After this many proposals, or tablets of an automatic pass, the other tables wait for the next round. */
+enum { ROUND_COMMANDS = 512, ROUND_TABLETS = 16384 };
 
 enum { WARNING_INTERVAL_MS = 60000 };
 
@@ -143,14 +144,18 @@ void clean_daemon_run(struct clean_daemon *daemon)
                                     .now_ms = clock_monotonic_ms(daemon->clock)};
     bool is_due = view.now_ms >= daemon->due_ms;
     const struct table *table = view.state->catalog.tables; /* in order of id */
+    uint32_t tablets = 0;
 
-    for (; table != NULL && daemon->in_flight < ROUND_COMMANDS; table = table->hh.next) {
+    for (; table != NULL && daemon->in_flight < ROUND_COMMANDS && tablets < ROUND_TABLETS;
+         table = table->hh.next) {
         bool automatic = is_due && table->id >= daemon->resume_at;
 
         clean_plan(&view, table, automatic, propose, daemon);
         clustering_plan(&view, table, automatic, propose, daemon);
-        if (automatic)
+        if (automatic) {
             plan_partitions(daemon, &view, table);
+            tablets += TABLE_COST_TABLETS + table->tablet_count;
+        }
     }
     if (!is_due)
         return;

@@ -44,7 +44,8 @@ static bool validate_header(void *record)
     F(UINT(uint64_t), limits.prepare_timeout_ms)        \
     F(ADDED(RECORD(users)), users)                      \
     F(ADDED(RECORD(load_jobs)), load_jobs)              \
-    F(ADDED(CHARS(NAME_BYTES)), time_zone)
+    F(ADDED(CHARS(NAME_BYTES)), time_zone)              \
+    F(ADDED(UINT(uint32_t)), limits.tablets_max)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

@@ -104,7 +104,8 @@ static void add_requests(struct cursor *cursor, struct txn_table *txns, struct t
     }
 }
 
-static void decode_txn(struct cursor *cursor, struct state *state, struct txn_list *list, bool strip)
+static void decode_txn(struct cursor *cursor, struct state *state, struct txn_list *list,
+                       bool strip)
 {
     struct txn_table *txns = &state->txns;
     struct txn *txn = state_alloc(1, sizeof *txn);
@@ -118,8 +119,6 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         txn_free(txn);
         return;
     }
-    if (strip)
-        txn_strip(txn);
     txn_table_add(txns, txn);
     add_requests(cursor, txns, txn);
     if (list == &txns->finished || list == &txns->system) {
@@ -127,6 +126,8 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         txn_table_add_finished(txns, txn);
         return;
     }
+    if (strip)
+        txn_strip(txn);
     txn_list_append(list, txn);
     for (uint32_t i = 0; i < txn->table_count; i++)
         catalog_table_ref(catalog_table_by_id(&state->catalog, txn->tables[i].table));
@@ -135,7 +136,8 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         database->running_txns++;
 }
 
-static void decode_list(struct cursor *cursor, struct state *state, struct txn_list *list, bool strip)
+static void decode_list(struct cursor *cursor, struct state *state, struct txn_list *list,
+                        bool strip)
 {
     uint32_t count = mp_read_array(cursor, UINT32_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < count; i++)

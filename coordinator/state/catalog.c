@@ -121,7 +121,8 @@ void catalog_rename_table(struct catalog *catalog, struct table *table, const ch
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
-    HASH_ADD_BYHASHVALUE(hh, catalog->tablets, id, sizeof tablet->id, tablet_id_hash(tablet->id), tablet);
+    HASH_ADD_BYHASHVALUE(hh, catalog->tablets, id, sizeof tablet->id, tablet_id_hash(tablet->id),
+                         tablet);
     tablet->table->has_losses |= tablet->loss_count > 0;
     catalog->lagging_count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
     catalog_update_lagging(catalog, tablet);

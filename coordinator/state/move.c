@@ -83,11 +83,10 @@ int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *m
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
         if (depends_on(tablet, tablet_healthy(tablet), node))
-            return tg_fail(
-                msg, TG_REFUSED,
-                "tablet %" PRIu64
-                " of table %s would be left without a healthy replica: participant %u has the last one",
-                tablet->id, tablet->table->name, node);
+            return tg_fail(msg, TG_REFUSED,
+                           "tablet %" PRIu64 " of table %s would be left without a healthy "
+                           "replica: participant %u has the last one",
+                           tablet->id, tablet->table->name, node);
     for (const struct txn *txn = state->txns.open.first; err == 0 && txn != NULL; txn = txn->next)
         err = check_copies(state, txn, node, msg);
     return err;

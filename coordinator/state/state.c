@@ -81,6 +81,19 @@ uint64_t state_bytes(const struct state *state)
            load_jobs_bytes(&state->load_jobs);
 }
 
+uint32_t state_tablets_max(const struct state *state)
+{
+    if (state->feature_level < 2)
+        return TABLETS_MAX;
+    return state->limits.tablets_max != 0 ? state->limits.tablets_max : TABLETS_DEFAULT_MAX;
+}
+
+uint32_t state_tables_max(const struct state *state)
+{
+    uint32_t tables = state_tablets_max(state) / TABLE_COST_TABLETS;
+    return tables < TABLES_MAX ? tables : TABLES_MAX;
+}
+
 bool state_txn_is_evicted(const struct state *state, txn_id id)
 {
     return id != 0 && id < state->next_txn && txn_table_find(&state->txns, id) == NULL;

@@ -31,6 +31,7 @@ struct state_limits {
     uint64_t label_memory_max;
     uint64_t label_keep_ms; /* in elapsed time */
     bool state_full;        /* the leader found the state larger than state_memory_max */
+    uint32_t tablets_max;   /* 0 for TABLETS_DEFAULT_MAX; see state_tablets_max */
     uint64_t precommit_timeout_ms;
     uint64_t prepare_timeout_ms; /* for a begin without a timeout */
 };
@@ -70,6 +71,10 @@ void state_close(struct state *state);
 /* Estimated memory of the state. Visits every tablet and unfinished load, and may differ between
  * coordinators. */
 uint64_t state_bytes(const struct state *state);
+/* The limits on new tablets and tables. Snapshots, planners, status queries and some commands visit
+ * all of them in one turn of the loop, so these are what bounds such a turn. */
+uint32_t state_tablets_max(const struct state *state);
+uint32_t state_tables_max(const struct state *state);
 struct table_zones state_table_zones(const struct state *state, const struct table *table);
 /* True if the transaction has finished and is no longer in memory. */
 bool state_txn_is_evicted(const struct state *state, txn_id txn);

@@ -224,9 +224,10 @@ def test_conditions_on_a_peer_are_shared_and_canceled(cluster):
 
 @pytest.mark.unsanitized
 def test_many_tablets_are_created_and_counted_in_steps(cluster):
-    c = cluster(1, 1)
+    c = cluster(1, 1, coordinator=["max_tablets=170000"])
     c.sql("CREATE DATABASE d")
     node, tables = c.coordinators[0], 8
+    tide.wait_until("it applies", lambda: node.metric("tidegate_cluster_tablets_limit") == 170_000)
     layout = (
         "PARTITION BY RANGE(k) (FROM (0) TO (20) INTERVAL 1) DISTRIBUTED BY HASH(k) BUCKETS 1000"
     )
@@ -234,6 +235,7 @@ def test_many_tablets_are_created_and_counted_in_steps(cluster):
     with ThreadPoolExecutor(tables) as pool:
         list(pool.map(c.sql, [f"CREATE TABLE d.t{i} (k INT) {layout}" for i in range(tables)]))
     assert node.metric("tidegate_raft_batches_proposed_total") >= before + tables
+    assert "raise max_tablets" in c.sql(f"CREATE TABLE d.more (k INT) {layout}", fails=True)
 
     c.participants[0].kill()
     lost = "tidegate_tablets_without_quorum"

@@ -46,6 +46,28 @@ static void test_create_database(void **state)
     assert_int_equal(state_builder_db(b, "D"), 0); /* names are case-sensitive */
 }
 
+static void test_tablets_and_tables_are_limited(void **state)
+{
+    struct state_builder *b = *state;
+    char name[NAME_BYTES];
+    assert_int_equal(state_tablets_max(&b->state), TABLETS_MAX); /* as 0.1.0 applied its log */
+    assert_int_equal(state_tables_max(&b->state), TABLES_MAX);
+    b->state.feature_level = 2;
+    assert_int_equal(state_tablets_max(&b->state), TABLETS_DEFAULT_MAX);
+    struct command set = {.type = COMMAND_SET_LIMITS, .limits = {{1, 1, 1, 1, false}, 1024}};
+    assert_int_equal(state_builder_apply(b, &set), 0);
+    state_builder_restore(b);
+
+    assert_int_equal(create_table(b, "wide", 800, 1), 0);
+    assert_int_equal(create_table(b, "wider", 225, 1), TG_LIMIT);
+    assert_non_null(strstr(b->last.msg.text, "too many tablets in the cluster (limit 1024)"));
+    for (int i = 1; i <= 1024 / TABLE_COST_TABLETS; i++) {
+        snprintf(name, sizeof name, "t%d", i);
+        assert_int_equal(create_table(b, name, 1, 1), i < 1024 / TABLE_COST_TABLETS ? 0 : TG_LIMIT);
+    }
+    assert_non_null(strstr(b->last.msg.text, "too many tables in the cluster (limit 128)"));
+}
+
 static void test_drop_nonempty_database_needs_force(void **state)
 {
     struct state_builder *b = *state;
@@ -168,6 +190,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_create_database),
+        TEST(test_tablets_and_tables_are_limited),
         TEST(test_drop_nonempty_database_needs_force),
         TEST(test_create_table),
         TEST(test_table_limits),

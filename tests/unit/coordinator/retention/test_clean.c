@@ -303,6 +303,24 @@ static void test_properties(void **state)
     assert_int_equal(coordinator_scene_table(&f->scene, "u")->retention.seconds, 0);
 }
 
+static void test_pass_over_many_tablets_takes_several_rounds(void **state)
+{
+    struct fixture *f = *state;
+
+    OK(f, QUERY_STATEMENT, "DROP TABLE t");
+    OK(f, QUERY_STATEMENT,
+       "CREATE TABLE wide (k INT) PARTITION BY RANGE(k) (FROM (0) TO (20) INTERVAL 1) "
+       "DISTRIBUTED BY HASH(k) BUCKETS 1000");
+    OK(f, QUERY_STATEMENT, "CREATE TABLE t (k INT) DISTRIBUTED BY HASH(k) BUCKETS 2");
+    f->table = coordinator_scene_table(&f->scene, "t");
+    load(f, 3);
+    SET(f, "'retention_seconds' = '0'");
+    run_for(f, TICK_MS);
+    assert_int_equal(f->table->retention.horizon, 0);
+    run_for(f, TICK_MS);
+    assert_int_equal(f->table->retention.horizon, 3);
+}
+
 static void test_invalid_requests(void **state)
 {
     static const struct {
@@ -724,6 +742,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_properties, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_pass_over_many_tablets_takes_several_rounds, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
         cmocka_unit_test_setup_teardown(test_either_property_keeps_a_version, setup, teardown),
         cmocka_unit_test_setup_teardown(test_age_is_elapsed_time_since_superseded, setup, teardown),
