@@ -17,7 +17,8 @@ option(FUZZ "build the libFuzzer targets (clang only)" OFF)
 option(BENCH "build the benchmarks" OFF)
 # Each new compiler brings new warnings, which must not stop a user's build.
 set(compiler_of_ci OFF)
-if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)\\.")
+if("${CMAKE_C_COMPILER_ID} ${CMAKE_C_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)\\."
+   AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   set(compiler_of_ci ON)
 endif()
 option(TIDEGATE_WERROR "treat warnings as errors" ${compiler_of_ci})

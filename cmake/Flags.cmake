@@ -12,6 +12,8 @@ if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   string(APPEND hardening " -fcf-protection")
 elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
   string(APPEND hardening " -mbranch-protection=standard")
+  # clang would fuse multiplications and additions, and round differently than on x86-64.
+  add_compile_options(-ffp-contract=off)
 endif()
 include(CheckPIESupported)
 check_pie_supported()
