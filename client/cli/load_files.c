@@ -263,6 +263,7 @@ static bool report(const struct upload *upload, const struct json_value *respons
     const struct json_value *conversions = json_value_get(response, "Conversions");
     const char *path = upload->file.path;
     uint64_t skipped = client_json_uint(response, "NumberFilteredRows");
+    const uint64_t expired = client_json_uint(response, "NumberExpiredRows");
     uint64_t unlisted = client_json_uint(response, "NumberChangedValues");
 
     if (upload->err != 0)
@@ -274,6 +275,11 @@ static bool report(const struct upload *upload, const struct json_value *respons
         fprintf(stderr, "  first bad row: %.*s\n", MEMBER(response, "FirstErrorMsg"));
     if (member_text(response, "ErrorURL").len > 0)
         fprintf(stderr, "  bad rows: %.*s\n", MEMBER(response, "ErrorURL"));
+    if (upload->err == 0 && expired > 0)
+        fprintf(stderr,
+                "warning: %s: the table's row TTL already hides %" PRIu64
+                " of the rows; check the time zone of their times\n",
+                path, expired);
     if (upload->err != 0 || unlisted == 0)
         return false;
     for (size_t i = 0; i < json_value_count(conversions); i++) {

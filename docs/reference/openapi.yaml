@@ -1833,6 +1833,7 @@ components:
         NumberFilteredRows: {type: integer, format: int64}
         NumberUnselectedRows: {type: integer, format: int64}
         NumberChangedValues: {type: integer, format: int64}
+        NumberExpiredRows: {type: integer, format: int64}
         Conversions: {type: array, items: {$ref: '#/components/schemas/Conversion'}}
         LoadBytes: {type: integer, format: int64}
         LoadTimeMs: {type: integer, format: int64}

@@ -32,6 +32,8 @@ void conversion_report_print(const struct conversion_report *report, bool detail
     static const char *const changes[] = {"became NULL", "truncated", "rounded"};
 
     json_member_uint(json, "NumberChangedValues", report->total);
+    if (report->expired_rows > 0)
+        json_member_uint(json, "NumberExpiredRows", report->expired_rows);
     if (!details)
         return;
     json_writer_key(json, "Conversions");

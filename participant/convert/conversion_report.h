@@ -11,7 +11,8 @@ enum { CONVERSION_ENTRIES_MAX = 16 };
 
 /* Starts zeroed. */
 struct conversion_report {
-    uint64_t total; /* including values for which no entry was free */
+    uint64_t total;        /* including values for which no entry was free */
+    uint64_t expired_rows; /* that the table's row TTL hides from the start */
     uint32_t entry_count;
     struct conversion_entry {
         uint64_t count;
@@ -23,7 +24,7 @@ struct conversion_report {
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value);
-/* Writes the member NumberChangedValues and, with `details`, Conversions. */
+/* Writes the member NumberChangedValues, NumberExpiredRows unless it is 0, and, with `details`, Conversions. */
 void conversion_report_print(const struct conversion_report *report, bool details,
                              struct json_writer *json);
 

@@ -105,8 +105,9 @@ static void fill_fields(struct json_rows *r)
         struct field_rule *rule = &r->rules[i];
         rule->absent = field->is_sign ? zero : absent;
         rule->null = field->is_sign ? zero : null;
-        rule->bools[0] = zero;
-        rule->bools[1] = one;
+        const bool spells = row_mapping_spells_booleans(r->mapping, i);
+        rule->bools[0] = spells ? no : zero;
+        rule->bools[1] = spells ? yes : one;
         rule->is_stored =
             (field->target >= 0 || field->input != NULL || computes) && !field->is_sign;
         if (field->target < 0 || field->is_sign)
@@ -118,10 +119,6 @@ static void fill_fields(struct json_rows *r)
         rule->is_document = target->type.kind == TYPE_JSON || target->type.kind == TYPE_VARIANT;
         if (target->absent != NULL)
             rule->absent = add_shared(r, target->absent);
-        if (row_mapping_spells_booleans(r->mapping, i)) {
-            rule->bools[0] = no;
-            rule->bools[1] = yes;
-        }
     }
     /* The field of a hidden sequence column can feed another column too, and then has its default. */
     for (uint32_t i = 0; i < r->mapping->target_count; i++) {

@@ -339,6 +339,31 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
     return err;
 }
 
+/* Such rows are stored but never shown, which usually means that their times are in another zone than the
+ * TTL's. The time of a delete, and an omitted one, says nothing about a visible row. */
+static uint64_t count_expired(const struct row_converter *c, uint32_t rows)
+{
+    const struct row_mapping *m = c->mapping;
+
+    if (m->ttl_target < 0 || !row_target_is_loaded(&m->targets[m->ttl_target]))
+        return 0;
+    const struct vector *times = &c->columns[m->ttl_target];
+    const uint8_t *deletes = m->unique ? c->columns[m->target_count - 1].fixed : NULL;
+    uint64_t count = 0;
+
+    for (uint32_t r = 0; r < rows; r++) {
+        union type_value time = {.i128 = 0};
+
+        if (c->dropped[r] != DROP_NONE || (deletes != NULL && deletes[r] != 0) ||
+            vector_is_null(times, r) || row_rules_omits(rules_of(c), r, &m->targets[m->ttl_target]))
+            continue;
+        memcpy(&time, vector_fixed(times, r), times->width);
+        count += times->type.kind == TYPE_DATE ? time.i32 <= m->ttl_bound.i32
+                                               : time.i64 <= m->ttl_bound.i64;
+    }
+    return count;
+}
+
 /* ---- checking a column ---- */
 
 /* Drops the rows whose value in this column is unacceptable, and clears c->bad. Returns whether any
@@ -867,6 +892,8 @@ int row_converter_finish(struct row_converter *converter, const struct field_row
 
     if (err < 0 || (err = report_changes(c, rows)) != 0)
         return err;
+    if (c->tally->report != NULL)
+        c->tally->report->expired_rows += count_expired(c, rows->rows);
     load_losses_add(&c->tally->losses, c->mapping, rows);
     *batch = (struct row_batch){.columns = c->columns,
                                 .column_count = c->mapping->target_count,

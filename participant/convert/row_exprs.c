@@ -52,9 +52,8 @@ static struct expr *use_assignment(const struct scope *s, uint32_t assignment)
 
 /* In `columns`, a name is the text of a field or an earlier assignment. As in Doris, an assignment
  * hides a field of the same name only if it is not to a column of the table. */
-static struct expr *resolve_field(void *ctx, const char *name)
+static struct expr *find_field(struct scope *s, const char *name)
 {
-    struct scope *s = ctx;
     uint32_t assigned = s->count;
 
     for (uint32_t i = 0; i < s->count; i++)
@@ -74,6 +73,26 @@ static struct expr *resolve_field(void *ctx, const char *name)
         return field->input;
     }
     return assigned < s->count ? use_assignment(s, assigned) : NULL;
+}
+
+/* The field whose text `value` is, or -1. */
+static int field_of(const struct row_mapping *m, const struct expr *value)
+{
+    for (uint32_t i = 0; value != NULL && i < m->field_count; i++)
+        if (m->fields[i].input == value)
+            return (int)i;
+    return -1;
+}
+
+static struct expr *resolve_field(void *ctx, const char *name)
+{
+    struct scope *s = ctx;
+    struct expr *value = find_field(s, name);
+    const int field = field_of(s->mapping, value);
+
+    if (field >= 0)
+        s->mapping->fields[field].mentions++;
+    return value;
 }
 
 /* Conditions see the typed columns first. */
@@ -120,6 +139,9 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
             m->fields[target->field].target = -1;
         target->field = -1;
         target->reads = reads_of(s, s->count - 1);
+        target->is_copy =
+            assignment->value.root->kind == SQL_NODE_COLUMN && field_of(m, value) >= 0;
+        target->copied = (uint32_t)field_of(m, value);
         /* As with CAST, only a JSON or VARIANT column keeps the quotes of a JSON string. */
         if (value != NULL && expr_type(value).kind == TYPE_JSON && type_is_bytes(target->type) &&
             target->type.kind != TYPE_JSON && target->type.kind != TYPE_VARIANT)

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/catalog/row_key.h"
+#include "common/catalog/row_ttl.h"
 #include "participant/convert/path_row.h"
 #include "participant/convert/row_exprs.h"
 
@@ -290,19 +291,26 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
+/* Stored keys, and conditions such as `delete: flag = 1`, rely on the numbers. */
+static bool takes_words(const struct row_target *target)
+{
+    return type_is_bytes(target->type) && !target->is_unique_key && target->input == NULL &&
+           type_check_bytes(target->type, "false", strlen("false")) == TYPE_PARSED;
+}
+
 bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t index)
 {
     const struct row_field *field = &mapping->fields[index];
+    const struct row_target *own = field->target >= 0 ? &mapping->targets[field->target] : NULL;
+    uint32_t copies = 0;
 
-    if (field->target < 0)
-        return false;
-    const struct row_target *target = &mapping->targets[field->target];
-    if (type_is_document(target->type))
+    if (own != NULL && type_is_document(own->type))
         return true;
-    /* Stored keys, and expressions such as `delete: flag = 1`, rely on the numbers. */
-    return type_is_bytes(target->type) && !target->is_unique_key && target->input == NULL &&
-           field->input == NULL &&
-           type_check_bytes(target->type, "false", strlen("false")) == TYPE_PARSED;
+    for (const struct row_target *t = mapping->targets;
+         t < mapping->targets + mapping->target_count; t++)
+        copies += t->is_copy && t->copied == index && takes_words(t);
+    /* In any other expression a boolean is a number, as in SQL. */
+    return field->mentions == copies && (own != NULL ? takes_words(own) : copies > 0);
 }
 
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
@@ -352,6 +360,22 @@ struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                .named_header = options->named_header};
 }
 
+static int fill_ttl(const struct schema *schema, uint64_t now_us, struct row_mapping *mapping,
+                    struct tg_errmsg *msg)
+{
+    const struct schema_column *column = row_ttl_column(schema);
+    char text[TYPE_TEXT_MAX];
+
+    mapping->ttl_target = -1;
+    if (column == NULL)
+        return 0;
+    int err = row_ttl_bound(schema, now_us, text, msg);
+    if (err == 0 &&
+        type_parse(column->type, text, strlen(text), NULL, &mapping->ttl_bound) == TYPE_PARSED)
+        mapping->ttl_target = (int)(column - schema->columns);
+    return err;
+}
+
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -379,6 +403,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         err = row_exprs_bind(schema, options, now_us, mapping, msg);
     if (err == 0)
         err = fill_rules(schema, options, mapping, msg);
+    if (err == 0)
+        err = fill_ttl(schema, now_us, mapping, msg);
     /* A delete needs only its key; other rows that lack a value are filtered one by one. */
     bool may_delete =
         mapping->unique &&

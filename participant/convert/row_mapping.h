@@ -17,6 +17,7 @@ struct row_field {
     int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
     struct expr *input; /* set if an expression reads the text */
+    uint32_t mentions;  /* in expressions, directly or through an assignment that copies it */
 };
 
 struct row_target {
@@ -35,7 +36,9 @@ struct row_target {
     char *absent;
     struct expr *expr;  /* if set, it computes the column, and `field` is -1 */
     struct expr *input; /* set if a condition reads the converted column */
-    const bool *reads;  /* if the mapping is by_row: per field, whether `expr` reads it */
+    bool is_copy;       /* `expr` is only the name of the field `copied` */
+    uint32_t copied;
+    const bool *reads; /* if the mapping is by_row: per field, whether `expr` reads it */
 };
 
 struct row_mapping {
@@ -53,6 +56,9 @@ struct row_mapping {
     bool sign_optional;
     bool by_row; /* a partial update from JSON, whose rows can omit fields; see row_rules.h */
     bool *reads; /* the memory of row_target.reads */
+    /* The column of the row TTL, and its latest value that has expired; -1 without one. */
+    int ttl_target;
+    union type_value ttl_bound;
     uint32_t long_key_count; /* the number of key columns if a key may be too long, otherwise 0 */
 };
 

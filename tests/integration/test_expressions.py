@@ -195,6 +195,19 @@ def test_every_load_counts_changes(c):
         c.sql(insert + f"(2, {value}, NULL)", "d", fails=True)
 
 
+def test_a_copied_boolean_stays_a_word(c):
+    c.create_table("t", "k INT, v STRING, n INT")
+    cases = [
+        ({"columns": "k,b,v=b"}, ["true", "\\N"]),
+        ({"columns": "k,b,n=b"}, ["\\N", "1"]),
+        ({"columns": "k,b,v=b,n=v+1"}, ["1", "2"]),
+        ({"columns": "k,b,v=b", "where": "v = 1"}, ["1", "\\N"]),
+    ]
+    for k, (headers, _) in enumerate(cases):
+        c.load_ok("t", b'{"k":%d,"b":true}' % k, {"format": "json", **headers})
+    assert [row[1:] for row in sorted(c.scan("t"))] == [stored for _, stored in cases]
+
+
 def test_infinity_in_a_query(c):
     table = create(c, "k INT, x DOUBLE")
     load(c, table, "1,Infinity")

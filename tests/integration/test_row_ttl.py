@@ -17,6 +17,10 @@ def test_delete_reaches_expired_rows(cluster):
     ttl = {"row_ttl.column": "seen", "row_ttl.seconds": 60, "function_column.sequence_col": "s"}
     t = Table(c, "t", "seen DATE, s INT", "UNIQUE", ttl)
     old = "2001-01-01"
+    deleted = c.load_ok("t", f"9\t{old}\t5\n".encode(), {"merge_type": "DELETE"})
+    assert "NumberExpiredRows" not in deleted
+    response = c.load_ok("t", f"1\t\\N\t5\n2\t{old}\t5\n4\t9999-01-01\t6\n".encode())
+    assert response["NumberExpiredRows"] == 1
     t.load("", [(1, None, 5), (2, old, 5), (3, old, 6), (4, "9999-01-01", 6), (5, old, 7)])
     c.sql("CREATE USER u IDENTIFIED BY 'p'")
     c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO u")
