@@ -2,6 +2,8 @@
 /* The encoding and the union of column sets. */
 #include "common/catalog/column_set.h"
 
+#include "common/types/type_widen.h"
+
 static bool validate_column(void *record)
 {
     const struct schema_column *column = record;
@@ -30,22 +32,42 @@ void column_set_encode(const struct schema *set, struct buf *out)
     record_encode_checked(set_record, set, out);
 }
 
+/* A flag in typed_by, since the encoding of a column cannot be extended. */
+#define TYPED_AS_SUMS (UINT32_C(1) << 31)
+
+static uint32_t typed_by(const struct schema_column *column)
+{
+    return column->typed_by & ~TYPED_AS_SUMS;
+}
+
+bool column_set_holds_sums(const struct schema_column *column)
+{
+    return (column->typed_by & TYPED_AS_SUMS) != 0;
+}
+
+int column_set_hold_sums(struct schema_column *column)
+{
+    column->typed_by |= TYPED_AS_SUMS;
+    return schema_widen_column(column, type_of_sum(column->type));
+}
+
 int column_set_add(struct schema *set, const struct schema_column *column,
                    const struct retention *retention)
 {
-    int at = schema_find_id(set, column->id);
+    int at = schema_find_id(set, column->id), err = 0;
 
-    if (!retention_keeps_column(retention, column->id) ||
-        (at >= 0 && set->columns[at].typed_by >= column->typed_by))
+    if (!retention_keeps_column(retention, column->id))
         return 0;
-    if (at < 0 && set->column_count == COLUMNS_MAX)
-        return TG_LIMIT;
-    int err = schema_append_column(set, column);
-    if (err == 0 && at >= 0) {
+    if (at < 0)
+        return set->column_count == COLUMNS_MAX ? TG_LIMIT : schema_append_column(set, column);
+    const bool holds_sums =
+        column_set_holds_sums(column) || column_set_holds_sums(&set->columns[at]);
+    if (typed_by(&set->columns[at]) < typed_by(column) &&
+        (err = schema_append_column(set, column)) == 0) {
         schema_remove_column(set, (uint32_t)at);
         schema_move_column(set, set->column_count - 1, (uint32_t)at);
     }
-    return err;
+    return err == 0 && holds_sums ? column_set_hold_sums(&set->columns[at]) : err;
 }
 
 int column_set_merge(struct schema *set, struct slice encoded, const struct retention *retention)

@@ -32,6 +32,10 @@ enum column_rule {
     RULE_KEEP_SEQUENCE, /* the same, but also kept across deletes */
     RULE_KEEP_ADDED,    /* ends a rowset's rules: columns that were added later have RULE_KEEP */
     RULE_BY_ROW,        /* each row has its own, in COLUMN_ID_RULES; since feature level 2 */
+    /* Since feature level 2, these replace RULE_SUM and RULE_SUBTRACT for integers and decimals. They add in
+     * the type of type_of_sum(), where the others overflow in the type of the load. */
+    RULE_EXACT_SUM,
+    RULE_EXACT_SUBTRACT,
     RULE_END
 };
 

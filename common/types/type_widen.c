@@ -65,14 +65,42 @@ bool type_same_layout(struct column_type a, struct column_type b)
            (a.kind != TYPE_DECIMAL || a.scale == b.scale);
 }
 
+bool type_is_exact_number(struct column_type type)
+{
+    return family_of(type) == FAMILY_EXACT;
+}
+
+struct column_type type_of_sum(struct column_type type)
+{
+    if (type.kind == TYPE_DECIMAL)
+        type.precision = DECIMAL_PRECISION_MAX;
+    else if (type_is_exact_number(type))
+        type = (struct column_type){.kind = TYPE_LARGEINT};
+    return type;
+}
+
+bool type_holds_sum(struct column_type type, __int128 sum)
+{
+    const unsigned unused_bits = 128 - 8 * type_width(type);
+    __int128 limit = 1;
+
+    if (type.kind != TYPE_DECIMAL)
+        return sum != TYPE_SUM_OVERFLOW &&
+               (__int128)((unsigned __int128)sum << unused_bits) >> unused_bits == sum;
+    for (unsigned i = 0; i < type.precision; i++)
+        limit *= 10;
+    return sum > -limit && sum < limit;
+}
+
 static __int128 rescale(union type_value value, struct column_type from, struct column_type to)
 {
     unsigned unused_bits = 128 - 8 * type_width(from);
     __int128 result = (__int128)((unsigned __int128)value.i128 << unused_bits) >> unused_bits;
 
     for (unsigned scale = from.scale; scale < to.scale; scale++)
-        result = (__int128)((unsigned __int128)result * 10);
-    for (unsigned scale = from.scale; scale > to.scale; scale--)
+        if (__builtin_mul_overflow(result, 10, &result))
+            return TYPE_SUM_OVERFLOW;
+    for (unsigned scale = from.scale; scale > to.scale && result != TYPE_SUM_OVERFLOW; scale--)
         result /= 10;
     return result;
 }

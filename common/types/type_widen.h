@@ -18,6 +18,16 @@ bool type_widens(struct column_type from, struct column_type to);
 bool type_join(struct column_type a, struct column_type b, struct column_type *joined);
 /* Whether equal values have the same bytes in both types. */
 bool type_same_layout(struct column_type a, struct column_type b);
+/* Whether it is an integer or a DECIMAL. */
+bool type_is_exact_number(struct column_type type);
+
+/* The type in which the SUM column of an AGGREGATE table is added up and stored: LARGEINT for an integer,
+ * all 38 digits for a DECIMAL, and otherwise the type itself. */
+struct column_type type_of_sum(struct column_type type);
+/* A sum that has exceeded 128 bits. It stays so, whatever is added and whichever scale it is given. */
+#define TYPE_SUM_OVERFLOW ((__int128)((unsigned __int128)1 << 127))
+/* Whether `type` can hold a value of type_of_sum(type). */
+bool type_holds_sum(struct column_type type, __int128 sum);
 
 /* Converts between fixed-width types that widen from a common one. A value that `to` cannot hold
  * gives an unspecified result: a block may have such values, but only for other versions. */

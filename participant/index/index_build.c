@@ -6,6 +6,7 @@
 
 #include "common/base/memory_account.h"
 #include "common/expr/schema_program.h"
+#include "common/types/type_widen.h"
 #include "participant/index/block_summary.h"
 #include "participant/rowset/run_cursor.h"
 
@@ -41,12 +42,18 @@ static int summarize(struct summarizer *s, uint32_t block, struct buf *out, stru
         err = run_cursor_expand(&s->run, DEFAULTS_BYTES_MAX);
     if (err != 0)
         return err;
+    buf_clear(out);
+    /* No valid summary, so that the block is always read and the read reports the overflow. */
+    if (s->run.sum_overflowed) {
+        s->run.sum_overflowed = false;
+        buf_append_u8(out, 0);
+        return out->err;
+    }
     schema_program_feed(&s->program, s->program.ids, s->run.vectors, s->run.rows);
     for (uint32_t i = 0; i < s->term_count; i++)
         values[i] = expr_eval(s->program.program, s->terms[i]);
     if ((err = expr_program_error(s->program.program, msg)) != 0)
         return err;
-    buf_clear(out);
     return block_summary_build(values, s->term_count, s->index->method != INDEX_MINMAX, out);
 }
 
@@ -100,10 +107,11 @@ static int build_group(struct index_build *build, const struct schema *schema,
             const struct schema_column *column =
                 &schema->columns[schema_find_id(schema, s.program.ids[plan.column_count])];
 
-            columns[plan.column_count] =
-                (struct run_column){.id = column->id,
-                                    .type = column->type,
-                                    .initial = column->has_initial ? &column->initial : NULL};
+            columns[plan.column_count] = (struct run_column){
+                .id = column->id,
+                .type = column->type,
+                .is_sum = column->rule == RULE_SUM && type_is_exact_number(column->type),
+                .initial = column->has_initial ? &column->initial : NULL};
         }
         run_cursor_open(&s.run, reader, &plan, 0, 0, first, reader->meta->block_count);
         err = write_summaries(build, &s, group, msg);

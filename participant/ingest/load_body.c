@@ -9,6 +9,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/format/decompressor.h"
+#include "common/types/type_widen.h"
 #include "participant/convert/row_rules.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_pipeline.h"
@@ -380,6 +381,17 @@ static int open_output(struct load_pipeline *pipeline)
     return err != 0 ? err : replicator_open(&options, &pipeline->replicator);
 }
 
+static uint8_t level2_rule(const struct row_target *target)
+{
+    if (target->is_optional)
+        return RULE_BY_ROW;
+    if (target->rule == RULE_SUM && type_is_exact_number(target->type))
+        return RULE_EXACT_SUM;
+    if (target->rule == RULE_SUBTRACT && type_is_exact_number(target->type))
+        return RULE_EXACT_SUBTRACT;
+    return target->rule;
+}
+
 /* The memtables and rowsets take this load's rules from the plan's schema. */
 static int apply_rules(struct load_pipeline *pipeline)
 {
@@ -387,14 +399,13 @@ static int apply_rules(struct load_pipeline *pipeline)
 
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct row_target *target = &pipeline->mapping.targets[i];
-        const bool by_row = target->is_optional && pipeline->plan.feature_level >= 2;
-        const uint8_t rule = by_row ? (uint8_t)RULE_BY_ROW : target->rule;
+        const uint8_t rule = pipeline->plan.feature_level >= 2 ? level2_rule(target) : target->rule;
 
         if (schema->columns[i].rule != rule && pipeline->table_schema.column_count == 0 &&
             schema_copy(schema, &pipeline->table_schema) != 0)
             return TG_NOMEM;
         schema->columns[i].rule = rule;
-        schema->has_row_rules |= by_row;
+        schema->has_row_rules |= rule == RULE_BY_ROW;
     }
     schema->keeps_added = pipeline->options->partial || schema->key_model == KEY_AGGREGATE;
     return 0;

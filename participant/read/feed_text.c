@@ -226,7 +226,9 @@ void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
     bool partial =
         has_rule(t, rules, RULE_KEEP_SEQUENCE) || (!deleted && has_rule(t, rules, RULE_KEEP));
     if (t->point->schema.key_model == KEY_AGGREGATE)
-        op = has_rule(t, rules, RULE_SUBTRACT) ? "subtract" : "aggregate";
+        op = has_rule(t, rules, RULE_SUBTRACT) || has_rule(t, rules, RULE_EXACT_SUBTRACT)
+                 ? "subtract"
+                 : "aggregate";
     else if (terms->delete_sign >= 0)
         op = deleted ? "delete" : partial ? "update" : "upsert";
     struct change change = {.version = v, .op = op, .columns = columns, .row = row};

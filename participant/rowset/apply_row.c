@@ -17,7 +17,25 @@ static __int128 add_decimals(__int128 a, __int128 b, unsigned precision, bool su
     return sum > max ? max : sum < -max ? -max : sum;
 }
 
-/* Integers wrap and decimals saturate. NaN is normalized, as its bits differ between processors.
+static int add_exactly(struct vector *sum, bool has_sum, const struct loaded_value *loaded)
+{
+    __int128 a = 0, b;
+
+    if (sum->width != sizeof a)
+        return TG_INVALID;
+    if (has_sum)
+        memcpy(&a, vector_fixed(sum, 0), sizeof a);
+    memcpy(&b, vector_fixed(loaded->vector, loaded->row), sizeof b);
+    if (a == TYPE_SUM_OVERFLOW ||
+        (loaded->rule == RULE_EXACT_SUBTRACT ? __builtin_sub_overflow(a, b, &a)
+                                             : __builtin_add_overflow(a, b, &a)))
+        a = TYPE_SUM_OVERFLOW;
+    vector_clear(sum);
+    return vector_append_fixed(sum, &a);
+}
+
+/* For floating-point columns, and for loads from before feature level 2, whose results must not change:
+ * their integers wrap and their decimals saturate. NaN is normalized, as its bits differ between processors.
  * The addition has the type of the load, so that widening the column later does not change it. */
 static int add(struct vector *sum, bool has_sum, const struct loaded_value *loaded)
 {
@@ -75,9 +93,14 @@ static int apply_value(struct vector *value, bool has_previous, const struct loa
 {
     if (has_previous && keeps_previous(value, loaded))
         return 0;
-    if ((loaded->rule == RULE_SUM || loaded->rule == RULE_SUBTRACT) && value->width > 0 &&
-        !vector_is_null(loaded->vector, loaded->row))
-        return add(value, has_previous && !vector_is_null(value, 0), loaded);
+    if (value->width > 0 && !vector_is_null(loaded->vector, loaded->row)) {
+        const bool has_sum = has_previous && !vector_is_null(value, 0);
+
+        if (loaded->rule == RULE_EXACT_SUM || loaded->rule == RULE_EXACT_SUBTRACT)
+            return add_exactly(value, has_sum, loaded);
+        if (loaded->rule == RULE_SUM || loaded->rule == RULE_SUBTRACT)
+            return add(value, has_sum, loaded);
+    }
     vector_clear(value);
     return vector_append_row(value, loaded->vector, loaded->row);
 }

@@ -26,7 +26,8 @@ struct loaded_value {
 bool row_image_is_tombstone(const struct row_image *image);
 
 /* Applies a row, given as one value per column of the image. Returns 1, or 0 if the row is ignored for
- * its sequence value, or TG_NOMEM. No value can make it fail, since the row is already committed. */
+ * its sequence value, or TG_NOMEM. No value can make it fail, since the row is already committed.
+ * A column with an exact rule must have the type of its sums; otherwise the result is TG_INVALID. */
 int apply_row(struct row_image *image, const struct loaded_value *row);
 
 #endif

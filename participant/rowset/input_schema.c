@@ -68,6 +68,19 @@ static int add_rowset(struct collector *c, struct rowset_reader *reader)
     return 0;
 }
 
+static int note_sums(struct schema *set, struct slice rules)
+{
+    int err = 0;
+
+    for (uint32_t i = 0; rules.len > 0 && i < set->column_count && err == 0; i++) {
+        const enum column_rule rule = rowset_rule(rules, set->columns[i].id);
+
+        if (rule == RULE_EXACT_SUM || rule == RULE_EXACT_SUBTRACT)
+            err = column_set_hold_sums(&set->columns[i]);
+    }
+    return err;
+}
+
 int input_schema(struct store *store, tablet_id tablet, const struct merge_input *inputs,
                  uint32_t count, const struct retention *retention, struct schema *schema,
                  struct tg_errmsg *msg)
@@ -81,6 +94,8 @@ int input_schema(struct store *store, tablet_id tablet, const struct merge_input
 
         if (err == 0)
             err = add_rowset(&c, &reader);
+        if (err == 0)
+            err = note_sums(schema, buf_slice(&reader.meta->rules));
         rowset_reader_close(&reader);
         if (err != 0)
             return err;

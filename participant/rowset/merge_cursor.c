@@ -15,6 +15,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
+#include "common/types/type_widen.h"
 #include "participant/rowset/merge_internal.h"
 
 /* ---- building a batch ---- */
@@ -671,6 +672,40 @@ static int next_sequential(struct merge_cursor *c, const struct batch *batch)
     return 0;
 }
 
+static void swap_sums(struct merge_cursor *c, struct vector *out)
+{
+    for (uint32_t i = 0; i < c->sum_count; i++) {
+        struct merge_sum *sum = &c->sums[i];
+        const struct vector other = out[sum->output];
+
+        out[sum->output] = sum->values;
+        sum->values = other;
+    }
+}
+
+/* Moves a batch of sums to their output column. A wrong sum is never returned. */
+static int return_sums(struct merge_sum *sum, struct vector *out, struct tg_errmsg *msg)
+{
+    const struct column_type type = sum->column->type;
+
+    for (uint32_t row = 0; row < sum->values.rows; row++) {
+        __int128 value;
+
+        memcpy(&value, vector_fixed(&sum->values, row), sizeof value);
+        if (vector_is_null(&sum->values, row) || type_holds_sum(type, value))
+            continue;
+        return tg_fail(msg, TG_INVALID, "a sum in column '%s' does not fit its type; %s",
+                       sum->column->name,
+                       value != TYPE_SUM_OVERFLOW && type_holds_sum(sum->values.type, value)
+                           ? "no digit is lost: give the column a wider type with ALTER TABLE ... "
+                             "MODIFY COLUMN, and read the new version"
+                           : "there is no wider one: restore the table to an earlier version");
+    }
+    int err = vector_append_resized(out, &sum->values);
+    vector_clear(&sum->values);
+    return err;
+}
+
 int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
@@ -678,9 +713,13 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
 
     *rows = 0;
     c->batch_bytes = 0;
+    swap_sums(c, out);
     int err = c->options.merge ? next_merged(c, &batch) : next_sequential(c, &batch);
     if (err == 0)
         err = gather(c, out, versions);
+    swap_sums(c, out);
+    for (uint32_t i = 0; i < c->sum_count && err == 0; i++)
+        err = return_sums(&c->sums[i], &out[c->sums[i].output], msg);
     if (err != 0)
         c->span_count = 0;
     TG_CHECK(*rows <= max);

@@ -70,7 +70,8 @@ int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_
 void merge_cursor_close(struct merge_cursor *cursor);
 /* Appends up to `max` rows to out[0..column_count), which must have the columns' types. `versions`,
  * if not NULL, receives each row's version as BIGINT. Only *rows == 0 marks the end; a short batch
- * does not. After an error the cursor can only be closed. */
+ * does not. A merge fails with TG_INVALID at a sum that its column cannot hold. After an error the cursor can
+ * only be closed. */
 int merge_cursor_next(struct merge_cursor *cursor, uint32_t max, struct vector *out,
                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
 /* With newest_wins: leaves out the keys below `key`. Returns 1, or 0 if the position is already past

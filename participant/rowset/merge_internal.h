@@ -19,6 +19,14 @@ struct merge_span {
     uint32_t count;
 };
 
+/* An output column that is merged in the type of its sums, and then returned in its own. */
+struct merge_sum {
+    uint32_t output; /* index among the output columns */
+    const struct schema_column *column;
+    struct schema_column wide; /* only the type and the initial value */
+    struct vector values;
+};
+
 struct merge_cursor {
     struct store *store;
     tablet_id tablet;
@@ -28,6 +36,8 @@ struct merge_cursor {
     struct run_column *columns; /* keys, then output columns, then the delete sign */
     uint32_t *wanted;           /* index in `columns` of each output column */
     int delete_sign;            /* index in `columns`; -1 if deletes are not applied */
+    uint32_t sum_count;
+    struct merge_sum *sums;
     uint32_t input_count;
     struct merge_input *inputs;
     struct block_decoder *decoder;

@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/codec/msgpack.h"
+#include "common/types/type_widen.h"
 #include "participant/rowset/merge_internal.h"
 
 enum { POSITION_FIELDS = 3 };
@@ -34,6 +35,24 @@ static bool prefixes_are_exact(const struct run_plan *plan)
         bytes += 1 + (size_t)type_width(plan->columns[i].type);
     }
     return bytes <= sizeof(uint64_t) + (plan->key_count == 1);
+}
+
+/* Runs hold sums that their column's type may not. The merge must not lose their digits. */
+static int plan_sum(struct merge_cursor *c, uint32_t output, const struct schema_column *column)
+{
+    if (c->sums == NULL && (c->sums = calloc(c->options.column_count, sizeof *c->sums)) == NULL)
+        return TG_NOMEM;
+    struct merge_sum *sum = &c->sums[c->sum_count++];
+    struct run_column *planned = &c->columns[c->wanted[output]];
+
+    *sum = (struct merge_sum){.output = output,
+                              .column = column,
+                              .wide = {.type = column->type, .has_initial = column->has_initial}};
+    vector_init(&sum->values, type_of_sum(column->type));
+    buf_append(&sum->wide.initial, column->initial.data, column->initial.len);
+    planned->type = sum->values.type;
+    planned->initial = column->has_initial ? &sum->wide.initial : NULL;
+    return sum->wide.initial.err != 0 ? TG_NOMEM : schema_widen_column(&sum->wide, planned->type);
 }
 
 static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
@@ -65,6 +84,10 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
         if (at < schema->column_count && schema->columns[at].has_initial)
             c->columns[c->wanted[i]].initial = &schema->columns[at].initial;
+        if (c->options.merge && at < schema->column_count && schema->columns[at].rule == RULE_SUM &&
+            type_is_exact_number(schema->columns[at].type) &&
+            plan_sum(c, i, &schema->columns[at]) != 0)
+            return TG_NOMEM;
     }
     c->delete_sign = -1;
     if (c->options.newest_wins && schema->key_model != KEY_DUPLICATE) {
@@ -417,6 +440,11 @@ void merge_cursor_close(struct merge_cursor *c)
         rowset_reader_close(&c->readers[i]);
     for (uint32_t i = 0; i < c->image.column_count; i++)
         vector_close(&c->image.values[i]);
+    for (uint32_t i = 0; i < c->sum_count; i++) {
+        vector_close(&c->sums[i].values);
+        buf_close(&c->sums[i].wide.initial);
+    }
+    free(c->sums);
     free(c->image.values);
     free(c->loaded);
     buf_close(&c->image_key);
@@ -445,5 +473,8 @@ void merge_cursor_close(struct merge_cursor *c)
 struct column_type merge_cursor_type(const struct merge_cursor *c, uint32_t column)
 {
     TG_CHECK(column < c->options.column_count);
+    for (uint32_t i = 0; i < c->sum_count; i++)
+        if (c->sums[i].output == column)
+            return c->sums[i].column->type;
     return c->columns[c->wanted[column]].type;
 }

@@ -8,6 +8,15 @@
 #include "common/catalog/column_set.h"
 #include "common/catalog/row_key.h"
 
+/* Without one, all rowsets of a table have the same columns, which any block describes. */
+static bool needs_column_set(const struct schema *schema)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (column_set_holds_sums(&schema->columns[i]))
+            return true;
+    return schema->id > 1;
+}
+
 static int list_rules(const struct schema *schema, struct buf *rules)
 {
     for (uint32_t i = 0; i < schema->column_count; i++) {
@@ -34,7 +43,7 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
     writer->meta.merge_on_write = schema->merge_on_write;
     writer->meta.has_sequence = schema->has_sequence;
     writer->digest = digest_stream_open();
-    if (schema->id > 1)
+    if (needs_column_set(schema))
         column_set_encode(schema, &writer->meta.columns);
     if (writer->digest == NULL)
         return TG_NOMEM;

@@ -339,7 +339,7 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     struct block_column stored;
     block_column_at(&run->bytes, (uint32_t)column, &stored);
     run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
-    if (type_same_layout(stored.type, wanted->type))
+    if (type_same_layout(stored.type, wanted->type) && !wanted->is_sum)
         return decode_rows(run, column, rows, decoder, vector, msg);
 
     struct vector values;
@@ -348,6 +348,13 @@ static int decode_column(struct run_cursor *run, uint32_t index, struct row_set 
     if (err == 0 && (err = vector_append_resized(vector, &values)) != 0)
         tg_fail(msg, err, "could not read column %u of type %s as %s", stored.id,
                 type_schema_name(stored.type), type_schema_name(wanted->type));
+    for (uint32_t row = 0; wanted->is_sum && err == 0 && row < values.rows; row++) {
+        const union type_value sum =
+            type_resize(stored.type, vector_fixed(&values, row), type_of_sum(wanted->type));
+
+        run->sum_overflowed |=
+            !vector_is_null(&values, row) && !type_holds_sum(wanted->type, sum.i128);
+    }
     vector_close(&values);
     return err;
 }

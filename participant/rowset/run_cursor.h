@@ -20,8 +20,9 @@ struct run_column {
     uint32_t id;
     struct column_type type;
     const struct buf *initial; /* the value in blocks that lack the column; NULL for NULL */
-    bool with_keys;            /* the delete sign, if it decides which rows are returned */
-    bool only_if_deletes;      /* not decoded unless the rowset has deletes */
+    bool is_sum;          /* runs may have values that `type` cannot hold; see sum_overflowed */
+    bool with_keys;       /* the delete sign, if it decides which rows are returned */
+    bool only_if_deletes; /* not decoded unless the rowset has deletes */
 };
 
 /* An ordinal orders the rows of one version: │ load │ block 20 bits │ row 17 bits │, where load counts
@@ -60,6 +61,7 @@ struct run_cursor {
     uint32_t rows;                   /* end of the block's rows within the key range */
     bool loaded;                     /* vectors hold `block` */
     bool has_deletes;
+    bool sum_overflowed;    /* a decoded value of an is_sum column is wrong; the caller clears it */
     bool retyped;           /* some column was decoded from another type than the plan's */
     struct slice rules;     /* of the rowset */
     bool filled;            /* the remaining columns are decoded too */

@@ -170,12 +170,23 @@ def test_sequence_values_are_not_rounded(cluster):
 def test_sum_overflow(cluster):
     """The loads also create their partitions, which must not reset their rules."""
     columns = "a TINYINT SUM, b LARGEINT SUM, c DECIMAL(3,1) SUM, d DECIMAL(38,0) SUM, e FLOAT SUM"
-    t = Table(cluster(1, 1), "t", columns, "AGGREGATE", partitions="AUTO PARTITION BY LIST(k) ()")
+    c = cluster(1, 1)
+    t = Table(c, "t", columns, "AGGREGATE", partitions="AUTO PARTITION BY LIST(k) ()")
     values = (127, 2**127 - 1, 60.5, 10**38 - 2, 0.25)
+
+    def refusal(column):
+        response = tide.request(c.address(), "GET", f"/api/d/t/_get?key=1&columns={column}")
+        assert response.status == 400 and f"column '{column}' does not fit" in response.text()
+        return response.text()
+
     t.load("", [(1, *values)] * 2)
     t.load("", [(2, *values)] * 2, NEGATIVE)
-    assert t.rows() == [(1, -2, -2, 99.9, 10**38 - 1, 0.5), (2, 2, 2, -99.9, 1 - 10**38, -0.5)]
+    assert ["MODIFY COLUMN" in refusal(column) for column in "abcd"] == [True, False, True, False]
+    assert t.rows("_scan?order=key&columns=k,e") == [(1, 0.5), (2, -0.5)]
     assert t.changes(0) == [("aggregate", 1, *values)] * 2 + [("subtract", 2, *values)] * 2
+    t.load("", [(1, *values)], NEGATIVE)
+    assert t.rows("_get?key=1&columns=a,c") == [(127, 60.5)]
+    assert "no wider one" in refusal("b")
     t.load("k", [(1,)], {"merge_type": "DELETE"}, fails="unique tables")
 
 

@@ -8,6 +8,7 @@ import json
 import pytest
 
 import tide
+from test_indexes import build
 
 MERGE_ON_WRITE = "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
 BUCKETS = "DISTRIBUTED BY HASH(k) BUCKETS 1"
@@ -137,17 +138,25 @@ def test_widening(cluster):
         t.run_job()
 
 
-def test_sums_overflow_in_the_type_of_their_load(cluster):
-    t = Table(cluster(1, 1), f"(k INT, a TINYINT SUM, b DECIMAL(2,0) SUM) {BUCKETS}")
-    widen = "MODIFY COLUMN a INT SUM, MODIFY COLUMN b DECIMAL(5,0)"
+@pytest.mark.parametrize("flushed", [False, True])
+def test_widening_shows_a_sum_that_did_not_fit(cluster, flushed):
+    columns = "k INT, a TINYINT SUM, b DECIMAL(2,0) SUM"
+    t = Table(cluster(1, 1), f"({columns}) {BUCKETS}")
+    widen = "MODIFY COLUMN a INT SUM, MODIFY COLUMN b DECIMAL(6,1)"
     load = t.load("1,100,60\n1,100,60", PRECOMMIT)
     assert f"transaction [{load}]" in t.alter(widen, fails=True)
     t.c.commit(load)
-    t.alter(widen)
-    t.load("1,1000,1000")
+    if flushed:
+        t.run_job()
+        build(t.c, "CREATE INDEX i ON t (a)", "BUILD INDEX i ON t")
+    t.alter(widen + ", ADD COLUMN c INT SUM DEFAULT '5'")
+    t.load("1,1000,1000.5,1")
     for _ in range(2):
-        assert t.csv("version=1") == t.csv("version=2") == ["1,-56,99"]
-        assert t.csv() == ["1,944,1099"]
+        for query in "version=1", "version=1&where=a%3E100":
+            response = tide.request(t.c.address(), "GET", f"/api/d/t/_scan?{query}")
+            assert "column 'a' does not fit" in response.text()
+        assert t.csv("version=2") == t.csv("version=2&where=a%3D200") == ["1,200,120.0,5"]
+        assert t.csv() == ["1,1200,1120.5,6"]
         t.run_job()
 
 
