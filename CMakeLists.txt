@@ -38,6 +38,7 @@ tidegate_grammar(common/expr sql_grammar)
 tidegate_module(common/arrow   USES common/types FOREIGN dep_nanoarrow)
 tidegate_module(common/proto   USES common/catalog)
 tidegate_module(common/access  USES common/proto FOREIGN dep_crypto)
+tidegate_module(common/operation USES common/access)
 tidegate_module(common/source  USES common/catalog)
 tidegate_module(common/s3      USES common/source FOREIGN dep_curl dep_expat dep_crypto)
 tidegate_module(common/select  USES common/expr common/proto)
@@ -55,7 +56,7 @@ tidegate_module(common/login   USES common/access common/leader common/http FORE
 set(COMMON common/login common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/parser     USES common/expr common/access common/source)
+tidegate_module(coordinator/parser     USES common/expr common/operation common/source)
 tidegate_module(coordinator/state      USES common/access)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)
@@ -67,7 +68,7 @@ tidegate_module(coordinator/membership USES coordinator/consensus coordinator/he
 tidegate_module(coordinator/archive    USES coordinator/consensus coordinator/health)
 tidegate_module(coordinator/txn        USES coordinator/archive)
 tidegate_module(coordinator/replica    USES coordinator/txn)
-tidegate_module(coordinator/retention  USES coordinator/consensus coordinator/health)
+tidegate_module(coordinator/retention  USES coordinator/consensus coordinator/health common/operation)
 tidegate_module(coordinator/job        USES coordinator/consensus coordinator/health)
 tidegate_module(coordinator/ops        USES coordinator/parser coordinator/archive
                                        coordinator/retention coordinator/job)
@@ -112,7 +113,7 @@ tidegate_module(client/local_cluster USES client)
 tidegate_module(client/import        USES client common/arrow common/format)
 tidegate_module(client/backup        USES client/import common/arrow common/s3
                                      FOREIGN dep_zstd dep_crypto)
-tidegate_module(client/cli           USES client/backup client/local_cluster client/import FOREIGN dep_edit)
+tidegate_module(client/cli           USES client/backup client/local_cluster common/operation FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 
 include(Install)

@@ -4,6 +4,8 @@
 #ifndef TG_CLIENT_CLI_CLI_H
 #define TG_CLIENT_CLI_CLI_H
 
+#include "common/operation/operation.h"
+
 int cli_cluster(int argc, char **argv);
 int cli_cert(int argc, char **argv);
 int cli_coordinator(int argc, char **argv);
@@ -20,12 +22,11 @@ int cli_history(int argc, char **argv);
 int cli_changes(int argc, char **argv);
 int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);
-int cli_recluster(int argc, char **argv);
-int cli_compact(int argc, char **argv);
-int cli_clean(int argc, char **argv);
-int cli_restore(int argc, char **argv);
-int cli_savepoint(int argc, char **argv);
-int cli_hold(int argc, char **argv);
 int cli_backup(int argc, char **argv);
+
+/* The first operation whose command starts with this word, or NULL. */
+const struct operation *cli_operation_find(const char *name);
+/* There must be one. */
+int cli_operation(const char *name, int argc, char **argv);
 
 #endif

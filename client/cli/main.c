@@ -32,13 +32,7 @@ static const struct {
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
     {"show", cli_show, "print who committed a version, when, and what it wrote"},
-    {"restore", cli_restore, "return a table to an earlier version"},
     {"backup", cli_backup, "create, verify or restore a backup of a database"},
-    {"savepoint", cli_savepoint, "create, drop or list named versions that never expire"},
-    {"hold", cli_hold, "keep changes for a consumer that has yet to read them"},
-    {"clean", cli_clean, "delete old versions now, or show what keeps them"},
-    {"recluster", cli_recluster, "sort a table fully, or change its number of buckets"},
-    {"compact", cli_compact, "merge a table's data now"},
 };
 
 static void print_help(FILE *out)
@@ -46,6 +40,10 @@ static void print_help(FILE *out)
     fputs("Usage: tidegate COMMAND [FLAGS]\nUse tidegate COMMAND --help for details.\n\n", out);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
         fprintf(out, "  %-12s %s\n", commands[i].name, commands[i].help);
+    for (const struct operation *op = op_table; op->kind != 0; op++)
+        if (op->help.summary != NULL)
+            fprintf(out, "  %-12.*s %s\n", (int)strcspn(op->command, " "), op->command,
+                    op->help.summary);
 }
 
 static int run(int argc, char **argv)
@@ -67,11 +65,10 @@ static int run(int argc, char **argv)
         return 0;
     }
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
-        if (strcmp(commands[i].name, argv[1]) == 0) {
-            int rc = commands[i].run(argc - 2, argv + 2);
-
-            return rc == CLI_HELP_SHOWN ? 0 : rc;
-        }
+        if (strcmp(commands[i].name, argv[1]) == 0)
+            return commands[i].run(argc - 2, argv + 2);
+    if (cli_operation_find(argv[1]) != NULL)
+        return cli_operation(argv[1], argc - 2, argv + 2);
     fprintf(stderr, "tidegate: unknown command '%s'; see tidegate --help\n", argv[1]);
     return CLI_USAGE;
 }
@@ -99,5 +96,5 @@ int main(int argc, char **argv)
 
     if (fflush(stdout) != 0)
         return cli_output_failed(errno);
-    return ferror(stdout) ? cli_output_failed(0) : rc;
+    return ferror(stdout) ? cli_output_failed(0) : rc == CLI_HELP_SHOWN ? 0 : rc;
 }

@@ -14,6 +14,7 @@
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 #include "common/expr/expr_node.h"
+#include "common/expr/like.h"
 
 enum { STEPS_MIN = 20000, STEPS_PER_BYTE = 200, BYTES_PER_STEP = 16, REGEX_HEAP_KIB = 4096 };
 
@@ -43,8 +44,8 @@ static void charge_steps(const struct expr *e, int64_t steps)
 }
 
 /* Backtracks only to the most recent '%'. */
-static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, int64_t *steps,
-                                      struct expr_value *out)
+static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, bool any_case,
+                                      int64_t *steps, struct expr_value *out)
 {
     size_t t = 0, p = 0, retry = 0, after_percent = 0;
 
@@ -60,7 +61,9 @@ static EXPR_INLINE uint8_t match_like(struct slice text, struct slice pattern, i
         } else if (c == '_') {
             p++;
             t = expr_next_char(text, t);
-        } else if (c >= 0 && pattern.data[p + escaped] == text.data[t]) {
+        } else if (c >= 0 &&
+                   (pattern.data[p + escaped] == text.data[t] ||
+                    (any_case && tolower(pattern.data[p + escaped]) == tolower(text.data[t])))) {
             p += escaped ? 2 : 1;
             t++;
         } else if (after_percent > 0) {
@@ -80,12 +83,20 @@ static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_valu
 {
     const int64_t budget = step_budget(e, v[0].s);
     int64_t steps = budget;
-    const uint8_t state = match_like(v[0].s, v[1].s, &steps, out);
+    const uint8_t state = match_like(v[0].s, v[1].s, false, &steps, out);
 
     charge_steps(e, budget - steps);
     if (budget - steps >= STEPS_MIN)
         expr_is_stopped(e->program);
     return state;
+}
+
+bool like_matches(const char *pattern, const char *text, bool any_case)
+{
+    struct expr_value value = {.i = 0};
+
+    match_like(slice_str(text), slice_str(pattern), any_case, &(int64_t){INT64_MAX}, &value);
+    return value.i != 0;
 }
 
 struct regex {

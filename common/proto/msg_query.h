@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_QUERY: SQL statements and metadata queries, whose results the leader renders as JSON. */
+/* MSG_QUERY: SQL statements, operations and metadata queries, which the leader executes. */
 #ifndef TG_COMMON_PROTO_MSG_QUERY_H
 #define TG_COMMON_PROTO_MSG_QUERY_H
 
@@ -13,32 +13,26 @@ enum query_kind {
     QUERY_CANCEL = 3,     /* db, label */
     QUERY_SCHEMA = 4,     /* db, table */
     QUERY_COUNT = 5,      /* db, table */
-    QUERY_TIMELINE = 6,   /* db, table or ""; text: the HTTP query string */
     QUERY_HEALTH = 7,
     QUERY_CLUSTER = 8,
     QUERY_NODES = 9,
-    QUERY_REPLICAS = 10, /* db, table; "" matches all */
-    /* db, table; text: the HTTP query string */
-    QUERY_COMPACT = 11,
-    QUERY_CLEAN = 12,
-    QUERY_SAVEPOINT_CREATE = 13,
-    QUERY_SAVEPOINT_DROP = 14,
-    QUERY_SAVEPOINT_LIST = 15,
-    QUERY_HOLD_SET = 16,
-    QUERY_HOLD_DROP = 17,
-    QUERY_HOLD_LIST = 18,
-    QUERY_RESTORE = 19,
-    QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
-    QUERY_CLUSTERING,
-    QUERY_USERS,  /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
-    QUERY_BACKUP, /* db */
-    QUERY_LABELS_LIST,   /* db; text: the HTTP query string */
-    QUERY_LABELS_IMPORT, /* db; text: one label per line */
-    QUERY_TABLES,        /* db, table; "" matches all */
-    QUERY_UNFINISHED,
-    QUERY_KIND_END
+    QUERY_REPLICAS = 10,           /* db, table; "" matches all */
+    QUERY_INFORMATION_SCHEMA = 20, /* text: one of its tables; db, table: filters, "" matches all */
+    QUERY_USERS =
+        22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
+    QUERY_TABLES = 26, /* db, table; "" matches all */
+    QUERY_UNFINISHED = 27,
+/* db, table; text: the query string of the URL, or the body. New operations start at 28. */
+#define OPERATION(name, number, ...) QUERY_##name = number,
+#include "common/proto/operation_list.h"
+    QUERY_KIND_END = 128
 };
-enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };
+enum {
+    QUERY_TEXT_MAX = 1024 * 1024,
+    QUERY_REPLY_MAX = 8 * 1024 * 1024,
+    QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of data that fit in a reply */
+    QUERY_ROWS_MAX = 10000                 /* rows of SHOW TRANSACTION, instants, tables */
+};
 
 enum {
     USERS_POLL_MS = 500,  /* how long the leader holds a poll */
@@ -62,11 +56,15 @@ RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
     /* A statement's random 128-bit idempotency key, or 0. */ \
     F(UINT(uint64_t), request_hi)                             \
     F(UINT(uint64_t), request_lo)                             \
-    F(ADDED(RECORD(users_poll)), poll)
+    F(ADDED(RECORD(users_poll)), poll)                        \
+    F(ADDED(BOOL), wants_result) /* 0.1.0 neither sets nor heeds it */
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
-/* JSON for the "data" member of the response envelope (docs/reference/http-api.md). */
-#define MSG_QUERY_REPLY_FIELDS(F) F(BUF(QUERY_REPLY_MAX), data)
+/* data is a result (common/operation/result.h) only if that was wanted. Otherwise it is JSON for the
+ * "data" member of the response envelope (docs/reference/http-api.md). */
+#define MSG_QUERY_REPLY_FIELDS(F) \
+    F(BUF(QUERY_REPLY_MAX), data) \
+    F(ADDED(BOOL), is_result)
 MESSAGE_DECLARE(msg_query_reply, MSG_QUERY_REPLY_FIELDS);
 
 #endif

@@ -491,18 +491,6 @@ static enum dml_kind kind_at(const struct sql_lexer *lexer)
     return sql_lexer_is(lexer, "DELETE") ? DML_DELETE : DML_NONE;
 }
 
-enum dml_kind dml_kind_of(struct slice text)
-{
-    struct sql_lexer lexer;
-
-    if (text.len == 0)
-        return DML_NONE;
-    sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
-    enum dml_kind kind = kind_at(&lexer);
-    sql_lexer_close(&lexer);
-    return kind;
-}
-
 bool dml_parse(struct dml_context *ctx, struct slice text, struct dml_statement *statement)
 {
     struct parser p = {.builder = {.tree = &statement->tree, .variable = variable},

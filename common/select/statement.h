@@ -61,8 +61,6 @@ struct dml_statement {
     uint32_t row_width;
 };
 
-/* Looks only at the first token. */
-enum dml_kind dml_kind_of(struct slice text);
 /* Close the statement even on failure. */
 bool dml_parse(struct dml_context *ctx, struct slice text, struct dml_statement *statement);
 void dml_statement_close(struct dml_statement *statement);

@@ -3,6 +3,7 @@
 #include "coordinator/api/api.h"
 
 #include <inttypes.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -13,9 +14,9 @@
 #include "coordinator/api/api_cluster.h"
 #include "coordinator/api/api_forward.h"
 #include "coordinator/api/api_load_history.h"
+#include "coordinator/api/api_operation.h"
 #include "coordinator/api/api_query.h"
 #include "coordinator/api/api_request.h"
-#include "coordinator/api/api_retention.h"
 #include "coordinator/api/api_txn.h"
 #include "coordinator/console/console.h"
 #include "coordinator/snapshot/snapshot.h"
@@ -73,18 +74,6 @@ static void get_count(void *ctx, struct http_exchange *exchange, const struct ht
 
     api_request_query(request, QUERY_COUNT, params->value[0], params->value[1], "",
                       slice_of(NULL, 0));
-}
-
-static void get_timeline(void *ctx, struct http_exchange *exchange,
-                         const struct http_params *params)
-{
-    struct api_request *request = api_request_accept(ctx, exchange);
-
-    /* The leader parses the filter, because participants forward this route too. */
-    struct slice filter = slice_str(request->query.text);
-    request->query.text = "";
-    api_request_query(request, QUERY_TIMELINE, params->value[0],
-                      params->count > 1 ? params->value[1] : "", "", filter);
 }
 
 static void query_label(void *ctx, struct http_exchange *exchange, const struct http_params *params,
@@ -278,7 +267,8 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     return false;
 }
 
-/* The first match wins. A database may be named "nodes", "coordinators" or "query". */
+/* These follow the routes of the operations, and the first match wins. A database may be named "nodes",
+ * "coordinators" or "query". */
 static const struct http_route routes[] = {
     {"GET", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/metrics", get_metrics, HTTP_ANY_BODY, NEED_NOTHING},
@@ -301,19 +291,6 @@ static const struct http_route routes[] = {
     {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
     {"POST", "/api/{db}/{table}/_load", post_load, HTTP_ANY_BODY, PRIV_LOAD},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY, PRIV_ADMIN},
-    {"POST", "/api/{db}/{table}/_cluster", api_clustering, HTTP_NO_BODY, PRIV_ALTER},
-    {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY, PRIV_ALTER},
-    {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY, PRIV_ALTER},
-    {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY, PRIV_LOAD | PRIV_ALTER},
-    {"POST", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, PRIV_ALTER},
-    {"DELETE", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, PRIV_ALTER},
-    {"GET", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY, NEED_ANY},
-    {"POST", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, PRIV_SELECT},
-    {"DELETE", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, PRIV_SELECT},
-    {"GET", "/api/{db}/{table}/_hold", api_hold, HTTP_NO_BODY, NEED_ANY},
-    {"GET", "/api/{db}/_backup", api_backup, HTTP_NO_BODY, PRIV_SELECT},
-    {"GET", "/api/{db}/_labels", api_list_labels, HTTP_NO_BODY, PRIV_SELECT},
-    {"POST", "/api/{db}/_labels", api_import_labels, HTTP_ANY_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/_cancel", post_cancel, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
     {"GET", "/api/coordinators", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/state", get_state, HTTP_NO_BODY, PRIV_ADMIN},
@@ -327,8 +304,6 @@ static const struct http_route routes[] = {
     {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
     {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
     {"GET", "/api/{db}/get_load_state", get_load_state, HTTP_ANY_BODY, NEED_ANY | DORIS},
-    {"GET", "/api/{db}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
-    {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY, NEED_ANY},
     {"GET", "/api/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY, NEED_ANY | VERSIONED | DORIS},
     {"GET", "/api/{catalog}/{db}/{table}/_schema", get_schema, HTTP_ANY_BODY,
      NEED_ANY | VERSIONED | DORIS},
@@ -345,7 +320,20 @@ static const struct http_route routes[] = {
      NEED_ANY | VERSIONED | DORIS},
 };
 
+static struct http_route all_routes[API_OPERATION_ROUTES_MAX + sizeof routes / sizeof routes[0]];
+static size_t route_count;
+
+static void collect_routes(void)
+{
+    route_count = api_operation_routes(all_routes);
+    memcpy(all_routes + route_count, routes, sizeof routes);
+    route_count += sizeof routes / sizeof routes[0];
+}
+
 void api_handle(void *ctx, struct http_exchange *exchange)
 {
-    http_router_dispatch(routes, sizeof routes / sizeof routes[0], admit, ctx, exchange);
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, collect_routes);
+    http_router_dispatch(all_routes, route_count, admit, ctx, exchange);
 }

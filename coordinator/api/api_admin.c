@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/json.h"
+#include "common/operation/result.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_coordinator.h"
 
@@ -125,24 +125,26 @@ void api_coordinators(void *ctx, struct http_exchange *exchange, const struct ht
 }
 
 /* As in Doris, every cell is a string. */
-static void print_frontends(const struct json_value *result, struct json_writer *out)
+static void print_frontends(struct slice result, struct json_writer *out)
 {
-    const struct json_value *item, *cell;
-    struct json_iter items, cells;
+    struct result_reader in;
+    struct slice text;
 
+    result_open(&in, result);
     json_writer_object(out);
     json_writer_key(out, "columnNames");
     json_writer_array(out);
-    for (json_iter_init(&items, json_value_get(result, "meta")); json_iter_element(&items, &item);)
-        json_writer_slice(out, json_value_text(json_value_get(item, "name")));
+    for (uint32_t i = 0; i < in.column_count; i++)
+        json_writer_slice(out, in.names[i]);
     json_writer_array_end(out);
     json_writer_key(out, "rows");
     json_writer_array(out);
-    for (json_iter_init(&items, json_value_get(result, "data"));
-         json_iter_element(&items, &item);) {
+    while (in.column_count > 0 && result_has_more(&in)) {
         json_writer_array(out);
-        for (json_iter_init(&cells, item); json_iter_element(&cells, &cell);)
-            json_writer_slice(out, json_value_text(cell));
+        for (uint32_t i = 0; i < in.column_count; i++) {
+            result_read(&in, &text);
+            json_writer_slice(out, text);
+        }
         json_writer_array_end(out);
     }
     json_writer_array_end(out);
@@ -151,29 +153,25 @@ static void print_frontends(const struct json_value *result, struct json_writer 
 
 static void on_frontends(struct api_request *request, const struct rpc_reply *response)
 {
-    struct msg_query_reply reply;
-    struct json_doc *doc = NULL;
-    struct buf json = BUF_INIT;
+    struct buf result, json = BUF_INIT;
     struct json_writer out;
     struct tg_errmsg msg;
+    const int err = frontend_take_result(response, &result, &msg);
 
-    if (!api_decode_reply(request, response, msg_query_reply_record, &reply))
-        return;
-    if (json_doc_parse(reply.data.data, reply.data.len, NULL, &doc, &msg) == 0) {
+    if (err == 0) {
         json_writer_init(&out, &json, 0);
-        print_frontends(json_doc_root(doc), &out);
+        print_frontends(buf_slice(&result), &out);
         api_respond_json(request, &json);
     } else {
-        api_respond_error(request, 500, msg.text);
+        api_respond_call_error(request, err, msg.text);
     }
-    json_doc_close(doc);
-    msg_query_reply_close(&reply);
+    buf_close(&result);
 }
 
 void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct msg_query message = {.kind = QUERY_STATEMENT};
+    struct msg_query message = {.kind = QUERY_STATEMENT, .wants_result = true};
 
     if (!api_request_check_params(request))
         return;

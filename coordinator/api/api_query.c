@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
+#include "common/operation/result.h"
 #include "common/select/result_encoder.h"
 #include "coordinator/parser/variables.h"
 #include "coordinator/statement/sql_call.h"
@@ -123,6 +124,21 @@ static void end_result(struct http_statement *s, uint64_t time_ms)
     }
 }
 
+static void respond_result(const struct http_statement *s, struct slice result, uint64_t time_ms)
+{
+    struct buf json = BUF_INIT;
+    const int err = result_print(result, time_ms, QUERY_DATA_MAX, &json);
+
+    if (err == 0)
+        api_respond_data(s->request, buf_slice(&json));
+    else
+        fail(s, err,
+             err == TG_TOO_LARGE
+                 ? "the result is too large; narrow it by name, label or limit"
+                 : "the statement succeeded, but there is no memory for its result");
+    buf_close(&json);
+}
+
 static void on_done(void *data, const struct sql_outcome *outcome)
 {
     struct http_statement *s = data;
@@ -133,8 +149,8 @@ static void on_done(void *data, const struct sql_outcome *outcome)
         fail(s, outcome->err, outcome->message);
     else if (outcome->write != NULL)
         respond_write(s->request, outcome->write, time_ms);
-    else if (outcome->json.len > 0)
-        api_respond_data(s->request, outcome->json);
+    else if (outcome->result.len > 0)
+        respond_result(s, outcome->result, time_ms);
     else
         end_result(s, time_ms);
 }

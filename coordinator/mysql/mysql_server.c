@@ -259,7 +259,7 @@ static void on_done(void *data, const struct sql_outcome *outcome)
     struct tg_errmsg msg;
     const struct sql_outcome refusal = {.err = TG_NOMEM, .message = msg.text};
     const bool fits =
-        outcome->json.len <= INBOUND_SMALL_BYTES || may_buffer(c, outcome->json.len, &msg);
+        outcome->result.len <= INBOUND_SMALL_BYTES || may_buffer(c, outcome->result.len, &msg);
 
     forget_call(c);
     mysql_session_done(&c->session, fits ? outcome : &refusal);

@@ -8,7 +8,6 @@
 
 #include "common/base/ascii.h"
 #include "common/base/check.h"
-#include "common/base/json.h"
 #include "coordinator/parser/variables.h"
 
 enum { WARNINGS_MAX = 64 };
@@ -65,53 +64,33 @@ static void warn(struct mysql_session *s, struct slice subject, const char *rema
     s->warning_count++;
 }
 
-static void write_row(struct mysql_session *s, const char *const *cells)
+static void respond_result(struct mysql_session *s, struct slice result)
 {
-    struct buf row = BUF_INIT;
+    struct result_reader in;
+    struct slice text;
 
-    for (; *cells != NULL; cells++)
-        mysql_append_text(&row, slice_str(*cells));
-    mysql_write_buf(&s->out, &row);
-}
-
-static void write_json_row(struct mysql_session *s, const struct json_value *cells)
-{
-    const struct json_value *cell;
-    struct json_iter iter;
-    struct buf row = BUF_INIT;
-
-    for (json_iter_init(&iter, cells); json_iter_element(&iter, &cell);)
-        if (json_value_kind(cell) == JSON_NULL)
-            mysql_append_null(&row);
-        else
-            mysql_append_text(&row, json_value_text(cell));
-    mysql_write_buf(&s->out, &row);
-}
-
-/* Converts the leader's result; see query/query_result.h. */
-static void respond_json(struct mysql_session *s, const struct json_value *result)
-{
-    const struct json_value *meta = json_value_get(result, "meta");
-    const struct json_value *item;
-    struct json_iter iter;
-
-    if (meta == NULL) {
-        json_iter_init(&iter, json_value_get(result, "no_effect"));
-        while (json_iter_element(&iter, &item))
-            warn(s, json_value_text(item), "has no effect");
+    result_open(&in, result);
+    if (in.column_count == 0) {
+        while (result_has_more(&in) && result_read(&in, &text))
+            warn(s, text, "has no effect");
         respond_ok(s);
         return;
     }
-    mysql_write_column_count(&s->out, json_value_count(meta));
-    for (json_iter_init(&iter, meta); json_iter_element(&iter, &item);) {
-        bool is_number = slice_equal_str(json_value_text(json_value_get(item, "type")), "BIGINT");
-
-        mysql_write_column(&s->out, json_value_text(json_value_get(item, "name")),
-                           is_number ? number_type : text_type);
-    }
+    mysql_write_column_count(&s->out, in.column_count);
+    for (uint32_t i = 0; i < in.column_count; i++)
+        mysql_write_column(&s->out, in.names[i],
+                           in.types[i] == RESULT_NUMBER ? number_type : text_type);
     mysql_write_eof(&s->out, status_of(s));
-    for (json_iter_init(&iter, json_value_get(result, "data")); json_iter_element(&iter, &item);)
-        write_json_row(s, item);
+    while (result_has_more(&in)) {
+        struct buf row = BUF_INIT;
+
+        for (uint32_t i = 0; i < in.column_count; i++)
+            if (result_read(&in, &text))
+                mysql_append_text(&row, text);
+            else
+                mysql_append_null(&row);
+        mysql_write_buf(&s->out, &row);
+    }
     mysql_write_eof(&s->out, status_of(s));
 }
 
@@ -169,6 +148,7 @@ static void start_use(struct mysql_session *s)
     ascii_backquote(s->statement.db, &text);
     TG_CHECK_MEMORY(text.err == 0);
     s->statement.kind = STATEMENT_USE;
+    s->statement.effect = STATEMENT_READS;
     start(s, buf_slice(&text));
     buf_close(&text);
 }
@@ -243,33 +223,20 @@ static void rollback(struct mysql_session *s)
         respond_ok(s);
 }
 
-static void show_variables(struct mysql_session *s)
+/* SHOW VARIABLES or SHOW WARNINGS. */
+static void show(struct mysql_session *s)
 {
-    mysql_write_column_count(&s->out, 2);
-    mysql_write_column(&s->out, slice_str("Variable_name"), text_type);
-    mysql_write_column(&s->out, slice_str("Value"), text_type);
-    mysql_write_eof(&s->out, status_of(s));
-    for (uint32_t i = 0; i < s->sql.variable_count; i++) {
-        const char *value = variables_show(&s->sql, i, s->statement.pattern);
+    struct result result = {0};
 
-        if (value != NULL)
-            write_row(s, (const char *const[]){s->sql.variables[i].name, value, NULL});
-    }
-    mysql_write_eof(&s->out, status_of(s));
-}
-
-static void show_warnings(struct mysql_session *s)
-{
-    const char *text = (const char *)s->warnings.data;
-
-    mysql_write_column_count(&s->out, 3);
-    mysql_write_column(&s->out, slice_str("Level"), text_type);
-    mysql_write_column(&s->out, slice_str("Code"), number_type);
-    mysql_write_column(&s->out, slice_str("Message"), text_type);
-    mysql_write_eof(&s->out, status_of(s));
-    for (size_t at = 0; at < s->warnings.len; at += strlen(text + at) + 1)
-        write_row(s, (const char *const[]){"Warning", "1105", text + at, NULL});
-    mysql_write_eof(&s->out, status_of(s));
+    if (s->statement.kind == STATEMENT_SHOW_VARIABLES)
+        variables_show(&s->sql, s->statement.pattern, &result);
+    else
+        variables_show_warnings(buf_slice(&s->warnings), &result);
+    if (result.bytes.err == 0)
+        respond_result(s, buf_slice(&result.bytes));
+    else
+        respond_error(s, ER_OUT_OF_RESOURCES, "%s", tg_strerror(result.bytes.err));
+    buf_close(&result.bytes);
 }
 
 static void execute(struct mysql_session *s, struct slice text)
@@ -280,15 +247,14 @@ static void execute(struct mysql_session *s, struct slice text)
     case STATEMENT_EMPTY:
         respond_error(s, ER_EMPTY_QUERY, "Query was empty");
         break;
-    case STATEMENT_READ:
+    case STATEMENT_SELECT:
+    case STATEMENT_INSERT_OR_DELETE:
+    case STATEMENT_OPERATION:
+    case STATEMENT_DDL:
     case STATEMENT_KILL_QUERY:
     case STATEMENT_KILL_CONNECTION:
     case STATEMENT_SHOW_PROCESSLIST:
-        start(s, text);
-        break;
-    case STATEMENT_WRITE:
-    case STATEMENT_OTHER:
-        start_change(s, text);
+        (statement->effect == STATEMENT_READS ? start : start_change)(s, text);
         break;
     case STATEMENT_SET:
         start(s, buf_slice(&statement->select));
@@ -308,10 +274,11 @@ static void execute(struct mysql_session *s, struct slice text)
         rollback(s);
         break;
     case STATEMENT_SHOW_VARIABLES:
-        show_variables(s);
-        break;
     case STATEMENT_SHOW_WARNINGS:
-        show_warnings(s);
+        if (statement->is_global)
+            start(s, text);
+        else
+            show(s);
         break;
     }
 }
@@ -373,12 +340,10 @@ void mysql_session_rows(struct mysql_session *s, struct slice rows)
 static void respond_outcome(struct mysql_session *s, const struct sql_outcome *outcome)
 {
     enum session_statement_kind kind = s->statement.kind;
-    bool unknown = (kind == STATEMENT_WRITE || kind == STATEMENT_OTHER) &&
-                   tg_err_may_have_applied(outcome->err);
-    struct json_doc *doc = NULL;
-    struct tg_errmsg msg;
+    enum statement_effect effect = s->statement.effect;
+    bool unknown = effect != STATEMENT_READS && tg_err_may_have_applied(outcome->err);
 
-    if (kind == STATEMENT_WRITE && (outcome->err == 0 || unknown) && !autocommit(s))
+    if (effect == STATEMENT_WRITES_ROWS && (outcome->err == 0 || unknown) && !autocommit(s))
         s->expects_commit = true;
     if (unknown)
         respond_error(s, ER_ERROR_DURING_COMMIT, "the statement may have been applied: %s",
@@ -391,14 +356,10 @@ static void respond_outcome(struct mysql_session *s, const struct sql_outcome *o
         finish_use(s);
     else if (outcome->write != NULL)
         respond_written(s, outcome->write);
-    else if (outcome->json.len == 0)
-        mysql_write_eof(&s->out, status_of(s));
-    else if (json_doc_parse(outcome->json.data, outcome->json.len, NULL, &doc, &msg) == 0)
-        respond_json(s, json_doc_root(doc));
+    else if (outcome->result.len > 0)
+        respond_result(s, outcome->result);
     else
-        respond_error(s, ER_UNKNOWN_ERROR,
-                      "the statement succeeded, but its result is unreadable: %s", msg.text);
-    json_doc_close(doc);
+        mysql_write_eof(&s->out, status_of(s));
 }
 
 void mysql_session_done(struct mysql_session *s, const struct sql_outcome *outcome)

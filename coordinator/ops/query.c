@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Routes a MSG_QUERY by its kind. */
+/* Routes a MSG_QUERY by its kind, and a statement by its leading keywords. */
 #include "coordinator/ops/query.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/http/http_query.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/parser/op_statement.h"
+#include "coordinator/parser/session_statement.h"
 
 /* ---- _cancel ---- */
 
@@ -63,23 +66,105 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 
 /* ---- Routing ---- */
 
-static query_printer *const printers[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = query_print_schema,
-    [QUERY_COUNT] = query_print_count,
-    [QUERY_CLUSTER] = query_print_cluster,
-    [QUERY_NODES] = query_print_nodes,
-    [QUERY_REPLICAS] = query_print_replicas,
-    [QUERY_TABLES] = query_print_table_sizes,
-    [QUERY_UNFINISHED] = query_print_unfinished,
-    [QUERY_INFORMATION_SCHEMA] = query_print_information,
+/* A kind has one of the two. An operation's handler runs once the state is current. */
+static const struct {
+    query_step *operation;
+    query_printer *print;
+} kinds[QUERY_KIND_END] = {
+    [QUERY_SCHEMA] = {.print = query_print_schema},
+    [QUERY_COUNT] = {.print = query_print_count},
+    [QUERY_CLUSTER] = {.print = query_print_cluster},
+    [QUERY_NODES] = {.print = query_print_nodes},
+    [QUERY_REPLICAS] = {.print = query_print_replicas},
+    [QUERY_TABLES] = {.print = query_print_table_sizes},
+    [QUERY_UNFINISHED] = {.print = query_print_unfinished},
+#define OPERATION(name, number, handler, ...) [number] = {.operation = handler},
+#include "common/proto/operation_list.h"
 };
 
-static void run(const struct query_context *context, const struct msg_query *message,
-                const struct query_command *command, query_done *done, void *data)
+/* The route has checked the privilege. */
+static int bind_url(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
 {
-    struct query_call *call = calloc(1, sizeof *call);
+    struct http_query query = {.text = op->takes_body ? "" : (const char *)call->text.data};
+    char text[OP_TEXT_BYTES];
+    int err = 0;
 
-    TG_CHECK_MEMORY(call != NULL);
+    op_args_init(&call->args, op, OP_URL);
+    for (const struct op_parameter *p = op->parameters; p->name != NULL && err == 0; p++)
+        if (http_query_text(&query, p->name, text, sizeof text))
+            err = op_args_set(&call->args, p, text, msg);
+    if (err == 0 && http_query_finish(&query) != 0)
+        err = tg_fail(msg, query.err, "%s", query.msg.text);
+    return err != 0 ? err : op_args_check(&call->args, msg);
+}
+
+static int bind_sql(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
+{
+    int err =
+        op_statement_parse(buf_slice(&call->text), op, call->db, call->table, &call->args, msg);
+
+    return err != 0 ? err : query_authorize(call, op->need, call->db, call->table, msg);
+}
+
+static int start_statement(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct session_statement statement;
+    int err = session_statement_parse(buf_slice(&call->text), &statement, msg);
+
+    buf_close(&statement.select);
+    if (statement.kind == STATEMENT_OPERATION) {
+        if ((err = bind_sql(call, statement.op, msg)) == 0)
+            query_after_barrier(call, kinds[statement.op->kind].operation);
+    } else if (statement.kind == STATEMENT_SHOW_VARIABLES ||
+               statement.kind == STATEMENT_SHOW_WARNINGS) {
+        memcpy(call->ddl.pattern, statement.pattern, sizeof call->ddl.pattern);
+        if (err == 0 && (err = query_authorize(call, NEED_LOGIN, "", "", msg)) == 0)
+            query_list(call, statement.kind == STATEMENT_SHOW_VARIABLES ? query_list_variables
+                                                                        : query_list_warnings);
+    } else if (err != TG_NOMEM) {
+        err = query_ddl(call, msg); /* it refuses the statements that need a connection */
+    }
+    return err;
+}
+
+static int start(struct query_call *call, const struct msg_query *message, struct tg_errmsg *msg)
+{
+    const enum query_kind kind = message->kind;
+    int err = 0;
+
+    if (kind == QUERY_STATEMENT) {
+        err = start_statement(call, msg);
+    } else if (kinds[kind].operation != NULL) {
+        if ((err = bind_url(call, operation_of_kind(kind), msg)) == 0)
+            query_after_barrier(call, kinds[kind].operation);
+    } else if (kinds[kind].print != NULL) {
+        query_read(call, kinds[kind].print);
+    } else if (kind == QUERY_INFORMATION_SCHEMA) {
+        query_list(call, query_list_information);
+    } else if (kind == QUERY_USERS) {
+        query_poll_users(call, &message->poll);
+    } else if (kind == QUERY_HEALTH) {
+        /* It needs no login, and a barrier would write to the log. Liveness is not in the log. */
+        call->print = query_print_health;
+        query_finish(call);
+    } else if (kind == QUERY_CANCEL) {
+        query_search_label(call, cancel);
+    } else if (kind == QUERY_LOAD_STATE) {
+        query_load_state(call);
+    } else {
+        err = tg_fail(msg, TG_UNSUPPORTED,
+                      "the leader does not have operation %u; finish the upgrade first",
+                      (unsigned)kind);
+    }
+    return err;
+}
+
+void query_run(const struct query_context *context, const struct msg_query *message,
+               query_done *done, void *data)
+{
+    struct query_call *call = tg_must_calloc(1, sizeof *call);
+    struct tg_errmsg msg = {{0}};
+
     call->context = *context;
     memcpy(call->db, message->db, sizeof call->db);
     memcpy(call->table, message->table, sizeof call->table);
@@ -88,61 +173,11 @@ static void run(const struct query_context *context, const struct msg_query *mes
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
     call->request.data = call;
-    call->command = command;
+    call->wants_result = message->wants_result;
     call->done = done;
     call->data = data;
     call->started_ms = query_now_ms(call);
-    struct tg_errmsg msg;
-    int err = command != NULL
-                  ? query_authorize(call, query_command_need(command), call->db, call->table, &msg)
-                  : 0;
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-    } else if (buf_cstr(&call->text) == NULL) {
-        query_fail(call, TG_NOMEM, "");
-    } else if (message->kind == QUERY_STATEMENT) {
-        query_statement(call);
-    } else if (message->kind == QUERY_USERS) {
-        query_poll_users(call, &message->poll);
-    } else if (message->kind == QUERY_HEALTH) {
-        /* It needs no login, and a barrier would write to the log. Liveness is not in the log. */
-        call->print = query_print_health;
-        query_finish(call);
-    } else if (message->kind == QUERY_BACKUP) {
-        query_backup(call);
-    } else if (message->kind == QUERY_TIMELINE) {
-        query_timeline(call);
-    } else if (query_is_retention(message->kind)) {
-        query_retention(call, message->kind);
-    } else if (message->kind == QUERY_RESTORE) {
-        query_restore(call);
-    } else if (message->kind == QUERY_LABELS_LIST) {
-        query_list_labels(call);
-    } else if (message->kind == QUERY_LABELS_IMPORT) {
-        query_import_labels(call);
-    } else if (message->kind == QUERY_CANCEL) {
-        query_search_label(call, cancel);
-    } else if (message->kind == QUERY_LOAD_STATE) {
-        query_load_state(call);
-    } else {
-        TG_CHECK(printers[message->kind] != NULL);
-        query_read(call, printers[message->kind]);
-    }
-}
-
-void query_run(const struct query_context *context, const struct msg_query *message,
-               query_done *done, void *data)
-{
-    const struct query_command *command = NULL;
-    struct msg_query translated = {0};
-    struct tg_errmsg msg = {{0}};
-    int err = 0;
-
-    if (message->kind == QUERY_STATEMENT)
-        err = query_command_parse(message, &command, &translated, &msg);
+    const int err = buf_cstr(&call->text) != NULL ? start(call, message, &msg) : TG_NOMEM;
     if (err != 0)
-        done(data, err, msg.text, slice_of(NULL, 0));
-    else
-        run(context, command != NULL ? &translated : message, command, done, data);
-    msg_query_close(&translated);
+        query_fail(call, err, msg.text);
 }

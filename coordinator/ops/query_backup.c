@@ -7,7 +7,6 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
-#include "common/http/http_query.h"
 #include "common/proto/txn_2pc_response.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/ops/table_text.h"
@@ -199,21 +198,16 @@ static int respond_backup(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
-static int start_backup(struct query_call *call, struct tg_errmsg *msg)
+int op_backup(struct query_call *call, struct tg_errmsg *msg)
 {
     struct json_writer out;
 
     buf_clear(&call->text);
     json_writer_init(&out, &call->draft.response, 0);
     int err = print_backup(call, &out, msg);
-    if (err == 0 && (err = query_check_size(&out, msg)) == 0)
+    if (err == 0 && (err = query_check_size(out.out, msg)) == 0)
         query_offload(call, check_restorable, respond_backup);
     return err;
-}
-
-void query_backup(struct query_call *call)
-{
-    query_after_barrier(call, start_backup);
 }
 
 /* ---- _labels ---- */
@@ -222,7 +216,7 @@ static bool was_visible(void *data, const struct txn *txn)
 {
     const struct query_call *call = data;
 
-    return txn->state == TXN_VISIBLE && txn->visible_us <= call->labels_until_us &&
+    return txn->state == TXN_VISIBLE && txn->visible_us <= query_arg(call, "time_us")->number &&
            is_from_client(txn);
 }
 
@@ -246,20 +240,16 @@ static int print_labels(const struct query_call *call, struct json_writer *out,
     return 0;
 }
 
-void query_list_labels(struct query_call *call)
+int op_list_labels(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct http_query query = {.text = (const char *)call->text.data};
-
+    (void)msg;
     call->search = (struct txn_query){.kind = TXN_SEARCH_RANGE,
-                                      .id = http_query_uint(&query, "first_txn", 0, INT64_MAX, 0),
+                                      .id = query_arg(call, "first_txn")->number,
                                       .limit = IDS_PER_PAGE,
                                       .matches = was_visible};
-    call->labels_until_us = http_query_uint(&query, "time_us", 0, INT64_MAX, UINT64_MAX);
     call->print = print_labels;
-    if (http_query_finish(&query) != 0)
-        query_fail(call, TG_INVALID, query.msg.text);
-    else
-        query_search(call, query_print_found);
+    query_search(call, query_print_found);
+    return 0;
 }
 
 static bool parse_labels(const struct buf *text, struct command_labels *out)
@@ -281,7 +271,7 @@ static bool parse_labels(const struct buf *text, struct command_labels *out)
     return true;
 }
 
-void query_import_labels(struct query_call *call)
+int op_import_labels(struct query_call *call, struct tg_errmsg *msg)
 {
     struct command command = {
         .type = COMMAND_LABELS_IMPORT,
@@ -289,9 +279,11 @@ void query_import_labels(struct query_call *call)
 
     memcpy(command.labels.db, call->db, sizeof call->db);
     call->request.done = query_applied;
-    if (parse_labels(&call->text, &command.labels))
+    const bool is_valid = parse_labels(&call->text, &command.labels);
+    if (is_valid)
         query_propose(call, &command);
-    else
-        query_fail(call, TG_INVALID, "invalid body; expected up to 1000 lines of LABEL [USER]");
     command_close(&command);
+    return is_valid ? 0
+                    : tg_fail(msg, TG_INVALID,
+                              "invalid body; expected up to 1000 lines of LABEL [USER]");
 }

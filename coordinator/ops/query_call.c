@@ -13,11 +13,6 @@ uint64_t query_now_ms(const struct query_call *call)
     return clock_monotonic_ms(call->context.clock);
 }
 
-uint64_t query_took_ms(const struct query_call *call)
-{
-    return query_now_ms(call) - call->started_ms;
-}
-
 int query_begin_growth(struct query_call *call, struct tg_errmsg *msg)
 {
     struct query_growth *growth = call->context.growth;
@@ -78,66 +73,68 @@ void query_fail(struct query_call *call, int err, const char *error)
     query_free(call);
 }
 
-void query_respond(struct query_call *call, struct buf *json)
+/* Takes ownership of data. */
+static void respond(struct query_call *call, struct buf *data, bool is_result)
 {
-    struct msg_query_reply reply = {.data = *json};
+    struct msg_query_reply reply = {.data = *data, .is_result = is_result};
     struct buf header = BUF_INIT;
+    struct tg_errmsg msg;
 
-    buf_init(json);
-    if (call->command != NULL) {
-        struct buf response = reply.data;
-        struct tg_errmsg msg = {{0}};
-
-        buf_init(&reply.data);
-        int err = query_command_print(call->command, buf_slice(&response), query_took_ms(call),
-                                      &reply.data, &msg);
-        buf_close(&response);
-        if (err != 0) {
-            msg_query_reply_close(&reply);
-            query_fail(call, err, msg.text);
-            return;
-        }
+    buf_init(data);
+    if (query_check_size(&reply.data, &msg) != 0) {
+        query_fail(call, TG_TOO_LARGE, msg.text);
+    } else {
+        msg_query_reply_encode(&reply, &header);
+        TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
+        call->done(call->data, 0, "", buf_slice(&header));
+        query_free(call);
     }
-    msg_query_reply_encode(&reply, &header);
-    TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
-    call->done(call->data, 0, "", slice_of(header.data, header.len));
     buf_close(&header);
     msg_query_reply_close(&reply);
-    query_free(call);
 }
 
-static void print_no_effect(const struct buf *list, struct json_writer *out)
+void query_respond(struct query_call *call, struct buf *json)
 {
-    const char *entries = (const char *)list->data;
-
-    json_writer_key(out, "no_effect");
-    json_writer_array(out);
-    for (size_t at = 0; at < list->len; at += strlen(entries + at) + 1)
-        json_writer_str(out, entries + at);
-    json_writer_array_end(out);
+    respond(call, json, false);
 }
 
-void query_respond_ok(struct query_call *call)
+void query_respond_result(struct query_call *call, struct result *result)
 {
+    const struct operation *op = call->args.op;
     struct buf json = BUF_INIT;
-    struct json_writer out;
 
-    json_writer_init(&out, &json, 0);
-    json_writer_object(&out);
-    json_member_str(&out, "type", "exec_status");
-    json_writer_key(&out, "status");
-    json_writer_object(&out);
-    json_writer_object_end(&out);
-    if (call->has_ddl && call->ddl.no_effect.len > 0)
-        print_no_effect(&call->ddl.no_effect, &out);
-    json_member_uint(&out, "time", query_took_ms(call));
-    json_writer_object_end(&out);
-    query_respond(call, &json);
+    TG_CHECK_MEMORY(result->bytes.err == 0);
+    TG_CHECK(result->next == 0); /* the last row is complete */
+    if (call->wants_result) {
+        respond(call, &result->bytes, true);
+        return;
+    }
+    /* respond() deals with the errors. */
+    if (op != NULL && call->args.syntax == OP_URL && result->column_count > 0)
+        (void)result_print_objects(buf_slice(&result->bytes), call->has_one_row ? NULL : op->list,
+                                   QUERY_DATA_MAX, &json);
+    else
+        (void)result_print(buf_slice(&result->bytes), query_now_ms(call) - call->started_ms,
+                           QUERY_DATA_MAX, &json);
+    buf_close(&result->bytes);
+    respond(call, &json, false);
 }
 
-int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
+void query_begin_result(const struct query_call *call, struct result *out)
 {
-    if (out->out->len > QUERY_DATA_MAX)
+    struct result_column columns[RESULT_COLUMNS_MAX] = {{0}};
+    size_t count = 0;
+
+    for (const struct op_column *c = call->args.op->columns; c->name != NULL || c->member != NULL;
+         c++)
+        columns[count++] =
+            (struct result_column){call->args.syntax == OP_SQL ? c->name : c->member, c->type};
+    result_begin(out, columns, count);
+}
+
+int query_check_size(const struct buf *out, struct tg_errmsg *msg)
+{
+    if (out->len > QUERY_DATA_MAX)
         return tg_fail(msg, TG_TOO_LARGE,
                        "result exceeds %d bytes; narrow it by name, label or limit",
                        QUERY_DATA_MAX);
@@ -181,26 +178,37 @@ void query_offload(struct query_call *call, query_work *work, query_step *step)
 
 /* ---- Reads ---- */
 
+static int list_no_effect(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    const char *clauses = (const char *)call->ddl.no_effect.data;
+
+    (void)msg;
+    result_begin(out, NULL, 0);
+    for (size_t at = 0; call->has_ddl && at < call->ddl.no_effect.len;
+         at += strlen(clauses + at) + 1)
+        result_text(out, clauses + at);
+    return 0;
+}
+
 void query_finish(struct query_call *call)
 {
     struct tg_errmsg msg = {{0}};
-    struct buf json = BUF_INIT;
+    struct result result = {0};
     struct json_writer out;
 
-    if (call->print == NULL) {
-        query_respond_ok(call);
-        return;
-    }
-    json_writer_init(&out, &json, 0);
-    int err = call->print(call, &out, &msg);
-    if (err == 0)
-        err = query_check_size(&out, &msg);
-    if (err == 0) {
-        query_respond(call, &json);
-        return;
-    }
-    buf_close(&json);
-    query_fail(call, err, msg.text);
+    json_writer_init(&out, &result.bytes, 0);
+    if (call->list != NULL && call->args.op != NULL)
+        query_begin_result(call, &result);
+    const int err = call->print != NULL  ? call->print(call, &out, &msg)
+                    : call->list != NULL ? call->list(call, &result, &msg)
+                                         : list_no_effect(call, &result, &msg);
+    if (err != 0)
+        query_fail(call, err, msg.text);
+    else if (call->print != NULL)
+        query_respond(call, &result.bytes);
+    else
+        query_respond_result(call, &result);
+    buf_close(&result.bytes);
 }
 
 static void on_barrier(struct consensus_request *request, int err,
@@ -226,6 +234,12 @@ static int finish_read(struct query_call *call, struct tg_errmsg *msg)
     (void)msg;
     query_finish(call);
     return 0;
+}
+
+void query_list(struct query_call *call, query_lister *list)
+{
+    call->list = list;
+    query_after_barrier(call, finish_read);
 }
 
 void query_read(struct query_call *call, query_printer *print)

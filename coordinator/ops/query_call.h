@@ -3,19 +3,17 @@
 #ifndef TG_COORDINATOR_OPS_QUERY_CALL_H
 #define TG_COORDINATOR_OPS_QUERY_CALL_H
 
-#include "common/base/json.h"
+#include "common/operation/operation.h"
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/ops/query.h"
-#include "coordinator/ops/query_command.h"
 #include "coordinator/parser/ddl.h"
 
-enum {
-    QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of JSON that fit in a reply */
-    QUERY_ROWS_MAX = 10000,                /* rows of SHOW TRANSACTION, instants, tables */
-    QUERY_REPLICATION_DEFAULT = 3
-};
+enum { QUERY_REPLICATION_DEFAULT = 3 };
 
-/* Renders the result of a read from the current state. Returns 0 or an error. */
+/* Appends a call's rows, from the current state. For a statement, it first begins the result; an
+ * operation's is begun with the columns of its row. Returns 0 or an error. */
+typedef int query_lister(const struct query_call *call, struct result *out, struct tg_errmsg *msg);
+/* The same for an HTTP response that is not rows. */
 typedef int query_printer(const struct query_call *call, struct json_writer *out,
                           struct tg_errmsg *msg);
 
@@ -25,17 +23,6 @@ typedef int query_step(struct query_call *call, struct tg_errmsg *msg);
 /* Runs on a worker. It may change the call, but must not complete it or use its context. */
 typedef int query_work(struct query_call *call, struct tg_errmsg *msg);
 
-/* The parameters of _compact, _cluster, _clean, _savepoint and _hold. */
-struct retention_query {
-    enum query_kind kind;
-    struct command_keep target;
-    uint64_t keep;
-    char partition[NAME_BYTES];
-    uint32_t buckets;
-    uint64_t wait_ms;
-    bool dry_run;
-};
-
 struct query_call {
     struct consensus_request request;
     struct query_context context;
@@ -43,12 +30,13 @@ struct query_call {
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
-    struct request_key key;              /* a statement's idempotency key */
-    struct buf text;                     /* NUL-terminated */
-    const struct query_command *command; /* if the request was translated from SQL */
+    struct request_key key; /* a statement's idempotency key */
+    struct buf text;        /* NUL-terminated */
+    struct op_args args;    /* args.op is NULL unless it is an operation */
+    bool wants_result;      /* as in MSG_QUERY */
+    bool has_one_row;       /* HTTP gets that instead of the operation's list */
     struct ddl ddl;
     bool has_ddl;
-    struct retention_query retention;
     query_step *after_barrier;
     query_work *work; /* this and the next two: see query_offload */
     query_step *after_work;
@@ -60,10 +48,10 @@ struct query_call {
         struct load_job job;
         struct buf response;
     } draft;
-    bool is_growing;      /* counted in context.growth */
-    query_printer *print; /* NULL for a mutating statement */
+    bool is_growing;    /* counted in context.growth */
+    query_lister *list; /* at most one of these two is set */
+    query_printer *print;
     struct txn_query search;
-    uint64_t labels_until_us;
     uint64_t label_free_until; /* see COMMAND_TXN_BEGIN */
     txn_search_done *searched;
     txn_search_done *label_found;
@@ -81,35 +69,39 @@ static inline const struct state *query_state(const struct query_call *call)
 {
     return consensus_state(call->context.consensus);
 }
+static inline const struct op_value *query_arg(const struct query_call *call, const char *name)
+{
+    return op_arg(&call->args, name);
+}
 uint64_t query_now_ms(const struct query_call *call);
-/* The time since the call started. */
-uint64_t query_took_ms(const struct query_call *call);
 
 /* Each of these completes the call and frees it. */
 void query_fail(struct query_call *call, int err, const char *error);
 void query_respond(struct query_call *call, struct buf *json); /* takes ownership of json */
-/* Responds to a successful mutating statement with {"type":"exec_status", ...}. */
-void query_respond_ok(struct query_call *call);
-
-/* Responds with the output of call->print, or like query_respond_ok if there is none. */
+void query_respond_result(struct query_call *call, struct result *result); /* the same */
+/* Responds with the output of call->list or call->print, or with a result without columns. */
 void query_finish(struct query_call *call);
+
+/* Begins a result with the columns of the call's operation. */
+void query_begin_result(const struct query_call *call, struct result *out);
 /* Runs the step once the state is current, or fails the call. */
 void query_after_barrier(struct query_call *call, query_step *step);
 /* Runs `work` on a worker and then `step` on the loop, or fails the call. */
 void query_offload(struct query_call *call, query_work *work, query_step *step);
-/* Waits for a barrier, then responds with the printer's output. */
+/* Waits for a barrier, then responds with the function's output. */
+void query_list(struct query_call *call, query_lister *list);
 void query_read(struct query_call *call, query_printer *print);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
  * data is the call. done also gets the errors of the search. */
 void query_search(struct query_call *call, txn_search_done *done);
 /* The same, for the newest transaction with call->label. Refused unless the user may inspect it. */
 void query_search_label(struct query_call *call, txn_search_done *done);
-/* Completes a search with the output of call->print. */
+/* Completes a search with query_finish. */
 txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
-/* The completion of a proposal. If that committed a version, calls query_finish once it is visible. */
+/* The completion of a proposal. Calls query_finish once the version that it made, if any, is visible. */
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
 
 void query_set_time_zone(struct query_call *call);
@@ -133,10 +125,14 @@ int query_find_db(const struct query_call *call, const struct database **db, str
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg);
 /* Returns TG_TOO_LARGE once the output no longer fits in a reply. */
-int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
+int query_check_size(const struct buf *out, struct tg_errmsg *msg);
 
-/* Parses and executes call->text. */
-void query_statement(struct query_call *call);
+/* The handlers of the operations. Each finds its parameters in call->args. */
+#define OPERATION(name, number, handler, ...) query_step handler;
+#include "common/proto/operation_list.h"
+
+/* Parses call->text with ddl_parse() and executes it. */
+query_step query_ddl;
 void query_show_transactions(struct query_call *call);
 void query_change_jobs(struct query_call *call);
 bool query_owns_job(const struct query_call *call, const struct load_job *job);
@@ -145,44 +141,36 @@ bool query_selects_job(const struct query_call *call, const struct load_job *job
 void query_change_user(struct query_call *call);
 void query_poll_users(struct query_call *call, const struct users_poll *poll);
 void query_load_state(struct query_call *call);
-void query_restore(struct query_call *call);
-void query_backup(struct query_call *call);
-void query_list_labels(struct query_call *call);
-void query_import_labels(struct query_call *call);
-/* Lists the instants that the query string in call->text selects. */
-void query_timeline(struct query_call *call);
 /* Prints an instant as it appears in the table's timeline. */
 void query_print_instant(const struct state *state, const struct instant *instant,
-                         const struct table *table, struct json_writer *out);
-/* Executes one of the kinds of struct retention_query. */
-bool query_is_retention(enum query_kind kind);
-void query_retention(struct query_call *call, enum query_kind kind);
+                         const struct table *table, struct buf *json);
 
 /* The names of the tables in information_schema. The caller frees the list. */
 const char **query_information_tables(size_t *count);
 
 query_printer query_print_schema;
 query_printer query_print_count;
-query_printer query_print_grants;
-query_printer query_print_jobs;
 query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;
 query_printer query_print_nodes;
 query_printer query_print_table_sizes;
 query_printer query_print_unfinished;
-query_printer query_print_create_database;
-query_printer query_print_columns;
-query_printer query_print_backends;
-query_printer query_print_frontends;
-query_printer query_print_variables;
-query_printer query_print_warnings;
-query_printer query_print_information;
-query_printer query_print_databases;
-query_printer query_print_tables;
-query_printer query_print_indexes;
-query_printer query_print_partitions;
-query_printer query_print_create_table;
-query_printer query_print_describe;
+
+query_lister query_list_grants;
+query_lister query_list_jobs;
+query_lister query_list_create_database;
+query_lister query_list_columns;
+query_lister query_list_backends;
+query_lister query_list_frontends;
+query_lister query_list_variables;
+query_lister query_list_warnings;
+query_lister query_list_information;
+query_lister query_list_databases;
+query_lister query_list_tables;
+query_lister query_list_indexes;
+query_lister query_list_partitions;
+query_lister query_list_create_table;
+query_lister query_list_describe;
 
 #endif

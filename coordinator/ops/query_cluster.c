@@ -87,7 +87,7 @@ static int print_tables(const struct query_call *call, struct json_writer *out,
              table = table->hh_name.next) {
             if (db->id != SYSTEM_DB_ID && count++ < QUERY_ROWS_MAX)
                 print_table(db, table, out);
-            err = query_check_size(out, msg);
+            err = query_check_size(out->out, msg);
         }
     json_writer_array_end(out);
     json_member_uint(out, "tables_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/expr/like.h"
 #include "coordinator/ops/query_call.h"
-#include "coordinator/ops/query_result.h"
 #include "coordinator/state/alloc.h"
 
 #define CATALOG   "internal"
@@ -16,21 +16,13 @@
 
 /* ---- Cells ---- */
 
-static void print_number_if(struct json_writer *out, bool present, uint64_t number)
-{
-    if (present)
-        json_writer_uint(out, number);
-    else
-        json_writer_null(out);
-}
-
 static bool is_text(struct column_type type)
 {
     return type_is_bytes(type) && !type_is_document(type);
 }
 
 /* "decimal(9,2)", or "decimal" unless `complete`. */
-static void print_type(const struct schema_column *column, bool complete, struct json_writer *out)
+static void print_type(const struct schema_column *column, bool complete, struct result *out)
 {
     static const char *const names[TYPE_KIND_LAST + 1][2] = {
         [TYPE_BOOLEAN] = {"tinyint", "tinyint(1)"},
@@ -40,14 +32,14 @@ static void print_type(const struct schema_column *column, bool complete, struct
     size_t len = 0;
 
     if (names[column->type.kind][complete] != NULL) {
-        json_writer_str(out, names[column->type.kind][complete]);
+        result_text(out, names[column->type.kind][complete]);
         return;
     }
     schema_print_type(column, &text);
     TG_CHECK_MEMORY(text.err == 0);
     for (; len < text.len && isalnum(text.data[len]); len++)
         text.data[len] = (uint8_t)tolower(text.data[len]);
-    json_writer_slice(out, slice_of(text.data, complete ? text.len : len));
+    result_slice(out, slice_of(text.data, complete ? text.len : len));
     buf_close(&text);
 }
 
@@ -72,28 +64,27 @@ static const char *extra_of(const struct schema *schema, const struct schema_col
 /* ---- SHOW COLUMNS ---- */
 
 /* The type that a result has. Connector/J would take "largeint" and "array<int>" for INT. */
-static void print_result_type(const struct schema_column *column, struct json_writer *out)
+static void print_result_type(const struct schema_column *column, struct result *out)
 {
     uint8_t kind = column->type.kind;
 
     if (type_is_document(column->type))
-        json_writer_str(out, "json");
+        result_text(out, "json");
     else if (kind == TYPE_LARGEINT || kind == TYPE_IPV4 || kind == TYPE_IPV6)
-        json_writer_str(out, "varchar(64)");
+        result_text(out, "varchar(64)");
     else
         print_type(column, true, out);
 }
 
-int query_print_columns(const struct query_call *call, struct json_writer *out,
-                        struct tg_errmsg *msg)
+int query_list_columns(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct query_column brief[] = {{"Field", "CHAR"},   {"Type", "CHAR"},
-                                                {"Null", "CHAR"},    {"Key", "CHAR"},
-                                                {"Default", "CHAR"}, {"Extra", "CHAR"}};
-    static const struct query_column full[] = {
-        {"Field", "CHAR"}, {"Type", "CHAR"},       {"Collation", "CHAR"},
-        {"Null", "CHAR"},  {"Key", "CHAR"},        {"Default", "CHAR"},
-        {"Extra", "CHAR"}, {"Privileges", "CHAR"}, {"Comment", "CHAR"}};
+    static const struct result_column brief[] = {{"Field", RESULT_TEXT},   {"Type", RESULT_TEXT},
+                                                 {"Null", RESULT_TEXT},    {"Key", RESULT_TEXT},
+                                                 {"Default", RESULT_TEXT}, {"Extra", RESULT_TEXT}};
+    static const struct result_column full[] = {
+        {"Field", RESULT_TEXT}, {"Type", RESULT_TEXT},       {"Collation", RESULT_TEXT},
+        {"Null", RESULT_TEXT},  {"Key", RESULT_TEXT},        {"Default", RESULT_TEXT},
+        {"Extra", RESULT_TEXT}, {"Privileges", RESULT_TEXT}, {"Comment", RESULT_TEXT}};
     const struct ddl *ddl = &call->ddl;
     const struct table *table;
     int err = query_find_table(call, &table, msg);
@@ -101,98 +92,92 @@ int query_print_columns(const struct query_call *call, struct json_writer *out,
     if (err != 0)
         return err;
     if (ddl->full)
-        query_result_begin(out, QUERY_COLUMNS(full));
+        result_begin(out, RESULT_COLUMNS(full));
     else
-        query_result_begin(out, QUERY_COLUMNS(brief));
+        result_begin(out, RESULT_COLUMNS(brief));
     for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++) {
         const struct schema_column *column = &table->schema.columns[i];
 
-        if (ddl->filter == DDL_FILTER_LIKE && !ddl_like_any_case(ddl->pattern, column->name))
+        if (ddl->filter == DDL_FILTER_LIKE && !like_matches(ddl->pattern, column->name, true))
             continue;
-        json_writer_array(out);
-        json_writer_str(out, column->name);
+        result_text(out, column->name);
         print_result_type(column, out);
         if (ddl->full)
-            query_result_text(out, is_text(column->type) ? COLLATION : NULL);
-        json_writer_str(out, column->nullable ? "YES" : "NO");
-        json_writer_str(out, column->is_key ? "YES" : "NO");
-        query_result_text(out, ddl_default_text(column));
-        json_writer_str(out, extra_of(&table->schema, column));
+            result_text(out, is_text(column->type) ? COLLATION : NULL);
+        result_text(out, column->nullable ? "YES" : "NO");
+        result_text(out, column->is_key ? "YES" : "NO");
+        result_text(out, ddl_default_text(column));
+        result_text(out, extra_of(&table->schema, column));
         if (ddl->full) {
-            json_writer_str(out, "");
-            json_writer_str(out, column->comment != NULL ? column->comment : "");
+            result_text(out, "");
+            result_text(out, column->comment != NULL ? column->comment : "");
         }
-        json_writer_array_end(out);
     }
-    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
 /* ---- information_schema ---- */
 
-static void begin_row(const struct database *db, struct json_writer *out)
+static void begin_row(const struct database *db, struct result *out)
 {
-    json_writer_array(out);
-    json_writer_str(out, CATALOG);
-    json_writer_str(out, db->name);
+    result_text(out, CATALOG);
+    result_text(out, db->name);
 }
 
-static const struct query_column schemata_columns[] = {{"CATALOG_NAME", "CHAR"},
-                                                       {"SCHEMA_NAME", "CHAR"},
-                                                       {"DEFAULT_CHARACTER_SET_NAME", "CHAR"},
-                                                       {"DEFAULT_COLLATION_NAME", "CHAR"}};
+static const struct result_column schemata_columns[] = {{"CATALOG_NAME", RESULT_TEXT},
+                                                        {"SCHEMA_NAME", RESULT_TEXT},
+                                                        {"DEFAULT_CHARACTER_SET_NAME", RESULT_TEXT},
+                                                        {"DEFAULT_COLLATION_NAME", RESULT_TEXT}};
 
-static void print_database(const struct database *db, struct json_writer *out)
-{
-    begin_row(db, out);
-    json_writer_str(out, CHARSET);
-    json_writer_str(out, COLLATION);
-    json_writer_array_end(out);
-}
-
-static const struct query_column tables_columns[] = {
-    {"TABLE_CATALOG", "CHAR"}, {"TABLE_SCHEMA", "CHAR"},    {"TABLE_NAME", "CHAR"},
-    {"TABLE_TYPE", "CHAR"},    {"ENGINE", "CHAR"},          {"VERSION", "BIGINT"},
-    {"TABLE_ROWS", "BIGINT"},  {"TABLE_COLLATION", "CHAR"}, {"TABLE_COMMENT", "CHAR"}};
-
-static void print_table(const struct database *db, const struct table *table,
-                        struct json_writer *out)
+static void print_database(const struct database *db, struct result *out)
 {
     begin_row(db, out);
-    json_writer_str(out, table->name);
-    json_writer_str(out, "BASE TABLE");
-    json_writer_str(out, "Tidegate");
-    json_writer_uint(out, table->visible);
-    json_writer_uint(out, table->row_estimate);
-    json_writer_str(out, COLLATION);
-    json_writer_str(out, table->comment != NULL ? table->comment : "");
-    json_writer_array_end(out);
+    result_text(out, CHARSET);
+    result_text(out, COLLATION);
 }
 
-static const struct query_column columns_columns[] = {{"TABLE_CATALOG", "CHAR"},
-                                                      {"TABLE_SCHEMA", "CHAR"},
-                                                      {"TABLE_NAME", "CHAR"},
-                                                      {"COLUMN_NAME", "CHAR"},
-                                                      {"ORDINAL_POSITION", "BIGINT"},
-                                                      {"COLUMN_DEFAULT", "CHAR"},
-                                                      {"IS_NULLABLE", "CHAR"},
-                                                      {"DATA_TYPE", "CHAR"},
-                                                      {"CHARACTER_MAXIMUM_LENGTH", "BIGINT"},
-                                                      {"CHARACTER_OCTET_LENGTH", "BIGINT"},
-                                                      {"NUMERIC_PRECISION", "BIGINT"},
-                                                      {"NUMERIC_SCALE", "BIGINT"},
-                                                      {"DATETIME_PRECISION", "BIGINT"},
-                                                      {"CHARACTER_SET_NAME", "CHAR"},
-                                                      {"COLLATION_NAME", "CHAR"},
-                                                      {"COLUMN_TYPE", "CHAR"},
-                                                      {"COLUMN_KEY", "CHAR"},
-                                                      {"EXTRA", "CHAR"},
-                                                      {"COLUMN_COMMENT", "CHAR"},
-                                                      {"COLUMN_SIZE", "BIGINT"},
-                                                      {"DECIMAL_DIGITS", "BIGINT"}};
+static const struct result_column tables_columns[] = {
+    {"TABLE_CATALOG", RESULT_TEXT}, {"TABLE_SCHEMA", RESULT_TEXT},
+    {"TABLE_NAME", RESULT_TEXT},    {"TABLE_TYPE", RESULT_TEXT},
+    {"ENGINE", RESULT_TEXT},        {"VERSION", RESULT_NUMBER},
+    {"TABLE_ROWS", RESULT_NUMBER},  {"TABLE_COLLATION", RESULT_TEXT},
+    {"TABLE_COMMENT", RESULT_TEXT}};
 
-static void print_columns(const struct database *db, const struct table *table,
-                          struct json_writer *out)
+static void print_table(const struct database *db, const struct table *table, struct result *out)
+{
+    begin_row(db, out);
+    result_text(out, table->name);
+    result_text(out, "BASE TABLE");
+    result_text(out, "Tidegate");
+    result_uint(out, table->visible);
+    result_uint(out, table->row_estimate);
+    result_text(out, COLLATION);
+    result_text(out, table->comment != NULL ? table->comment : "");
+}
+
+static const struct result_column columns_columns[] = {{"TABLE_CATALOG", RESULT_TEXT},
+                                                       {"TABLE_SCHEMA", RESULT_TEXT},
+                                                       {"TABLE_NAME", RESULT_TEXT},
+                                                       {"COLUMN_NAME", RESULT_TEXT},
+                                                       {"ORDINAL_POSITION", RESULT_NUMBER},
+                                                       {"COLUMN_DEFAULT", RESULT_TEXT},
+                                                       {"IS_NULLABLE", RESULT_TEXT},
+                                                       {"DATA_TYPE", RESULT_TEXT},
+                                                       {"CHARACTER_MAXIMUM_LENGTH", RESULT_NUMBER},
+                                                       {"CHARACTER_OCTET_LENGTH", RESULT_NUMBER},
+                                                       {"NUMERIC_PRECISION", RESULT_NUMBER},
+                                                       {"NUMERIC_SCALE", RESULT_NUMBER},
+                                                       {"DATETIME_PRECISION", RESULT_NUMBER},
+                                                       {"CHARACTER_SET_NAME", RESULT_TEXT},
+                                                       {"COLLATION_NAME", RESULT_TEXT},
+                                                       {"COLUMN_TYPE", RESULT_TEXT},
+                                                       {"COLUMN_KEY", RESULT_TEXT},
+                                                       {"EXTRA", RESULT_TEXT},
+                                                       {"COLUMN_COMMENT", RESULT_TEXT},
+                                                       {"COLUMN_SIZE", RESULT_NUMBER},
+                                                       {"DECIMAL_DIGITS", RESULT_NUMBER}};
+
+static void print_columns(const struct database *db, const struct table *table, struct result *out)
 {
     static const char *const keys[] = {
         [KEY_DUPLICATE] = "DUP", [KEY_UNIQUE] = "UNI", [KEY_AGGREGATE] = "AGG"};
@@ -206,39 +191,38 @@ static void print_columns(const struct database *db, const struct table *table,
         bool text = is_text(type);
 
         begin_row(db, out);
-        json_writer_str(out, table->name);
-        json_writer_str(out, column->name);
-        json_writer_uint(out, i + 1);
-        query_result_text(out, ddl_default_text(column));
-        json_writer_str(out, column->nullable ? "YES" : "NO");
+        result_text(out, table->name);
+        result_text(out, column->name);
+        result_uint(out, i + 1);
+        result_text(out, ddl_default_text(column));
+        result_text(out, column->nullable ? "YES" : "NO");
         print_type(column, false, out);
-        print_number_if(out, text, length);
-        print_number_if(out, text, length);
-        print_number_if(out, precision > 0, precision);
-        print_number_if(out, exact, type.scale);
-        print_number_if(out, type.kind == TYPE_DATETIME, type.scale);
-        query_result_text(out, text ? CHARSET : NULL);
-        query_result_text(out, text ? COLLATION : NULL);
+        result_uint_if(out, text, length);
+        result_uint_if(out, text, length);
+        result_uint_if(out, precision > 0, precision);
+        result_uint_if(out, exact, type.scale);
+        result_uint_if(out, type.kind == TYPE_DATETIME, type.scale);
+        result_text(out, text ? CHARSET : NULL);
+        result_text(out, text ? COLLATION : NULL);
         print_type(column, true, out);
-        json_writer_str(out, column->is_key ? keys[table->schema.key_model] : "");
-        json_writer_str(out, extra_of(&table->schema, column));
-        json_writer_str(out, column->comment != NULL ? column->comment : "");
-        json_writer_uint(out, text ? length : precision);
-        print_number_if(out, exact || type.kind == TYPE_DATETIME, type.scale);
-        json_writer_array_end(out);
+        result_text(out, column->is_key ? keys[table->schema.key_model] : "");
+        result_text(out, extra_of(&table->schema, column));
+        result_text(out, column->comment != NULL ? column->comment : "");
+        result_uint(out, text ? length : precision);
+        result_uint_if(out, exact || type.kind == TYPE_DATETIME, type.scale);
     }
 }
 
 static const struct view {
     const char *name;
-    const struct query_column *columns;
+    const struct result_column *columns;
     size_t column_count;
     /* NULL for a row per database. */
-    void (*print)(const struct database *db, const struct table *table, struct json_writer *out);
+    void (*print)(const struct database *db, const struct table *table, struct result *out);
 } views[] = {
-    {"columns", QUERY_COLUMNS(columns_columns), print_columns},
-    {"schemata", QUERY_COLUMNS(schemata_columns), NULL},
-    {"tables", QUERY_COLUMNS(tables_columns), print_table},
+    {"columns", RESULT_COLUMNS(columns_columns), print_columns},
+    {"schemata", RESULT_COLUMNS(schemata_columns), NULL},
+    {"tables", RESULT_COLUMNS(tables_columns), print_table},
 };
 enum { VIEW_COUNT = sizeof views / sizeof views[0] };
 
@@ -257,10 +241,10 @@ static bool is_wanted(const char *wanted, const char *name)
     return wanted[0] == '\0' || strcmp(wanted, name) == 0;
 }
 
-static int print_view(const struct query_call *call, const struct view *view,
-                      struct json_writer *out, struct tg_errmsg *msg)
+static int print_view(const struct query_call *call, const struct view *view, struct result *out,
+                      struct tg_errmsg *msg)
 {
-    query_result_begin(out, view->columns, view->column_count);
+    result_begin(out, view->columns, view->column_count);
     for (const struct database *db = query_state(call)->catalog.databases; db != NULL;
          db = db->hh.next) {
         if (db->id == SYSTEM_DB_ID || !is_wanted(call->db, db->name) ||
@@ -273,7 +257,7 @@ static int print_view(const struct query_call *call, const struct view *view,
         for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
             if (is_wanted(call->table, table->name) && query_may_see(call, db->name, table->name))
                 view->print(db, table, out);
-            if (query_check_size(out, NULL) != 0)
+            if (query_check_size(&out->bytes, NULL) != 0)
                 return tg_fail(msg, TG_TOO_LARGE,
                                INFORMATION_SCHEMA
                                ".%s exceeds %d bytes; add TABLE_SCHEMA = '...' or "
@@ -281,12 +265,10 @@ static int print_view(const struct query_call *call, const struct view *view,
                                view->name, QUERY_DATA_MAX);
         }
     }
-    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
-int query_print_information(const struct query_call *call, struct json_writer *out,
-                            struct tg_errmsg *msg)
+int query_list_information(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const char *name = (const char *)call->text.data;
 

@@ -148,7 +148,7 @@ static int propose(struct query_call *call, struct tg_errmsg *msg)
 
     /* A retried STOP would no longer find its job. */
     if (statements_find(&query_state(call)->statements, &call->key) != NULL) {
-        query_respond_ok(call);
+        query_finish(call);
         return 0;
     }
     call->request.done = on_applied;

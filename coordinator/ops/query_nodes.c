@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "coordinator/ops/query_call.h"
-#include "coordinator/ops/query_result.h"
 #include "coordinator/state/move.h"
 
 /* One node's replicas, excluding dropped tables. */
@@ -93,7 +92,10 @@ static void print_node(const struct query_call *call, const struct participant_i
     const char *error =
         health_target_error(call->context.health, participant->node, query_now_ms(call));
     json_writer_key(out, "placement_error");
-    query_result_text(out, error);
+    if (error != NULL)
+        json_writer_str(out, error);
+    else
+        json_writer_null(out);
     json_writer_object_end(out);
 }
 
@@ -126,110 +128,100 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
 /* ---- SHOW BACKENDS and SHOW FRONTENDS, with Doris's names for the columns ---- */
 
 /* An IPv6 host keeps its brackets, because connectors append ":port". */
-static void print_host(const char *address, struct json_writer *out)
+static void print_host(const char *address, struct result *out)
 {
     const char *colon = strrchr(address, ':');
 
-    json_writer_slice(out, slice_of(address, colon != NULL ? (size_t)(colon - address) : 0));
+    result_slice(out, slice_of(address, colon != NULL ? (size_t)(colon - address) : 0));
 }
 
-static void print_port(const char *address, struct json_writer *out)
+static void print_port(const char *address, struct result *out)
 {
     char host[HOST_BYTES];
     uint16_t port = 0;
 
     address_split(address, host, &port, NULL);
-    json_writer_uint(out, port);
+    result_uint(out, port);
 }
 
-static void print_flag(bool value, struct json_writer *out)
+static void print_flag(bool value, struct result *out)
 {
-    json_writer_str(out, value ? "true" : "false");
+    result_text(out, value ? "true" : "false");
 }
 
-int query_print_backends(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg)
+int query_list_backends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct query_column columns[] = {
-        {"BackendId", "BIGINT"},          {"Host", "CHAR"},
-        {"HttpPort", "BIGINT"},           {"BrpcPort", "BIGINT"},
-        {"ArrowFlightSqlPort", "BIGINT"}, {"Alive", "CHAR"},
-        {"SystemDecommissioned", "CHAR"}, {"TabletNum", "BIGINT"},
-        {"LaggingTabletNum", "BIGINT"},   {"AvailBytes", "BIGINT"},
-        {"TotalBytes", "BIGINT"},         {"Zone", "CHAR"}};
+    static const struct result_column columns[] = {
+        {"BackendId", RESULT_NUMBER},          {"Host", RESULT_TEXT},
+        {"HttpPort", RESULT_NUMBER},           {"BrpcPort", RESULT_NUMBER},
+        {"ArrowFlightSqlPort", RESULT_NUMBER}, {"Alive", RESULT_TEXT},
+        {"SystemDecommissioned", RESULT_TEXT}, {"TabletNum", RESULT_NUMBER},
+        {"LaggingTabletNum", RESULT_NUMBER},   {"AvailBytes", RESULT_NUMBER},
+        {"TotalBytes", RESULT_NUMBER},         {"Zone", RESULT_TEXT}};
     const struct state *state = query_state(call);
     struct node_counts by_node[NODES_MAX] = {{0}};
     struct tablet_counts counts = {0};
 
     (void)msg;
     count_replicas(state, by_node, &counts);
-    query_result_begin(out, QUERY_COLUMNS(columns));
+    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < state->participants.count; i++) {
         const struct participant_info *participant = &state->participants.list[i];
         const struct health_node *health = health_find(call->context.health, participant->node);
 
-        json_writer_array(out);
-        json_writer_uint(out, participant->node);
+        result_uint(out, participant->node);
         print_host(participant->http, out);
         print_port(participant->http, out);
         print_port(participant->rpc, out);
-        json_writer_int(out, -1);
+        result_int(out, -1);
         print_flag(health_is_online(call->context.health, participant->node, query_now_ms(call)),
                    out);
         print_flag(participant->draining, out);
-        json_writer_uint(out, by_node[i].replicas);
-        json_writer_uint(out, by_node[i].lagging);
-        json_writer_uint(out, health != NULL ? health->disk_free_bytes : 0);
-        json_writer_uint(out, health != NULL ? health->disk_total_bytes : 0);
-        json_writer_str(out, participant->zone);
-        json_writer_array_end(out);
+        result_uint(out, by_node[i].replicas);
+        result_uint(out, by_node[i].lagging);
+        result_uint(out, health != NULL ? health->disk_free_bytes : 0);
+        result_uint(out, health != NULL ? health->disk_total_bytes : 0);
+        result_text(out, participant->zone);
     }
-    query_result_end(out, query_took_ms(call));
     return 0;
 }
 
-int query_print_frontends(const struct query_call *call, struct json_writer *out,
-                          struct tg_errmsg *msg)
+int query_list_frontends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct query_column columns[] = {{"Name", "CHAR"},
-                                                  {"Host", "CHAR"},
-                                                  {"EditLogPort", "BIGINT"},
-                                                  {"HttpPort", "BIGINT"},
-                                                  {"QueryPort", "BIGINT"},
-                                                  {"RpcPort", "BIGINT"},
-                                                  {"ArrowFlightSqlPort", "BIGINT"},
-                                                  {"Role", "CHAR"},
-                                                  {"IsMaster", "CHAR"},
-                                                  {"Alive", "CHAR"}};
+    static const struct result_column columns[] = {{"Name", RESULT_TEXT},
+                                                   {"Host", RESULT_TEXT},
+                                                   {"EditLogPort", RESULT_NUMBER},
+                                                   {"HttpPort", RESULT_NUMBER},
+                                                   {"QueryPort", RESULT_NUMBER},
+                                                   {"RpcPort", RESULT_NUMBER},
+                                                   {"ArrowFlightSqlPort", RESULT_NUMBER},
+                                                   {"Role", RESULT_TEXT},
+                                                   {"IsMaster", RESULT_TEXT},
+                                                   {"Alive", RESULT_TEXT}};
     const struct query_context *context = &call->context;
     const struct coordinators *coordinators = &query_state(call)->coordinators;
 
     (void)msg;
-    query_result_begin(out, QUERY_COLUMNS(columns));
+    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < coordinators->count; i++) {
         const struct coordinator_record *node = &coordinators->list[i];
         const struct peer_status *peer =
             context->peers != NULL ? peer_table_find(context->peers, node->id) : NULL;
         bool is_self = node->id == context->self;
-        char name[NAME_BYTES];
 
-        snprintf(name, sizeof name, "coordinator-%" PRIu64, node->id);
-        json_writer_array(out);
-        json_writer_str(out, name);
+        result_printf(out, "coordinator-%" PRIu64, node->id);
         print_host(node->http, out);
         print_port(node->raft, out);
         print_port(node->http, out);
-        json_writer_uint(out, is_self ? context->mysql_port : peer != NULL ? peer->mysql_port : 0u);
+        result_uint(out, is_self ? context->mysql_port : peer != NULL ? peer->mysql_port : 0u);
         print_port(node->rpc, out);
-        json_writer_int(out, -1); /* makes Flink read through Thrift */
-        json_writer_str(out, node->status == COORDINATOR_VOTING ? "FOLLOWER" : "OBSERVER");
+        result_int(out, -1); /* makes Flink read through Thrift */
+        result_text(out, node->status == COORDINATOR_VOTING ? "FOLLOWER" : "OBSERVER");
         print_flag(is_self, out);
         print_flag(is_self ||
                        (peer != NULL && peer_table_is_alive(context->peers, node->id,
                                                             clock_monotonic_us(context->clock))),
                    out);
-        json_writer_array_end(out);
     }
-    query_result_end(out, query_took_ms(call));
     return 0;
 }

@@ -72,7 +72,7 @@ int query_print_replicas(const struct query_call *call, struct json_writer *out,
             for (uint32_t i = 0; wanted && i < table->tablet_count; i++)
                 if (count++ < QUERY_ROWS_MAX)
                     print_tablet(table, table->tablets[i], out);
-            err = query_check_size(out, msg);
+            err = query_check_size(out->out, msg);
         }
     }
     json_writer_array_end(out);

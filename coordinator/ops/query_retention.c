@@ -1,14 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _compact, _cluster, _clean, _savepoint and _hold (docs/guide/retention.md). Each parses its parameters,
- * resolves the table after a barrier, proposes its command if it has one, and prints the outcome. */
+/* _savepoint, _hold, _compact, _cluster and _clean (docs/guide/retention.md). */
 #include <string.h>
 
-#include "common/base/time_text.h"
-#include "common/http/http_query.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/retention/clean_report.h"
-
-enum { WAIT_MS_MAX = 20000 }; /* below the timeout of the coordinator that forwards the request */
 
 static uint64_t elapsed_ms(const struct query_call *call)
 {
@@ -18,224 +13,213 @@ static uint64_t elapsed_ms(const struct query_call *call)
 /* NULL if it was dropped in the meantime. */
 static const struct table *table_of(const struct query_call *call)
 {
-    const struct table *table =
-        catalog_table_by_id(&query_state(call)->catalog, call->retention.target.table);
+    const struct table *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
 
     return table != NULL && !table->dropped ? table : NULL;
 }
 
-/* ---- Responses: each adds members to the response object ---- */
-
-static void print_time(struct json_writer *out, const char *key, uint64_t us)
+static int fail_dropped(const struct query_call *call, struct tg_errmsg *msg)
 {
-    char text[TIME_TEXT_SIZE];
-
-    time_text_print(us, text);
-    json_member_str(out, key, text);
+    return tg_fail(msg, TG_NOT_FOUND, "table %s has been dropped", call->table);
 }
 
-static void print_savepoint(const struct savepoint *savepoint, struct json_writer *out)
+static int find_table(struct query_call *call, struct tg_errmsg *msg)
 {
-    json_member_str(out, "name", savepoint->name);
-    json_member_uint(out, "version", savepoint->version);
-    print_time(out, "version_time", savepoint->from_us);
-    print_time(out, "created", savepoint->created_us);
+    const struct table *table = NULL;
+    int err = catalog_check_user_db(call->db, msg);
+
+    if (err == 0 && (err = query_find_table(call, &table, msg)) == 0)
+        call->draft.table = table->id;
+    return err;
 }
 
-static void print_hold(const struct hold *hold, uint64_t now_ms, struct json_writer *out)
-{
-    json_member_str(out, "name", hold->name);
-    json_member_uint(out, "version", hold->version);
-    json_member_uint(out, "ttl", hold->ttl_s);
-    json_member_uint(out, "expires_in",
-                     hold->expires_ms > now_ms ? (hold->expires_ms - now_ms + 999) / 1000 : 0);
-    json_member_str(out, "user", hold->user);
-}
+/* ---- Savepoints and holds ---- */
 
-static int print_savepoints(const struct query_call *call, const struct table *table,
-                            struct json_writer *out, struct tg_errmsg *msg)
+/* This and the next list the one that has the name, or all. */
+static int list_savepoints(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    const char *name = call->retention.target.name;
+    const struct table *table = table_of(call);
+    const char *name = query_arg(call, "name")->text;
 
-    if (name[0] != '\0') {
-        const struct savepoint *savepoint = savepoint_find(&table->retention, name);
-        if (savepoint == NULL)
-            return tg_fail(msg, TG_NOT_FOUND, "table %s has no savepoint \"%s\"", table->name,
-                           name);
-        print_savepoint(savepoint, out);
-        return 0;
-    }
-    json_writer_key(out, "savepoints");
-    json_writer_array(out);
+    if (table == NULL)
+        return fail_dropped(call, msg);
+    if (name[0] != '\0' && savepoint_find(&table->retention, name) == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "table %s has no savepoint \"%s\"", table->name, name);
     for (uint32_t i = 0; i < table->retention.savepoint_count; i++) {
-        json_writer_object(out);
-        print_savepoint(&table->retention.savepoints[i], out);
-        json_writer_object_end(out);
+        const struct savepoint *savepoint = &table->retention.savepoints[i];
+
+        if (name[0] != '\0' && strcmp(name, savepoint->name) != 0)
+            continue;
+        result_text(out, savepoint->name);
+        result_uint(out, savepoint->version);
+        result_time(out, savepoint->from_us);
+        result_time(out, savepoint->created_us);
     }
-    json_writer_array_end(out);
     return 0;
 }
 
-static int print_holds(const struct query_call *call, const struct table *table,
-                       struct json_writer *out, struct tg_errmsg *msg)
+static int list_holds(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    const char *name = call->retention.target.name;
+    const struct table *table = table_of(call);
+    const char *name = query_arg(call, "name")->text;
+    const uint64_t now_ms = elapsed_ms(call);
 
-    if (name[0] != '\0') {
-        const struct hold *hold = hold_find(&table->retention, name);
-        if (hold == NULL)
-            return tg_fail(msg, TG_NOT_FOUND, "table %s has no hold \"%s\"", table->name, name);
-        print_hold(hold, elapsed_ms(call), out);
-        return 0;
-    }
-    json_writer_key(out, "holds");
-    json_writer_array(out);
+    if (table == NULL)
+        return fail_dropped(call, msg);
+    if (name[0] != '\0' && hold_find(&table->retention, name) == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "table %s has no hold \"%s\"", table->name, name);
     for (uint32_t i = 0; i < table->retention.hold_count; i++) {
-        json_writer_object(out);
-        print_hold(&table->retention.holds[i], elapsed_ms(call), out);
-        json_writer_object_end(out);
+        const struct hold *hold = &table->retention.holds[i];
+
+        if (name[0] != '\0' && strcmp(name, hold->name) != 0)
+            continue;
+        result_text(out, hold->name);
+        result_uint(out, hold->version);
+        result_uint(out, hold->ttl_s);
+        result_uint(out, hold->expires_ms > now_ms ? (hold->expires_ms - now_ms + 999) / 1000 : 0);
+        result_text(out, hold->user);
     }
-    json_writer_array_end(out);
     return 0;
 }
+
+static int list_dropped(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    result_text(out, query_arg(call, "name")->text);
+    return table_of(call) != NULL ? 0 : fail_dropped(call, msg);
+}
+
+static int show(struct query_call *call, query_lister *list, struct tg_errmsg *msg)
+{
+    int err = find_table(call, msg);
+
+    call->list = list;
+    call->has_one_row = query_arg(call, "name")->given;
+    if (err == 0)
+        query_finish(call);
+    return err;
+}
+
+/* version may be NULL. */
+static int keep(struct query_call *call, struct command *command, const struct op_value *version,
+                query_lister *list, struct tg_errmsg *msg)
+{
+    int err = find_table(call, msg);
+
+    if (err != 0)
+        return err;
+    command->keep.table = call->draft.table;
+    command->keep.key = call->key;
+    command->keep.has_version = version != NULL && version->given;
+    command->keep.version = version != NULL ? version->number : 0;
+    memcpy(command->keep.name, query_arg(call, "name")->text, NAME_BYTES);
+    call->list = list;
+    call->request.done = query_applied;
+    query_propose(call, command);
+    return 0;
+}
+
+int op_list_savepoints(struct query_call *call, struct tg_errmsg *msg)
+{
+    return show(call, list_savepoints, msg);
+}
+
+int op_create_savepoint(struct query_call *call, struct tg_errmsg *msg)
+{
+    return keep(call, &(struct command){.type = COMMAND_SAVEPOINT_CREATE},
+                query_arg(call, "version"), list_savepoints, msg);
+}
+
+int op_drop_savepoint(struct query_call *call, struct tg_errmsg *msg)
+{
+    return keep(call, &(struct command){.type = COMMAND_SAVEPOINT_DROP}, NULL, list_dropped, msg);
+}
+
+int op_list_holds(struct query_call *call, struct tg_errmsg *msg)
+{
+    return show(call, list_holds, msg);
+}
+
+int op_set_hold(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_HOLD_SET,
+                              .keep.ttl_s = (uint32_t)query_arg(call, "ttl")->number};
+
+    return keep(call, &command, query_arg(call, "version"), list_holds, msg);
+}
+
+int op_drop_hold(struct query_call *call, struct tg_errmsg *msg)
+{
+    return keep(call, &(struct command){.type = COMMAND_HOLD_DROP}, NULL, list_dropped, msg);
+}
+
+/* ---- Requested actions ---- */
 
 /* A late retry may find the instant already archived; it then gets only the state. */
-static void print_action(const struct query_call *call, const struct table *table,
-                         struct json_writer *out)
+static void append_action(const struct query_call *call, const struct table *table,
+                          bool with_outcome, struct result *out)
 {
     const struct state *state = query_state(call);
     struct instant instant;
-    bool found = timeline_find(&state->timeline, table->id, call->waits_for, &instant);
+    struct buf json = BUF_INIT;
+    const bool found = timeline_find(&state->timeline, table->id, call->waits_for, &instant);
 
-    json_member_str(out, "state", instant_state_name(found ? instant.state : INSTANT_COMPLETED));
+    result_text(out, instant_state_name(found ? instant.state : INSTANT_COMPLETED));
+    if (with_outcome) {
+        result_uint_or_null(out, found ? instant_find_table(&instant, table->id)->version : 0);
+        result_text_or_null(out, found ? instant.reason : "");
+    }
     if (found) {
-        json_writer_key(out, "instant");
-        query_print_instant(state, &instant, table, out);
+        query_print_instant(state, &instant, table, &json);
+        result_take(out, &json);
+    } else {
+        result_null(out);
     }
 }
 
+static int list_action(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    if (table_of(call) == NULL)
+        return fail_dropped(call, msg);
+    append_action(call, table_of(call), true, out);
+    return 0;
+}
+
 /* Unlike other actions, a rebucketing can fail, and only its instant tells. */
-static int check_rebucketed(const struct query_call *call, const struct table *table,
+static int list_rebucketing(const struct query_call *call, struct result *out,
                             struct tg_errmsg *msg)
 {
+    const struct table *table = table_of(call);
     struct instant instant;
 
+    if (table == NULL)
+        return fail_dropped(call, msg);
     if (!timeline_find(&query_state(call)->timeline, table->id, call->waits_for, &instant))
         return tg_fail(msg, TG_EXPIRED,
                        "the rebucketing of table %s has ended; see its timeline for the result",
                        table->name);
-    return instant.action == INSTANT_ROLLBACK ? tg_fail(msg, TG_CONFLICT, "%s", instant.reason) : 0;
+    return instant.action == INSTANT_ROLLBACK ? tg_fail(msg, TG_CONFLICT, "%s", instant.reason)
+                                              : list_action(call, out, msg);
 }
 
-static void print_clean(const struct query_call *call, const struct table *table,
-                        struct json_writer *out)
+static int list_clean(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
+    const struct table *table = table_of(call);
+    const bool dry_run = query_arg(call, "dry_run")->number != 0;
     const struct clean_view view = {.state = query_state(call),
                                     .health = call->context.health,
                                     .elapsed_ms = elapsed_ms(call),
                                     .now_ms = query_now_ms(call)};
 
-    if (!call->retention.dry_run)
-        print_action(call, table, out);
-    clean_report_print(&view, table, call->retention.keep, call->retention.dry_run, out);
-}
-
-static int print_response(const struct query_call *call, struct json_writer *out,
-                          struct tg_errmsg *msg)
-{
-    const struct table *table = table_of(call);
-    int err = 0;
-
     if (table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "table %s has been dropped", call->table);
-    if (call->retention.buckets > 0 && (err = check_rebucketed(call, table, msg)) != 0)
-        return err;
-    json_writer_object(out);
-    switch (call->retention.kind) {
-    case QUERY_CLUSTERING:
-    case QUERY_COMPACT:
-        print_action(call, table, out);
-        break;
-    case QUERY_CLEAN:
-        print_clean(call, table, out);
-        break;
-    case QUERY_SAVEPOINT_CREATE:
-    case QUERY_SAVEPOINT_LIST:
-        err = print_savepoints(call, table, out, msg);
-        break;
-    case QUERY_HOLD_SET:
-    case QUERY_HOLD_LIST:
-        err = print_holds(call, table, out, msg);
-        break;
-    default:
-        json_member_str(out, "dropped", call->retention.target.name);
+        return fail_dropped(call, msg);
+    if (dry_run) {
+        result_null(out);
+        result_null(out);
+    } else {
+        append_action(call, table, false, out);
     }
-    json_writer_object_end(out);
-    return err;
-}
-
-/* ---- Requests ---- */
-
-enum { NAME = 1, VERSION = 2, TTL = 4, KEEP = 8, DRY_RUN = 16, WAIT = 32, LAYOUT = 64 };
-
-static const struct route {
-    unsigned parameters;
-    enum command_type command; /* 0 for a read */
-} routes[QUERY_KIND_END] = {
-    [QUERY_CLUSTERING] = {LAYOUT | WAIT, COMMAND_ACTION_REQUEST},
-    [QUERY_COMPACT] = {WAIT, COMMAND_ACTION_REQUEST},
-    [QUERY_CLEAN] = {KEEP | DRY_RUN | WAIT, COMMAND_ACTION_REQUEST},
-    [QUERY_SAVEPOINT_CREATE] = {NAME | VERSION, COMMAND_SAVEPOINT_CREATE},
-    [QUERY_SAVEPOINT_DROP] = {NAME, COMMAND_SAVEPOINT_DROP},
-    [QUERY_SAVEPOINT_LIST] = {NAME, 0},
-    [QUERY_HOLD_SET] = {NAME | VERSION | TTL, COMMAND_HOLD_SET},
-    [QUERY_HOLD_DROP] = {NAME, COMMAND_HOLD_DROP},
-    [QUERY_HOLD_LIST] = {NAME, 0},
-};
-
-bool query_is_retention(enum query_kind kind)
-{
-    return routes[kind].parameters != 0;
-}
-
-static void parse_name(struct http_query *query, bool required, char name[NAME_BYTES])
-{
-    static const char allowed[] =
-        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.:";
-
-    if (!http_query_text(query, "name", name, NAME_BYTES)) {
-        if (required)
-            http_query_fail(query, "parameter 'name' is required");
-    } else if (name[0] == '\0' || name[strspn(name, allowed)] != '\0') {
-        http_query_fail(query, "parameter 'name' must consist of letters, digits and -_.:");
-    }
-}
-
-static int parse(struct http_query *query, struct retention_query *out)
-{
-    const struct route *route = &routes[out->kind];
-
-    if (route->parameters & NAME)
-        parse_name(query, route->command != 0, out->target.name);
-    if (route->parameters & VERSION) {
-        out->target.version = http_query_uint(query, "version", 0, INT64_MAX, UINT64_MAX);
-        out->target.has_version = out->target.version != UINT64_MAX;
-    }
-    if (route->parameters & TTL)
-        out->target.ttl_s = (uint32_t)http_query_uint(query, "ttl", 1, UINT32_MAX, 0);
-    if (route->parameters & LAYOUT) {
-        out->buckets = (uint32_t)http_query_uint(query, "buckets", 1, BUCKETS_MAX, 0);
-        if (http_query_text(query, "partition", out->partition, NAME_BYTES) &&
-            out->partition[0] == '\0')
-            http_query_fail(query, "parameter 'partition' must not be empty");
-    }
-    if (route->parameters & KEEP)
-        out->keep = http_query_uint(query, "keep", 1, INT64_MAX, 0);
-    if (route->parameters & DRY_RUN)
-        out->dry_run = http_query_bool(query, "dry_run", false);
-    if (route->parameters & WAIT)
-        out->wait_ms = http_query_uint(query, "wait_ms", 0, WAIT_MS_MAX, WAIT_MS_MAX);
-    return http_query_finish(query);
+    clean_report_append(&view, table, query_arg(call, "keep")->number, dry_run, out);
+    return 0;
 }
 
 static bool action_is_pending(const struct query_call *call)
@@ -261,69 +245,62 @@ static bool reports_are_stale(const struct query_call *call)
     return false;
 }
 
-static void on_applied(struct consensus_request *request, int err,
-                       const struct apply_result *result)
+static void on_requested(struct consensus_request *request, int err,
+                         const struct apply_result *result)
 {
     struct query_call *call = request->data;
 
-    if (err != 0) {
-        query_fail(call, err, "");
-    } else if (result->err != 0) {
-        query_fail(call, result->err, result->msg.text);
-    } else {
-        call->waits_for = result->time_us;
-        query_wait(call, action_is_pending, call->retention.wait_ms);
+    if (err != 0 || result->err != 0) {
+        query_applied(request, err, result);
+        return;
     }
+    call->waits_for = result->time_us;
+    query_wait(call, action_is_pending, query_arg(call, "wait_ms")->number);
 }
 
-static void propose(struct query_call *call)
+static int request_action(struct query_call *call, struct command_action_request action,
+                          query_lister *list, struct tg_errmsg *msg)
 {
-    const struct retention_query *query = &call->retention;
-    struct command command = {.type = routes[query->kind].command};
+    int err = find_table(call, msg);
 
-    if (command.type == COMMAND_ACTION_REQUEST)
-        command.action_request = (struct command_action_request){
-            .table = query->target.table,
-            .kind = query->kind == QUERY_CLEAN ? ACTION_CLEAN : ACTION_COMPACT,
-            .keep = query->keep,
-            .key = call->key};
-    else
-        command.keep = query->target;
-    if (query->kind == QUERY_CLUSTERING) {
-        command.action_request.kind = query->buckets > 0 ? ACTION_REBUCKET : ACTION_CLUSTERING;
-        command.action_request.buckets = query->buckets;
-        memcpy(command.action_request.partition, query->partition, sizeof query->partition);
-    }
-    call->request.done = on_applied;
-    query_propose(call, &command);
-}
-
-static int start(struct query_call *call, struct tg_errmsg *msg)
-{
-    const struct table *table = NULL;
-    int err = catalog_check_user_db(call->db, msg);
-
-    if (err != 0 || (err = query_find_table(call, &table, msg)) != 0)
+    if (err != 0)
         return err;
-    call->retention.target.table = table->id;
-    if (call->retention.dry_run)
-        query_wait(call, reports_are_stale, call->retention.wait_ms);
-    else if (routes[call->retention.kind].command != 0)
-        propose(call);
-    else
-        query_finish(call);
+    action.table = call->draft.table;
+    action.key = call->key;
+    call->list = list;
+    call->request.done = on_requested;
+    query_propose(call,
+                  &(struct command){.type = COMMAND_ACTION_REQUEST, .action_request = action});
     return 0;
 }
 
-void query_retention(struct query_call *call, enum query_kind kind)
+int op_compact(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct http_query query = {.text = (const char *)call->text.data};
+    return request_action(call, (struct command_action_request){.kind = ACTION_COMPACT},
+                          list_action, msg);
+}
 
-    call->retention = (struct retention_query){.kind = kind, .target.key = call->key};
-    if (parse(&query, &call->retention) != 0) {
-        query_fail(call, TG_INVALID, query.msg.text);
-        return;
-    }
-    call->print = print_response;
-    query_after_barrier(call, start);
+int op_cluster(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct op_value *buckets = query_arg(call, "buckets");
+    struct command_action_request action = {.kind = buckets->given ? ACTION_REBUCKET
+                                                                   : ACTION_CLUSTERING,
+                                            .buckets = (uint32_t)buckets->number};
+
+    memcpy(action.partition, query_arg(call, "partition")->text, NAME_BYTES);
+    return request_action(call, action, buckets->given ? list_rebucketing : list_action, msg);
+}
+
+int op_clean(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct command_action_request action = {.kind = ACTION_CLEAN,
+                                                  .keep = query_arg(call, "keep")->number};
+
+    if (query_arg(call, "dry_run")->number == 0)
+        return request_action(call, action, list_clean, msg);
+    int err = find_table(call, msg);
+    call->list = list_clean;
+    if (err == 0)
+        query_wait(call, reports_are_stale, query_arg(call, "wait_ms")->number);
+    return err;
 }

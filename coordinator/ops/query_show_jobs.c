@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/expr/like.h"
 #include "coordinator/job/job_daemon.h"
 #include "coordinator/ops/query_call.h"
-#include "coordinator/ops/query_result.h"
 #include "coordinator/state/txn_access.h"
 
 struct row {
@@ -57,7 +57,7 @@ bool query_selects_job(const struct query_call *call, const struct load_job *job
     return job->kind == ddl->job.kind && db != NULL &&
            (db_name == NULL || strcmp(db_name, db->name) == 0) &&
            (ddl->job.name[0] == '\0' || strcmp(ddl->job.name, job->name) == 0) &&
-           (ddl->filter != DDL_FILTER_LIKE || ddl_like(ddl->pattern, job->name)) &&
+           (ddl->filter != DDL_FILTER_LIKE || like_matches(ddl->pattern, job->name, false)) &&
            (ddl->job_state[0] == '\0' || strcasecmp(ddl->job_state, state_name(call, job)) == 0) &&
            (load_job_allows(query_state(call), job, call->user, any_of) ||
             (any_of == PRIV_ALL && query_owns_job(call, job)));
@@ -65,20 +65,8 @@ bool query_selects_job(const struct query_call *call, const struct load_job *job
 
 /* ---- Cells ---- */
 
-__attribute__((format(printf, 2, 3))) static void print_text(struct json_writer *out,
-                                                             const char *format, ...)
-{
-    char text[2 * TG_ERRMSG_MAX];
-    va_list args;
-
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    json_writer_str(out, text);
-}
-
 /* A cell whose text is a JSON object. */
-static void print_object(struct json_writer *out, const struct row *row,
+static void print_object(struct result *out, const struct row *row,
                          void (*members)(const struct row *row, struct json_writer *out))
 {
     struct buf text = BUF_INIT;
@@ -88,10 +76,29 @@ static void print_object(struct json_writer *out, const struct row *row,
     json_writer_object(&inner);
     members(row, &inner);
     json_writer_object_end(&inner);
-    json_writer_slice(out, buf_slice(&text));
-    if (text.err != 0)
-        out->out->err = text.err;
-    buf_close(&text);
+    result_take(out, &text);
+}
+
+/* Doris gives the numbers in some of those objects as strings. */
+__attribute__((format(printf, 2, 3))) static void print_text(struct json_writer *out,
+                                                             const char *format, ...)
+{
+    char text[32];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    json_writer_str(out, text);
+}
+
+static void print_property(struct json_writer *out, const char *key, const char *value)
+{
+    json_writer_key(out, key);
+    if (value != NULL)
+        json_writer_str(out, value);
+    else
+        json_writer_null(out);
 }
 
 static const char *error_text(const struct row *row, const char *text)
@@ -141,11 +148,9 @@ static void source_properties(const struct row *row, struct json_writer *out)
     for (uint32_t i = 0; i < row->job->cursor_count; i++)
         at += (size_t)snprintf(partitions + at, sizeof partitions - at, "%s%d", i > 0 ? "," : "",
                                row->job->cursors[i].partition);
-    json_writer_key(out, "topic");
-    query_result_text(out, properties_get(&row->job->source, "kafka_topic"));
+    print_property(out, "topic", properties_get(&row->job->source, "kafka_topic"));
     json_member_str(out, "currentKafkaPartitions", partitions);
-    json_writer_key(out, "brokerList");
-    query_result_text(out, properties_get(&row->job->source, "kafka_broker_list"));
+    print_property(out, "brokerList", properties_get(&row->job->source, "kafka_broker_list"));
 }
 
 static void custom_properties(const struct row *row, struct json_writer *out)
@@ -203,72 +208,68 @@ static void lag(const struct row *row, struct json_writer *out)
     }
 }
 
-static const struct query_column routine_columns[] = {{"Id", "BIGINT"},
-                                                      {"Name", "CHAR"},
-                                                      {"CreateTime", "CHAR"},
-                                                      {"PauseTime", "CHAR"},
-                                                      {"EndTime", "CHAR"},
-                                                      {"DbName", "CHAR"},
-                                                      {"TableName", "CHAR"},
-                                                      {"IsMultiTable", "CHAR"},
-                                                      {"State", "CHAR"},
-                                                      {"DataSourceType", "CHAR"},
-                                                      {"CurrentTaskNum", "BIGINT"},
-                                                      {"JobProperties", "CHAR"},
-                                                      {"DataSourceProperties", "CHAR"},
-                                                      {"CustomProperties", "CHAR"},
-                                                      {"Statistic", "CHAR"},
-                                                      {"Progress", "CHAR"},
-                                                      {"Lag", "CHAR"},
-                                                      {"ReasonOfStateChanged", "CHAR"},
-                                                      {"ErrorLogUrls", "CHAR"},
-                                                      {"OtherMsg", "CHAR"},
-                                                      {"User", "CHAR"},
-                                                      {"Comment", "CHAR"}};
+static const struct result_column routine_columns[] = {{"Id", RESULT_NUMBER},
+                                                       {"Name", RESULT_TEXT},
+                                                       {"CreateTime", RESULT_TEXT},
+                                                       {"PauseTime", RESULT_TEXT},
+                                                       {"EndTime", RESULT_TEXT},
+                                                       {"DbName", RESULT_TEXT},
+                                                       {"TableName", RESULT_TEXT},
+                                                       {"IsMultiTable", RESULT_TEXT},
+                                                       {"State", RESULT_TEXT},
+                                                       {"DataSourceType", RESULT_TEXT},
+                                                       {"CurrentTaskNum", RESULT_NUMBER},
+                                                       {"JobProperties", RESULT_TEXT},
+                                                       {"DataSourceProperties", RESULT_TEXT},
+                                                       {"CustomProperties", RESULT_TEXT},
+                                                       {"Statistic", RESULT_TEXT},
+                                                       {"Progress", RESULT_TEXT},
+                                                       {"Lag", RESULT_TEXT},
+                                                       {"ReasonOfStateChanged", RESULT_TEXT},
+                                                       {"ErrorLogUrls", RESULT_TEXT},
+                                                       {"OtherMsg", RESULT_TEXT},
+                                                       {"User", RESULT_TEXT},
+                                                       {"Comment", RESULT_TEXT}};
 
-static void print_routine(const struct row *row, struct json_writer *out)
+static void print_routine(const struct row *row, struct result *out)
 {
     const struct load_job *job = row->job;
 
-    json_writer_array(out);
-    json_writer_uint(out, job->id);
-    json_writer_str(out, job->name);
-    query_result_time(out, job->created_us);
-    query_result_time(out, job->state == LOAD_JOB_PAUSED ? job->changed_us : 0);
-    query_result_time(out, load_job_has_ended(job) ? job->changed_us : 0);
-    json_writer_str(out, row->db);
-    json_writer_str(out, row->table);
-    json_writer_str(out, "false");
-    json_writer_str(out, row->state);
-    json_writer_str(out, "KAFKA");
-    json_writer_uint(out, job_planner_task_count(row->planner));
+    result_uint(out, job->id);
+    result_text(out, job->name);
+    result_datetime(out, job->created_us);
+    result_datetime(out, job->state == LOAD_JOB_PAUSED ? job->changed_us : 0);
+    result_datetime(out, load_job_has_ended(job) ? job->changed_us : 0);
+    result_text(out, row->db);
+    result_text(out, row->table);
+    result_text(out, "false");
+    result_text(out, row->state);
+    result_text(out, "KAFKA");
+    result_uint(out, job_planner_task_count(row->planner));
     print_object(out, row, job_properties);
     print_object(out, row, source_properties);
     print_object(out, row, custom_properties);
     print_object(out, row, statistic);
     print_object(out, row, progress);
     print_object(out, row, lag);
-    json_writer_str(out, error_text(row, job->reason));
-    json_writer_str(out, row->shows_errors ? job->error_url : "");
-    json_writer_str(out, error_text(row, row->planner->error));
-    json_writer_str(out, job->owner);
-    json_writer_str(out, job->comment);
-    json_writer_array_end(out);
+    result_text(out, error_text(row, job->reason));
+    result_text(out, row->shows_errors ? job->error_url : "");
+    result_text(out, error_text(row, row->planner->error));
+    result_text(out, job->owner);
+    result_text(out, job->comment);
 }
 
-static const struct query_column task_columns[] = {
-    {"TaskId", "CHAR"}, {"JobId", "BIGINT"}, {"BeId", "BIGINT"}};
+static const struct result_column task_columns[] = {
+    {"TaskId", RESULT_TEXT}, {"JobId", RESULT_NUMBER}, {"BeId", RESULT_NUMBER}};
 
-static void print_tasks(const struct row *row, struct json_writer *out)
+static void print_tasks(const struct row *row, struct result *out)
 {
     for (uint32_t i = 0; i < JOB_TASKS_MAX; i++) {
         if (row->planner->slots[i].task == 0)
             continue;
-        json_writer_array(out);
-        print_text(out, "%016" PRIx64, row->planner->slots[i].task);
-        json_writer_uint(out, row->job->id);
-        json_writer_uint(out, row->planner->slots[i].node);
-        json_writer_array_end(out);
+        result_printf(out, "%016" PRIx64, row->planner->slots[i].task);
+        result_uint(out, row->job->id);
+        result_uint(out, row->planner->slots[i].node);
     }
 }
 
@@ -298,52 +299,53 @@ static void details(const struct row *row, struct json_writer *out)
     json_member_uint(out, "ChangedValues", counts.changed);
 }
 
-static const struct query_column load_columns[] = {
-    {"JobId", "BIGINT"},         {"Label", "CHAR"},         {"State", "CHAR"},
-    {"Progress", "CHAR"},        {"Type", "CHAR"},          {"EtlInfo", "CHAR"},
-    {"TaskInfo", "CHAR"},        {"ErrorMsg", "CHAR"},      {"CreateTime", "CHAR"},
-    {"EtlStartTime", "CHAR"},    {"EtlFinishTime", "CHAR"}, {"LoadStartTime", "CHAR"},
-    {"LoadFinishTime", "CHAR"},  {"URL", "CHAR"},           {"JobDetails", "CHAR"},
-    {"TransactionId", "BIGINT"}, {"ErrorTablets", "CHAR"},  {"User", "CHAR"},
-    {"Comment", "CHAR"},         {"DbName", "CHAR"}};
+static const struct result_column load_columns[] = {
+    {"JobId", RESULT_NUMBER},        {"Label", RESULT_TEXT},
+    {"State", RESULT_TEXT},          {"Progress", RESULT_TEXT},
+    {"Type", RESULT_TEXT},           {"EtlInfo", RESULT_TEXT},
+    {"TaskInfo", RESULT_TEXT},       {"ErrorMsg", RESULT_TEXT},
+    {"CreateTime", RESULT_TEXT},     {"EtlStartTime", RESULT_TEXT},
+    {"EtlFinishTime", RESULT_TEXT},  {"LoadStartTime", RESULT_TEXT},
+    {"LoadFinishTime", RESULT_TEXT}, {"URL", RESULT_TEXT},
+    {"JobDetails", RESULT_TEXT},     {"TransactionId", RESULT_NUMBER},
+    {"ErrorTablets", RESULT_TEXT},   {"User", RESULT_TEXT},
+    {"Comment", RESULT_TEXT},        {"DbName", RESULT_TEXT}};
 
-static void print_load(const struct row *row, struct json_writer *out)
+static void print_load(const struct row *row, struct result *out)
 {
     const struct load_job *job = row->job;
     const uint64_t percent =
         row->planner->bytes > 0 ? bytes_read(row) * 100 / row->planner->bytes : 0;
 
-    json_writer_array(out);
-    json_writer_uint(out, job->id);
-    json_writer_str(out, job->name);
-    json_writer_str(out, row->state);
-    print_text(out, "%" PRIu64 "%%", job->state == LOAD_JOB_FINISHED ? 100 : MIN(percent, 99));
-    json_writer_str(out, "BROKER");
+    result_uint(out, job->id);
+    result_text(out, job->name);
+    result_text(out, row->state);
+    result_printf(out, "%" PRIu64 "%%", job->state == LOAD_JOB_FINISHED ? 100 : MIN(percent, 99));
+    result_text(out, "BROKER");
     if (job->state == LOAD_JOB_FINISHED)
-        print_text(out,
-                   "unselected.rows=%" PRIu64 "; dpp.abnorm.ALL=%" PRIu64 "; dpp.norm.ALL=%" PRIu64,
-                   job->counts.unselected, job->counts.filtered, job->counts.loaded);
+        result_printf(
+            out, "unselected.rows=%" PRIu64 "; dpp.abnorm.ALL=%" PRIu64 "; dpp.norm.ALL=%" PRIu64,
+            job->counts.unselected, job->counts.filtered, job->counts.loaded);
     else
-        json_writer_null(out);
-    print_text(out, "timeout(s):%" PRIu64 "; max_filter_ratio:%g", job->limits.timeout_seconds,
-               (double)job->limits.error_ratio / JOB_RATIO_ONE);
+        result_null(out);
+    result_printf(out, "timeout(s):%" PRIu64 "; max_filter_ratio:%g", job->limits.timeout_seconds,
+                  (double)job->limits.error_ratio / JOB_RATIO_ONE);
     if (job->reason[0] != '\0')
-        print_text(out, "type:%s; msg:%s",
-                   load_job_has_ended(job) && !job->failed ? "USER_CANCEL" : "LOAD_RUN_FAIL",
-                   error_text(row, job->reason));
+        result_printf(out, "type:%s; msg:%s",
+                      load_job_has_ended(job) && !job->failed ? "USER_CANCEL" : "LOAD_RUN_FAIL",
+                      error_text(row, job->reason));
     else
-        json_writer_null(out);
+        result_null(out);
     for (int i = 0; i < 4; i++) /* there is no ETL phase */
-        query_result_time(out, job->created_us);
-    query_result_time(out, load_job_has_ended(job) ? job->changed_us : 0);
-    query_result_text(out, row->shows_errors && job->error_url[0] != '\0' ? job->error_url : NULL);
+        result_datetime(out, job->created_us);
+    result_datetime(out, load_job_has_ended(job) ? job->changed_us : 0);
+    result_text(out, row->shows_errors && job->error_url[0] != '\0' ? job->error_url : NULL);
     print_object(out, row, details);
-    json_writer_uint(out, job->txn);
-    json_writer_str(out, "{}");
-    json_writer_str(out, job->owner);
-    json_writer_str(out, job->comment);
-    json_writer_str(out, row->db);
-    json_writer_array_end(out);
+    result_uint(out, job->txn);
+    result_text(out, "{}");
+    result_text(out, job->owner);
+    result_text(out, job->comment);
+    result_text(out, row->db);
 }
 
 /* ---- Listing ---- */
@@ -369,11 +371,11 @@ static int compare_rows(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-int query_print_jobs(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+int query_list_jobs(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct load_jobs *jobs = &query_state(call)->load_jobs;
     const struct ddl *ddl = &call->ddl;
-    void (*print)(const struct row *row, struct json_writer *out) = print_routine;
+    void (*print)(const struct row *row, struct result *out) = print_routine;
     struct row rows[LOAD_JOBS_MAX + LOAD_JOBS_KEPT] = {{0}};
     const struct database *db;
     uint32_t count = 0;
@@ -393,15 +395,14 @@ int query_print_jobs(const struct query_call *call, struct json_writer *out, str
         qsort(rows, count, sizeof *rows, compare_rows);
     if (ddl->kind == DDL_SHOW_TASKS) {
         print = print_tasks;
-        query_result_begin(out, QUERY_COLUMNS(task_columns));
+        result_begin(out, RESULT_COLUMNS(task_columns));
     } else if (ddl->job.kind == BROKER_LOAD) {
         print = print_load;
-        query_result_begin(out, QUERY_COLUMNS(load_columns));
+        result_begin(out, RESULT_COLUMNS(load_columns));
     } else {
-        query_result_begin(out, QUERY_COLUMNS(routine_columns));
+        result_begin(out, RESULT_COLUMNS(routine_columns));
     }
     for (uint64_t i = ddl->offset; i < count && i - ddl->offset < ddl->limit; i++)
         print(&rows[ddl->newest_first ? count - 1 - i : i], out);
-    query_result_end(out, query_took_ms(call));
     return 0;
 }

@@ -210,14 +210,14 @@ static int change_partitions(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
-/* A statement has one of run, after_barrier, command with build, and print. */
+/* A statement has one of run, after_barrier, command with build, and list. */
 static const struct statement_handler {
     uint32_t need;                        /* on the database or table that it names */
     void (*run)(struct query_call *call); /* a statement that completes the call itself */
     query_step *after_barrier;            /* one whose command depends on the state */
     enum command_type command;
     void (*build)(const struct query_call *call, struct command *command);
-    query_printer *print;
+    query_lister *list;
 } handlers[] = {
     [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
     [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_name},
@@ -233,33 +233,31 @@ static const struct statement_handler {
     [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_TRUNCATE_PARTITIONS] = {PRIV_LOAD, .after_barrier = change_partitions},
-    [DDL_SHOW_PARTITIONS] = {NEED_ANY, .print = query_print_partitions},
+    [DDL_SHOW_PARTITIONS] = {NEED_ANY, .list = query_list_partitions},
     [DDL_CREATE_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_DROP_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_BUILD_INDEX] = {PRIV_ALTER, .after_barrier = change_indexes},
     [DDL_SET_BLOOM_FILTERS] = {PRIV_ALTER, .after_barrier = change_indexes},
-    [DDL_SHOW_INDEX] = {NEED_ANY, .print = query_print_indexes},
-    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .print = query_print_databases},
-    [DDL_SHOW_TABLES] = {NEED_ANY, .print = query_print_tables},
-    [DDL_SHOW_CREATE_TABLE] = {NEED_ANY, .print = query_print_create_table},
-    [DDL_SHOW_CREATE_DATABASE] = {NEED_ANY, .print = query_print_create_database},
-    [DDL_SHOW_COLUMNS] = {NEED_ANY, .print = query_print_columns},
-    [DDL_SHOW_BACKENDS] = {NEED_LOGIN, .print = query_print_backends},
-    [DDL_SHOW_FRONTENDS] = {NEED_LOGIN, .print = query_print_frontends},
+    [DDL_SHOW_INDEX] = {NEED_ANY, .list = query_list_indexes},
+    [DDL_SHOW_DATABASES] = {NEED_LOGIN, .list = query_list_databases},
+    [DDL_SHOW_TABLES] = {NEED_ANY, .list = query_list_tables},
+    [DDL_SHOW_CREATE_TABLE] = {NEED_ANY, .list = query_list_create_table},
+    [DDL_SHOW_CREATE_DATABASE] = {NEED_ANY, .list = query_list_create_database},
+    [DDL_SHOW_COLUMNS] = {NEED_ANY, .list = query_list_columns},
+    [DDL_SHOW_BACKENDS] = {NEED_LOGIN, .list = query_list_backends},
+    [DDL_SHOW_FRONTENDS] = {NEED_LOGIN, .list = query_list_frontends},
     [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
-    [DDL_SHOW_VARIABLES] = {NEED_LOGIN, .print = query_print_variables},
-    [DDL_SHOW_WARNINGS] = {NEED_LOGIN, .print = query_print_warnings},
     [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
     [DDL_CHANGE_USER] = {PRIV_ADMIN, .run = query_change_user},
     [DDL_SET_PASSWORD] = {PRIV_ADMIN, .run = query_change_user},
-    [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .print = query_print_grants},
+    [DDL_SHOW_GRANTS] = {PRIV_ADMIN, .list = query_list_grants},
     /* These also check the tables of each job. */
     [DDL_CREATE_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
     [DDL_ALTER_JOB] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
     [DDL_CONTROL_JOBS] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
-    [DDL_SHOW_JOBS] = {NEED_LOGIN, .print = query_print_jobs},
-    [DDL_SHOW_TASKS] = {NEED_LOGIN, .print = query_print_jobs},
-    [DDL_DESCRIBE] = {NEED_ANY, .print = query_print_describe},
+    [DDL_SHOW_JOBS] = {NEED_LOGIN, .list = query_list_jobs},
+    [DDL_SHOW_TASKS] = {NEED_LOGIN, .list = query_list_jobs},
+    [DDL_DESCRIBE] = {NEED_ANY, .list = query_list_describe},
 };
 
 /* Grants follow names, so a rename must not give its user access to the table's rows. */
@@ -318,8 +316,8 @@ static int execute(struct query_call *call, struct tg_errmsg *msg)
         handler->run(call);
     } else if (handler->after_barrier != NULL) {
         query_after_barrier(call, handler->after_barrier);
-    } else if (handler->print != NULL) {
-        query_read(call, handler->print);
+    } else if (handler->list != NULL) {
+        query_list(call, handler->list);
     } else {
         struct command command = {.type = handler->command};
         handler->build(call, &command);
@@ -330,12 +328,10 @@ static int execute(struct query_call *call, struct tg_errmsg *msg)
     return err;
 }
 
-void query_statement(struct query_call *call)
+int query_ddl(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct tg_errmsg msg = {{0}};
-    int err = ddl_parse_target((const char *)call->text.data, call->text.len, &call->ddl, &msg);
+    int err = ddl_parse_target((const char *)call->text.data, call->text.len, &call->ddl, msg);
 
     call->has_ddl = err == 0;
-    if (err != 0 || (err = execute(call, &msg)) != 0)
-        query_fail(call, err, msg.text);
+    return err != 0 ? err : execute(call, msg);
 }

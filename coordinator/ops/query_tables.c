@@ -76,5 +76,5 @@ int query_print_table_sizes(const struct query_call *call, struct json_writer *o
     json_writer_array_end(out);
     json_member_uint(out, "tables_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
     json_writer_object_end(out);
-    return query_check_size(out, msg);
+    return query_check_size(out->out, msg);
 }

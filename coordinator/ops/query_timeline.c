@@ -8,15 +8,13 @@
 #include <sys/param.h>
 
 #include "common/base/time_text.h"
-#include "common/http/http_query.h"
+#include "common/expr/like.h"
 #include "coordinator/archive/timeline_scan.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/txn_access.h"
 
 enum {
-    TIMELINE_LIMIT_DEFAULT = 100,
     TIMELINE_KEY_BYTES = 24,
-    TIMELINE_TIME_BYTES = 80,
     TIMELINE_SCAN_MS = 3000, /* a longer search responds with what it has, and a cursor */
     TIMELINE_DATA_MAX = QUERY_DATA_MAX - 128 * 1024 /* leaves room for any one instant */
 };
@@ -31,10 +29,8 @@ struct position {
 struct filter {
     uint64_t from_us;
     uint64_t to_us;
-    const char *action;            /* NULL = all */
-    const char *state;             /* NULL = all */
-    char label[DDL_PATTERN_BYTES]; /* LIKE pattern, "" = all */
-    version_t version;             /* only the transaction that created it; 0 = all */
+    const char *action, *state, *label; /* "" = all; label is a LIKE pattern */
+    version_t version;                  /* only the transaction that created it; 0 = all */
     uint64_t limit;
     struct position cursor;
 };
@@ -52,62 +48,41 @@ struct listing {
     db_id db;
     table_id table; /* 0 for a database */
     uint64_t count;
-    struct buf json;
+    bool is_sql;
+    struct result result; /* for HTTP, its bytes are the JSON that `out` writes */
     struct json_writer out;
     struct timeline_scan scan;
 };
 
 /* ---- Filter ---- */
 
-static void parse_time(struct http_query *query, const char *name, uint64_t *us)
+static int read_filter(const struct query_call *call, struct filter *filter, struct tg_errmsg *msg)
 {
-    char text[TIMELINE_TIME_BYTES];
-    struct tg_errmsg msg;
+    const struct op_value *cursor = query_arg(call, "cursor");
 
-    if (http_query_text(query, name, text, sizeof text) && time_text_parse(text, us, &msg) != 0)
-        http_query_fail(query, "parameter %s: %s", name, msg.text);
-}
-
-static void parse_cursor(struct http_query *query, struct filter *filter)
-{
-    char text[TIMELINE_KEY_BYTES];
-    struct tg_errmsg msg;
-
-    if (!http_query_text(query, "cursor", text, sizeof text))
-        return;
-    filter->cursor.part = text[0];
-    if ((text[0] != PART_INCOMPLETE && text[0] != PART_COMPLETED) ||
-        time_text_parse(text + 1, &filter->cursor.us, &msg) != 0)
-        http_query_fail(query, "invalid cursor '%s'; pass the next_cursor of a response", text);
-}
-
-static int parse_filter(const struct query_call *call, struct filter *filter, struct tg_errmsg *msg)
-{
-    /* Apache Hudi's names, including actions that never occur here. */
-    static const char *const actions[] = {
-        "commit",     "deltacommit",   "rollback",   "clean",         "savepoint", "restore",
-        "compaction", "logcompaction", "clustering", "replacecommit", "indexing",  "archive",
-        NULL};
-    static const char *const states[] = {"REQUESTED", "INFLIGHT", "COMPLETED", NULL};
-    struct http_query query = {.text = call->text.len > 0 ? (const char *)call->text.data : ""};
-
-    *filter = (struct filter){.to_us = UINT64_MAX, .cursor = {PART_INCOMPLETE, UINT64_MAX}};
-    parse_time(&query, "from", &filter->from_us);
-    parse_time(&query, "to", &filter->to_us);
-    filter->action = http_query_choice(&query, "action", actions);
-    filter->state = http_query_choice(&query, "state", states);
-    http_query_text(&query, "label", filter->label, sizeof filter->label);
-    filter->limit = http_query_uint(&query, "limit", 1, QUERY_ROWS_MAX, TIMELINE_LIMIT_DEFAULT);
-    filter->version = http_query_uint(&query, "version", 1, UINT64_MAX, 0);
+    *filter = (struct filter){.from_us = query_arg(call, "from")->number,
+                              .to_us = query_arg(call, "to")->number,
+                              .action = query_arg(call, "action")->text,
+                              .state = query_arg(call, "state")->text,
+                              .label = query_arg(call, "label")->text,
+                              .version = query_arg(call, "version")->number,
+                              .limit = query_arg(call, "limit")->number,
+                              .cursor = {PART_INCOMPLETE, UINT64_MAX}};
     if (filter->version != 0 && call->table[0] == '\0')
-        http_query_fail(&query, "parameter version needs the timeline of a table");
-    parse_cursor(&query, filter);
-    return http_query_finish(&query) == 0 ? 0 : tg_fail(msg, query.err, "%s", query.msg.text);
+        return tg_fail(msg, TG_INVALID, "parameter version needs the timeline of a table");
+    if (!cursor->given)
+        return 0;
+    filter->cursor.part = cursor->text[0];
+    if ((cursor->text[0] != PART_INCOMPLETE && cursor->text[0] != PART_COMPLETED) ||
+        time_text_parse(cursor->text + 1, &filter->cursor.us, msg) != 0)
+        return tg_fail(msg, TG_INVALID, "invalid cursor '%s'; pass the %s of a response",
+                       cursor->text, call->args.syntax == OP_SQL ? "NextCursor" : "next_cursor");
+    return 0;
 }
 
 static bool is_wanted(const char *wanted, const char *name)
 {
-    return wanted == NULL || strcmp(wanted, name) == 0;
+    return wanted[0] == '\0' || strcmp(wanted, name) == 0;
 }
 
 static bool filter_matches(const struct filter *filter, const struct instant *instant)
@@ -118,7 +93,7 @@ static bool filter_matches(const struct filter *filter, const struct instant *in
            is_wanted(filter->action, instant_action_name(instant->action)) &&
            is_wanted(filter->state, instant_state_name(instant->state)) &&
            (filter->label[0] == '\0' ||
-            (instant->label[0] != '\0' && ddl_like(filter->label, instant->label)));
+            (instant->label[0] != '\0' && like_matches(filter->label, instant->label, false)));
 }
 
 /* ---- Output ---- */
@@ -254,16 +229,37 @@ static void print_instant(const struct state *state, const struct instant *insta
 }
 
 void query_print_instant(const struct state *state, const struct instant *instant,
-                         const struct table *table, struct json_writer *out)
+                         const struct table *table, struct buf *json)
 {
-    print_instant(state, instant, (struct view){.table = table->id, .reason = true}, out);
+    struct json_writer out;
+
+    json_writer_init(&out, json, 0);
+    print_instant(state, instant, (struct view){.table = table->id, .reason = true}, &out);
+}
+
+/* Leaves out NextCursor, which is known only with the next row or at the end. */
+static void append_row(const struct instant *instant, struct view view, struct result *out)
+{
+    const struct instant_table *entry = instant_find_table(instant, view.table);
+
+    result_uint_or_null(out, entry->version);
+    result_text(out, instant_action_name(instant->action));
+    result_text(out, instant_state_name(instant->state));
+    result_time(out, instant->requested_us);
+    result_time(out, instant->completed_us);
+    result_uint_or_null(out, instant->txn);
+    result_text_or_null(out, instant->label);
+    result_text_or_null(out, instant->user);
+    result_uint(out, entry->rows);
+    result_uint_if(out, instant->txn != 0, entry->bytes);
+    result_text_or_null(out, view.reason ? instant->reason : "");
 }
 
 static void begin_response(struct listing *listing, const struct table *table)
 {
     struct json_writer *out = &listing->out;
 
-    json_writer_init(out, &listing->json, 0);
+    json_writer_init(out, &listing->result.bytes, 0);
     json_writer_object(out);
     if (table != NULL) {
         json_member_uint(out, "version", table->visible);
@@ -335,9 +331,16 @@ static bool add_instant(void *data, const struct instant *instant)
     struct view view;
     if (!filter_matches(&listing->filter, instant) || !choose_view(listing, instant, &view))
         return true;
-    if (listing->count == listing->filter.limit || listing->json.len > TIMELINE_DATA_MAX)
+    /* Rows need room to grow when they are printed as JSON. */
+    if (listing->count == listing->filter.limit ||
+        listing->result.bytes.len > TIMELINE_DATA_MAX / (listing->is_sql ? 2u : 1u))
         return false;
-    print_instant(query_state(listing->call), instant, view, &listing->out);
+    if (listing->is_sql && listing->count > 0)
+        result_null(&listing->result);
+    if (listing->is_sql)
+        append_row(instant, view, &listing->result);
+    else
+        print_instant(query_state(listing->call), instant, view, &listing->out);
     listing->count++;
     return true;
 }
@@ -345,16 +348,30 @@ static bool add_instant(void *data, const struct instant *instant)
 /* next.us is 0 if nothing is left. */
 static void end_response(struct listing *listing, struct position next)
 {
-    char cursor[TIMELINE_KEY_BYTES];
+    char cursor[TIMELINE_KEY_BYTES] = "";
+    struct tg_errmsg msg;
 
-    json_writer_array_end(&listing->out);
-    json_member_bool(&listing->out, "left_off", next.us != 0);
-    if (next.us != 0) {
+    if (next.us != 0)
         snprintf(cursor, sizeof cursor, "%c%" PRIu64, next.part, next.us);
-        json_member_str(&listing->out, "next_cursor", cursor);
+    if (!listing->is_sql) {
+        json_writer_array_end(&listing->out);
+        json_member_bool(&listing->out, "left_off", next.us != 0);
+        if (next.us != 0)
+            json_member_str(&listing->out, "next_cursor", cursor);
+        json_writer_object_end(&listing->out);
+        query_respond(listing->call, &listing->result.bytes);
+    } else if (listing->count == 0 && next.us != 0) {
+        /* No row could carry the cursor, and an empty result would claim that nothing matches. */
+        tg_fail(&msg, TG_LIMIT,
+                "the search found no instant within its time limit; continue it with CURSOR '%s'",
+                cursor);
+        query_fail(listing->call, TG_LIMIT, msg.text);
+    } else {
+        if (listing->count > 0)
+            result_text_or_null(&listing->result, cursor);
+        query_respond_result(listing->call, &listing->result);
     }
-    json_writer_object_end(&listing->out);
-    query_respond(listing->call, &listing->json);
+    buf_close(&listing->result.bytes);
     free(listing);
 }
 
@@ -447,7 +464,7 @@ static void on_scanned(void *data, int err, const char *error)
         return;
     }
     query_fail(listing->call, err, error);
-    buf_close(&listing->json);
+    buf_close(&listing->result.bytes);
     free(listing);
 }
 
@@ -471,12 +488,12 @@ static void add_completed(struct listing *listing, db_id db)
     timeline_scan_start(&listing->scan, &query_state(call)->timeline);
 }
 
-static int start_listing(struct query_call *call, struct tg_errmsg *msg)
+int op_timeline(struct query_call *call, struct tg_errmsg *msg)
 {
     const struct database *db = NULL;
     const struct table *table = NULL;
     struct filter filter;
-    int err = parse_filter(call, &filter, msg);
+    int err = read_filter(call, &filter, msg);
 
     if (err == 0)
         err = query_find_db(call, &db, msg);
@@ -492,16 +509,15 @@ static int start_listing(struct query_call *call, struct tg_errmsg *msg)
     listing->filter = filter;
     listing->db = db->id;
     listing->table = table != NULL ? table->id : 0;
-    begin_response(listing, table);
+    listing->is_sql = call->args.syntax == OP_SQL;
+    if (listing->is_sql)
+        query_begin_result(call, &listing->result);
+    else
+        begin_response(listing, table);
     uint64_t next_us = filter.cursor.part == PART_INCOMPLETE ? add_incomplete(listing, db) : 0;
     if (next_us == 0 && is_wanted(filter.state, instant_state_name(INSTANT_COMPLETED)))
         add_completed(listing, db->id);
     else
         end_response(listing, (struct position){PART_INCOMPLETE, next_us});
     return 0;
-}
-
-void query_timeline(struct query_call *call)
-{
-    query_after_barrier(call, start_listing);
 }

@@ -5,29 +5,29 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/expr/like.h"
 #include "coordinator/ops/query_call.h"
-#include "coordinator/ops/query_result.h"
 #include "coordinator/state/txn_access.h"
 
-static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
-                                              {"Label", "CHAR"},
-                                              {"Coordinator", "CHAR"},
-                                              {"TransactionStatus", "CHAR"},
-                                              {"LoadJobSourceType", "CHAR"},
-                                              {"PrepareTime", "CHAR"},
-                                              {"PreCommitTime", "CHAR"},
-                                              {"CommitTime", "CHAR"},
-                                              {"PublishTime", "CHAR"},
-                                              {"FinishTime", "CHAR"},
-                                              {"Reason", "CHAR"},
-                                              {"ErrorReplicasCount", "BIGINT"},
-                                              {"ListenerId", "BIGINT"},
-                                              {"TimeoutMs", "BIGINT"},
-                                              {"ErrMsg", "CHAR"},
-                                              {"User", "CHAR"}};
+static const struct result_column columns[] = {{"TransactionId", RESULT_NUMBER},
+                                               {"Label", RESULT_TEXT},
+                                               {"Coordinator", RESULT_TEXT},
+                                               {"TransactionStatus", RESULT_TEXT},
+                                               {"LoadJobSourceType", RESULT_TEXT},
+                                               {"PrepareTime", RESULT_TEXT},
+                                               {"PreCommitTime", RESULT_TEXT},
+                                               {"CommitTime", RESULT_TEXT},
+                                               {"PublishTime", RESULT_TEXT},
+                                               {"FinishTime", RESULT_TEXT},
+                                               {"Reason", RESULT_TEXT},
+                                               {"ErrorReplicasCount", RESULT_NUMBER},
+                                               {"ListenerId", RESULT_NUMBER},
+                                               {"TimeoutMs", RESULT_NUMBER},
+                                               {"ErrMsg", RESULT_TEXT},
+                                               {"User", RESULT_TEXT}};
 
 /* Doris's Coordinator column: the participant that ran the first load, if any. */
-static void print_origin(const struct state *state, const struct txn *txn, struct json_writer *out)
+static void print_origin(const struct state *state, const struct txn *txn, struct result *out)
 {
     const struct request_key *key = txn->load_count > 0 ? &txn->loads[0].key : &txn->begin_key;
     const struct participant_info *participant = participants_find(&state->participants, key->node);
@@ -37,7 +37,7 @@ static void print_origin(const struct state *state, const struct txn *txn, struc
 
     if (participant != NULL && address_split(participant->http, host, &port, NULL) == 0)
         snprintf(text, sizeof text, "BE: %s", host);
-    json_writer_str(out, text);
+    result_text(out, text);
 }
 
 /* Replicas that did not seal their part. Drops to 0 once the load reports are freed. */
@@ -56,31 +56,29 @@ static uint64_t error_replicas(const struct state *state, const struct txn *txn)
     return count;
 }
 
-static void print_txn(const struct query_call *call, const struct txn *txn, struct json_writer *out)
+static void print_txn(const struct query_call *call, const struct txn *txn, struct result *out)
 {
     const struct state *state = query_state(call);
     /* A reason may quote rows. */
     bool shows_reason = txn->reason != NULL && txn_shows_reason(state, txn, call->user);
     bool final = txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED;
 
-    json_writer_array(out);
-    json_writer_uint(out, txn->id);
-    json_writer_str(out, txn->label);
+    result_uint(out, txn->id);
+    result_text(out, txn->label);
     print_origin(state, txn, out);
-    json_writer_str(out, txn_state_name((enum txn_state)txn->state));
-    json_writer_str(out, "BACKEND_STREAMING");
-    query_result_time(out, txn->begin_us);
-    query_result_time(out, txn->precommit_us);
-    query_result_time(out, txn->commit_us);
-    query_result_time(out, txn->commit_us); /* publishing starts at commit */
-    query_result_time(out, final ? txn->visible_us : 0);
-    json_writer_str(out, shows_reason ? txn->reason : "");
-    json_writer_uint(out, error_replicas(state, txn));
-    json_writer_int(out, -1);
-    json_writer_uint(out, txn->timeout_ms);
-    json_writer_str(out, "");
-    json_writer_str(out, txn->user);
-    json_writer_array_end(out);
+    result_text(out, txn_state_name((enum txn_state)txn->state));
+    result_text(out, "BACKEND_STREAMING");
+    result_datetime(out, txn->begin_us);
+    result_datetime(out, txn->precommit_us);
+    result_datetime(out, txn->commit_us);
+    result_datetime(out, txn->commit_us); /* publishing starts at commit */
+    result_datetime(out, final ? txn->visible_us : 0);
+    result_text(out, shows_reason ? txn->reason : "");
+    result_uint(out, error_replicas(state, txn));
+    result_int(out, -1);
+    result_uint(out, txn->timeout_ms);
+    result_text(out, "");
+    result_text(out, txn->user);
 }
 
 static bool has_status(const struct ddl *ddl, enum txn_state state)
@@ -99,7 +97,7 @@ static bool filter_matches(const struct query_call *call, const struct txn *txn)
     case DDL_FILTER_LABEL:
         return strcmp(txn->label, ddl->pattern) == 0;
     case DDL_FILTER_LIKE:
-        return ddl_like(ddl->pattern, txn->label);
+        return like_matches(ddl->pattern, txn->label, false);
     case DDL_FILTER_STATUS:
         return has_status(ddl, (enum txn_state)txn->state);
     }
@@ -113,7 +111,7 @@ static bool is_listed(void *data, const struct txn *txn)
     return filter_matches(call, txn) && txn_allows(query_state(call), txn, call->user, PRIV_ALL);
 }
 
-static int print_transactions(const struct query_call *call, struct json_writer *out,
+static int print_transactions(const struct query_call *call, struct result *out,
                               struct tg_errmsg *msg)
 {
     uint32_t rows = 0;
@@ -122,15 +120,14 @@ static int print_transactions(const struct query_call *call, struct json_writer 
     if (call->ddl.filter == DDL_FILTER_ID && call->txns == NULL)
         return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction with id %" PRIu64 " does not exist",
                        call->ddl.filter_id);
-    query_result_begin(out, QUERY_COLUMNS(columns));
+    result_begin(out, RESULT_COLUMNS(columns));
     for (const struct txn *txn = call->txns; txn != NULL && err == 0; txn = txn->older_label) {
         if (++rows > QUERY_ROWS_MAX)
             return tg_fail(msg, TG_TOO_LARGE,
                            "more than %d transactions match: use a longer pattern", QUERY_ROWS_MAX);
         print_txn(call, txn, out);
-        err = query_check_size(out, msg);
+        err = query_check_size(&out->bytes, msg);
     }
-    query_result_end(out, query_took_ms(call));
     return err;
 }
 
@@ -171,6 +168,6 @@ void query_show_transactions(struct query_call *call)
     } else if (ddl->filter == DDL_FILTER_STATUS) {
         search->unfinished_only = !has_status(ddl, TXN_VISIBLE) && !has_status(ddl, TXN_ABORTED);
     }
-    call->print = print_transactions;
+    call->list = print_transactions;
     query_search(call, query_print_found);
 }

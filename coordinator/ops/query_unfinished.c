@@ -75,5 +75,5 @@ int query_print_unfinished(const struct query_call *call, struct json_writer *ou
     json_member_uint(out, "transactions_left_off",
                      count > UNFINISHED_MAX ? count - UNFINISHED_MAX : 0);
     json_writer_object_end(out);
-    return query_check_size(out, msg);
+    return query_check_size(out->out, msg);
 }

@@ -10,7 +10,6 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/ops/query_call.h"
-#include "coordinator/ops/query_result.h"
 
 /* ---- Polls ---- */
 
@@ -144,7 +143,7 @@ static void append_privileges(uint32_t privileges, struct buf *text)
 }
 
 /* Prints the grants whose object has this many names: none, a database, or also a table. */
-static void print_level(const struct user *user, int names, struct json_writer *out)
+static void print_level(const struct user *user, int names, struct result *out)
 {
     struct buf text = BUF_INIT;
 
@@ -158,30 +157,27 @@ static void print_level(const struct user *user, int names, struct json_writer *
                        names > 1 ? "." : "", grant->table);
         append_privileges(grant->privileges, &text);
     }
-    query_result_text(out, text.len > 0 ? buf_cstr(&text) : NULL);
+    result_text(out, text.len > 0 ? buf_cstr(&text) : NULL);
     TG_CHECK_MEMORY(text.err == 0);
     buf_close(&text);
 }
 
-static void print_user(const struct user *user, struct json_writer *out)
+static void print_user(const struct user *user, struct result *out)
 {
     char identity[NAME_BYTES + 8];
 
     snprintf(identity, sizeof identity, "'%s'@'%%'", user->name);
-    json_writer_array(out);
-    json_writer_str(out, identity);
+    result_text(out, identity);
     for (int names = 0; names <= 2; names++)
         print_level(user, names, out);
-    json_writer_array_end(out);
 }
 
-int query_print_grants(const struct query_call *call, struct json_writer *out,
-                       struct tg_errmsg *msg)
+int query_list_grants(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct query_column columns[] = {{"UserIdentity", "CHAR"},
-                                                  {"GlobalPrivs", "CHAR"},
-                                                  {"DatabasePrivs", "CHAR"},
-                                                  {"TablePrivs", "CHAR"}};
+    static const struct result_column columns[] = {{"UserIdentity", RESULT_TEXT},
+                                                   {"GlobalPrivs", RESULT_TEXT},
+                                                   {"DatabasePrivs", RESULT_TEXT},
+                                                   {"TablePrivs", RESULT_TEXT}};
     const struct user root = {
         .name = ROOT_USER, .grant_count = 1, .grants = &(struct grant){.privileges = PRIV_ADMIN}};
     const struct users *users = &query_state(call)->users;
@@ -191,10 +187,9 @@ int query_print_grants(const struct query_call *call, struct json_writer *out,
 
     if (first == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "Unknown user '%s'", name);
-    query_result_begin(out, QUERY_COLUMNS(columns));
+    result_begin(out, RESULT_COLUMNS(columns));
     print_user(first, out);
     for (uint32_t i = 0; call->ddl.full && i < users->count; i++)
         print_user(&users->list[i], out);
-    query_result_end(out, query_took_ms(call));
     return 0;
 }

@@ -72,5 +72,5 @@ void query_applied(struct consensus_request *request, int err, const struct appl
     else if (result->txn != 0)
         wait_visible(call, result->txn);
     else
-        query_respond_ok(call);
+        query_finish(call);
 }

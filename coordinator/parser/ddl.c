@@ -305,25 +305,12 @@ static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    static const struct {
-        const char *word;
-        enum ddl_kind kind;
-    } plain[] = {{"BACKENDS", DDL_SHOW_BACKENDS},
-                 {"FRONTENDS", DDL_SHOW_FRONTENDS},
-                 {"WARNINGS", DDL_SHOW_WARNINGS}};
-
     sql_lexer_reject(lexer, "SHOW",
                      (const char *const[]){"ALTER TABLE", "STREAM LOAD", "USERS", NULL});
-    for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++)
-        if (sql_lexer_take(lexer, plain[i].word)) {
-            ddl->kind = plain[i].kind;
-            return 0;
-        }
-    if (sql_lexer_take(lexer, "GLOBAL") || sql_lexer_take(lexer, "SESSION") ||
-        sql_lexer_is(lexer, "VARIABLES")) {
-        ddl->kind = DDL_SHOW_VARIABLES;
-        sql_lexer_expect(lexer, "VARIABLES");
-        return parse_like(lexer, ddl);
+    if (sql_lexer_is(lexer, "BACKENDS") || sql_lexer_is(lexer, "FRONTENDS")) {
+        ddl->kind = sql_lexer_is(lexer, "BACKENDS") ? DDL_SHOW_BACKENDS : DDL_SHOW_FRONTENDS;
+        sql_lexer_step(lexer);
+        return lexer->err;
     }
     if (sql_lexer_take(lexer, "LOAD"))
         return ddl_job_parse_show_load(lexer, ddl);
@@ -403,7 +390,7 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         ddl_end_target(lexer, ddl);
         return ddl_partition_parse_names(lexer, ddl);
     }
-    if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is in query_command.c */
+    if (sql_lexer_take(lexer, "RESTORE")) { /* RESTORE TABLE is an operation */
         sql_lexer_reject(lexer, "RESTORE", (const char *const[]){"SNAPSHOT", NULL});
         return sql_lexer_fail(lexer, "TABLE");
     }

@@ -45,8 +45,6 @@ enum ddl_kind {
     DDL_SHOW_BACKENDS,
     DDL_SHOW_FRONTENDS,
     DDL_SET_TIME_ZONE,
-    DDL_SHOW_VARIABLES,
-    DDL_SHOW_WARNINGS,
     DDL_SHOW_TRANSACTION,
     DDL_CHANGE_USER, /* CREATE and DROP USER, GRANT, REVOKE */
     DDL_SET_PASSWORD,
@@ -161,9 +159,5 @@ bool ddl_is_information_schema(const char *db);
 const char *ddl_default_text(const struct schema_column *column);
 /* Returns the SQL for a DEFAULT_NOW default, as a static string. */
 const char *ddl_now_default_text(const struct schema_column *column);
-
-/* SQL LIKE: '%' matches any sequence, '_' matches one byte, and '\' escapes. */
-bool ddl_like(const char *pattern, const char *text);
-bool ddl_like_any_case(const char *pattern, const char *text);
 
 #endif

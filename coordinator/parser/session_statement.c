@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SET, USE, KILL, transaction control, and SHOW PROCESSLIST, VARIABLES and WARNINGS. */
+/* The table of leading keywords, and the parsers of SET, USE, KILL, transaction control, and SHOW
+ * PROCESSLIST, VARIABLES and WARNINGS. */
 #include "coordinator/parser/session_statement.h"
 
 #include <stdio.h>
@@ -7,6 +8,7 @@
 
 #include "common/expr/sql_lexer.h"
 #include "coordinator/parser/ddl_user.h"
+#include "coordinator/parser/op_statement.h"
 #include "coordinator/parser/variables.h"
 
 /* ---- SET ---- */
@@ -117,7 +119,7 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
         if (out->name_count > 0)
             sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "SET GLOBAL must be a statement of its own");
         else
-            out->kind = STATEMENT_OTHER; /* for the leader */
+            out->kind = STATEMENT_DDL; /* for the leader */
         return;
     }
     sql_lexer_reject(lexer, "SET", (const char *const[]){"PERSIST", NULL});
@@ -137,7 +139,7 @@ static void parse_variable(struct sql_lexer *lexer, struct session_statement *ou
 static void parse_set(struct sql_lexer *lexer, struct session_statement *out)
 {
     if (sql_lexer_is(lexer, "PASSWORD")) {
-        out->kind = STATEMENT_OTHER;
+        out->kind = STATEMENT_DDL;
         return;
     }
     if (lexer->len > SESSION_SET_BYTES_MAX)
@@ -197,7 +199,8 @@ static void parse_kill(struct sql_lexer *lexer, struct session_statement *out)
 
 static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
 {
-    if (!sql_lexer_take(lexer, "FULL"))
+    out->is_global = sql_lexer_take(lexer, "GLOBAL");
+    if (!out->is_global && !sql_lexer_take(lexer, "FULL"))
         take_session(lexer);
     if (sql_lexer_take(lexer, "PROCESSLIST")) {
         out->kind = STATEMENT_SHOW_PROCESSLIST;
@@ -211,43 +214,56 @@ static void parse_show(struct sql_lexer *lexer, struct session_statement *out)
     }
 }
 
+/* A parser may change the kind. What remains STATEMENT_DDL is an operation if its row's keywords match. */
 static const struct form {
-    const char *first;
+    const char *first; /* NULL for any other */
     enum session_statement_kind kind;
+    enum statement_effect effect;
     void (*parse)(struct sql_lexer *lexer, struct session_statement *out);
 } forms[] = {
-    {"SELECT", STATEMENT_READ, NULL},
-    {"(", STATEMENT_READ, NULL},
-    {"DESC", STATEMENT_READ, NULL},
-    {"DESCRIBE", STATEMENT_READ, NULL},
-    {"SHOW", STATEMENT_READ, parse_show},
-    {"INSERT", STATEMENT_WRITE, NULL},
-    {"DELETE", STATEMENT_WRITE, NULL},
-    {"LOAD", STATEMENT_WRITE, NULL},
-    {"RESTORE", STATEMENT_WRITE, NULL},
-    {"SET", STATEMENT_SET, parse_set},
-    {"USE", STATEMENT_USE, parse_use},
-    {"BEGIN", STATEMENT_BEGIN, parse_work},
-    {"START", STATEMENT_BEGIN, parse_start},
-    {"COMMIT", STATEMENT_COMMIT, parse_work},
-    {"ROLLBACK", STATEMENT_ROLLBACK, parse_work},
-    {"KILL", STATEMENT_KILL_CONNECTION, parse_kill},
+    {"SELECT", STATEMENT_SELECT, STATEMENT_READS, NULL},
+    {"(", STATEMENT_SELECT, STATEMENT_READS, NULL},
+    {"WITH", STATEMENT_SELECT, STATEMENT_READS, NULL},
+    {"INSERT", STATEMENT_INSERT_OR_DELETE, STATEMENT_WRITES_ROWS, NULL},
+    {"DELETE", STATEMENT_INSERT_OR_DELETE, STATEMENT_WRITES_ROWS, NULL},
+    {"SET", STATEMENT_SET, STATEMENT_READS, parse_set},
+    {"USE", STATEMENT_USE, STATEMENT_READS, parse_use},
+    {"BEGIN", STATEMENT_BEGIN, STATEMENT_READS, parse_work},
+    {"START", STATEMENT_BEGIN, STATEMENT_READS, parse_start},
+    {"COMMIT", STATEMENT_COMMIT, STATEMENT_READS, parse_work},
+    {"ROLLBACK", STATEMENT_ROLLBACK, STATEMENT_READS, parse_work},
+    {"KILL", STATEMENT_KILL_CONNECTION, STATEMENT_READS, parse_kill},
+    {"SHOW", STATEMENT_DDL, STATEMENT_READS, parse_show},
+    {"DESC", STATEMENT_DDL, STATEMENT_READS, NULL},
+    {"DESCRIBE", STATEMENT_DDL, STATEMENT_READS, NULL},
+    {"LOAD", STATEMENT_DDL, STATEMENT_WRITES_ROWS, NULL},
+    {NULL, STATEMENT_DDL, STATEMENT_CHANGES, NULL},
 };
 
-static void parse_statement(struct sql_lexer *lexer, struct session_statement *out)
+static int parse_statement(struct sql_lexer *lexer, struct session_statement *out)
 {
-    for (size_t i = 0; i < sizeof forms / sizeof forms[0]; i++) {
-        if (!sql_lexer_take(lexer, forms[i].first))
-            continue;
-        out->kind = forms[i].kind;
-        if (forms[i].parse == NULL)
-            return;
-        forms[i].parse(lexer, out);
-        if (out->kind != STATEMENT_READ && out->kind != STATEMENT_OTHER)
-            ddl_parse_end(lexer);
-        return;
+    const struct form *form = forms;
+
+    while (form->first != NULL && !sql_lexer_is(lexer, form->first))
+        form++;
+    out->kind = form->kind;
+    out->effect = form->effect;
+    if (form->parse != NULL) {
+        sql_lexer_step(lexer);
+        form->parse(lexer, out);
+        if (out->kind != STATEMENT_DDL)
+            return ddl_parse_end(lexer);
     }
-    out->kind = at_end(lexer) ? STATEMENT_EMPTY : STATEMENT_OTHER;
+    if (form->kind == STATEMENT_SET) /* GLOBAL or PASSWORD */
+        out->effect = STATEMENT_CHANGES;
+    if (out->kind == STATEMENT_DDL &&
+        op_statement_find(slice_of(lexer->text, lexer->len), &out->op) != 0)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    if (out->op != NULL) {
+        out->kind = STATEMENT_OPERATION;
+        out->effect = out->op->writes_rows ? STATEMENT_WRITES_ROWS : out->effect;
+    }
+    return lexer->err;
 }
 
 int session_statement_parse(struct slice text, struct session_statement *statement,
@@ -257,10 +273,8 @@ int session_statement_parse(struct slice text, struct session_statement *stateme
     int err = sql_lexer_open(&lexer, text.len > 0 ? (const char *)text.data : "", text.len, msg);
 
     memset(statement, 0, sizeof *statement);
-    if (err == 0) {
-        parse_statement(&lexer, statement);
-        err = lexer.err;
-    }
+    if (err == 0 && !at_end(&lexer))
+        err = parse_statement(&lexer, statement);
     sql_lexer_close(&lexer);
     return err;
 }

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses the statements that concern only a connection, and classifies all others by their first
- * word. Thread-safe. */
+/* The first step for every statement: its leading keywords choose its parser. Those that concern only a
+ * connection are parsed here in full. Thread-safe. */
 #ifndef TG_COORDINATOR_PARSER_SESSION_STATEMENT_H
 #define TG_COORDINATOR_PARSER_SESSION_STATEMENT_H
 
+#include "common/operation/operation.h"
 #include "coordinator/parser/ddl.h"
 
 enum { SESSION_ASSIGNMENTS_MAX = 32, SESSION_SET_BYTES_MAX = 16384 };
 
 enum session_statement_kind {
     STATEMENT_EMPTY,
-    STATEMENT_READ,
-    STATEMENT_WRITE, /* of rows: what a client would expect ROLLBACK to undo */
-    STATEMENT_OTHER,
+    STATEMENT_SELECT, /* this and the next: for dml_parse() */
+    STATEMENT_INSERT_OR_DELETE,
+    STATEMENT_OPERATION, /* for op_statement_parse() */
+    STATEMENT_DDL,       /* for ddl_parse(), which also refuses unknown statements */
     STATEMENT_SET,
     STATEMENT_USE,
     STATEMENT_BEGIN,
@@ -25,12 +27,21 @@ enum session_statement_kind {
     STATEMENT_SHOW_WARNINGS
 };
 
+enum statement_effect {
+    STATEMENT_READS,       /* or changes only the session */
+    STATEMENT_WRITES_ROWS, /* what a client would expect ROLLBACK to undo */
+    STATEMENT_CHANGES      /* anything else */
+};
+
 struct session_statement {
     enum session_statement_kind kind;
+    enum statement_effect effect;
+    const struct operation *op;
     char db[NAME_BYTES];             /* USE */
     uint64_t id;                     /* KILL */
     char user[NAME_BYTES];           /* KILL USER */
-    char pattern[DDL_PATTERN_BYTES]; /* SHOW VARIABLES */
+    char pattern[DDL_PATTERN_BYTES]; /* this and the next: SHOW VARIABLES */
+    bool is_global;
     /* SET: the names of existing variables, and a SELECT whose columns are their new values. */
     uint32_t name_count;
     char names[SESSION_ASSIGNMENTS_MAX][NAME_BYTES];

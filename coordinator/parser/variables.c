@@ -9,6 +9,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/expr/like.h"
 #include "common/types/time_zone.h"
 #include "coordinator/parser/ddl.h"
 
@@ -184,17 +185,36 @@ uint64_t variables_number(const struct sql_session *session, const char *name)
     return strtoull(session->variables[index_of(name)].value, NULL, 10);
 }
 
-const char *variables_show(const struct sql_session *session, uint32_t index, const char *pattern)
+void variables_show(const struct sql_session *session, const char *pattern, struct result *out)
 {
-    const char *value = session->variables[index].value;
+    static const struct result_column columns[] = {{"Variable_name", RESULT_TEXT},
+                                                   {"Value", RESULT_TEXT}};
 
-    if (index >= VARIABLE_COUNT || !ddl_like_any_case(pattern, variables[index].name))
-        return NULL;
-    if (value == NULL)
-        return "";
-    if (variables[index].kind == SWITCH)
-        return value[0] == '1' ? "ON" : "OFF";
-    return value;
+    result_begin(out, RESULT_COLUMNS(columns));
+    for (uint32_t i = 0; i < VARIABLE_COUNT; i++) {
+        const char *value = session->variables[i].value;
+
+        if (!like_matches(pattern, variables[i].name, true))
+            continue;
+        if (value != NULL && variables[i].kind == SWITCH)
+            value = value[0] == '1' ? "ON" : "OFF";
+        result_text(out, session->variables[i].name);
+        result_text(out, value != NULL ? value : "");
+    }
+}
+
+void variables_show_warnings(struct slice messages, struct result *out)
+{
+    static const struct result_column columns[] = {
+        {"Level", RESULT_TEXT}, {"Code", RESULT_NUMBER}, {"Message", RESULT_TEXT}};
+    const char *text = (const char *)messages.data;
+
+    result_begin(out, RESULT_COLUMNS(columns));
+    for (size_t at = 0; at < messages.len; at += strlen(text + at) + 1) {
+        result_text(out, "Warning");
+        result_uint(out, 1105); /* ER_UNKNOWN_ERROR */
+        result_text(out, text + at);
+    }
 }
 
 /* ---- SET ---- */

@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_PARSER_VARIABLES_H
 #define TG_COORDINATOR_PARSER_VARIABLES_H
 
+#include "common/operation/result.h"
 #include "common/proto/msg_sql.h"
 
 /* Drivers choose their dialect by the version. Doris reports the same. */
@@ -25,8 +26,10 @@ uint64_t variables_number(const struct sql_session *session, const char *name);
 /* The variable must exist; value may be NULL. Returns 0 or TG_INVALID. */
 int variables_set(struct sql_session *session, const char *name, const char *value,
                   struct tg_errmsg *msg);
-/* The value of a session's nth variable as SHOW VARIABLES prints it, or NULL if the name does not
- * match the LIKE pattern or is that of a function. */
-const char *variables_show(const struct sql_session *session, uint32_t index, const char *pattern);
+
+/* The result of SHOW VARIABLES LIKE pattern. */
+void variables_show(const struct sql_session *session, const char *pattern, struct result *out);
+/* The result of SHOW WARNINGS, given the messages, each followed by a NUL. */
+void variables_show_warnings(struct slice messages, struct result *out);
 
 #endif

@@ -236,13 +236,15 @@ static uint64_t count_expiring(const struct table_retention *retention, version_
     return count;
 }
 
-void clean_report_print(const struct clean_view *view, const struct table *table, uint64_t keep,
-                        bool dry_run, struct json_writer *out)
+void clean_report_append(const struct clean_view *view, const struct table *table, uint64_t keep,
+                         bool dry_run, struct result *out)
 {
     struct usage usage = collect_usage(&view->health->reports, table);
     version_t horizon = table->retention.horizon;
     version_t kept[RETENTION_KEPT_MAX];
     struct retention record;
+    struct buf reasons = BUF_INIT;
+    struct json_writer json;
 
     if (dry_run)
         horizon = horizon_allowed(view->state, table,
@@ -251,18 +253,18 @@ void clean_report_print(const struct clean_view *view, const struct table *table
     uint64_t stored = history_bytes(&usage, &table->retention.issued, 0, table->visible);
     uint64_t freed = stored - history_bytes(&usage, &record, 0, table->visible);
 
-    json_member_bool(out, "dry_run", dry_run);
-    json_member_uint(out, "earliest_version", horizon);
-    json_member_uint(out, "latest_version", table->visible);
-    if (dry_run)
-        json_member_uint(out, "expiring_versions", count_expiring(&table->retention, horizon));
-    json_member_uint(out, "latest_bytes", usage.live_bytes - stored);
-    json_member_uint(out, "live_bytes", usage.live_bytes - freed);
-    json_member_uint(out, "reclaimable_bytes", usage.reclaimable_bytes + freed);
-    json_member_uint(out, "unreported_replicas", usage.unreported);
-    json_writer_key(out, "kept");
-    json_writer_array(out);
-    print_reasons(view, &usage, keep, horizon, out);
-    json_writer_array_end(out);
+    result_text(out, dry_run ? "true" : "false");
+    result_uint(out, horizon);
+    result_uint(out, table->visible);
+    result_uint_if(out, dry_run, count_expiring(&table->retention, horizon));
+    result_uint(out, usage.live_bytes - stored);
+    result_uint(out, usage.live_bytes - freed);
+    result_uint(out, usage.reclaimable_bytes + freed);
+    result_uint(out, usage.unreported);
+    json_writer_init(&json, &reasons, 0);
+    json_writer_array(&json);
+    print_reasons(view, &usage, keep, horizon, &json);
+    json_writer_array_end(&json);
+    result_take(out, &reasons);
     free(usage.spans);
 }

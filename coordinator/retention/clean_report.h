@@ -4,12 +4,12 @@
 #ifndef TG_COORDINATOR_RETENTION_CLEAN_REPORT_H
 #define TG_COORDINATOR_RETENTION_CLEAN_REPORT_H
 
-#include "common/base/json.h"
+#include "common/operation/result.h"
 #include "coordinator/retention/clean_plan.h"
 
-/* Adds members to an open JSON object. keep is as for horizon_wanted(). A dry run describes the table
- * as a clean would leave it; otherwise it is described as it is. */
-void clean_report_print(const struct clean_view *view, const struct table *table, uint64_t keep,
-                        bool dry_run, struct json_writer *out);
+/* Appends the cells of _clean from dry_run on. keep is as for horizon_wanted(). A dry run describes
+ * the table as a clean would leave it; otherwise it is described as it is. */
+void clean_report_append(const struct clean_view *view, const struct table *table, uint64_t keep,
+                         bool dry_run, struct result *out);
 
 #endif

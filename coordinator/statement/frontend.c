@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/thread_pool.h"
+#include "common/operation/result.h"
 
 enum { PARTICIPANT_DOWN_MS = 500 };
 
@@ -47,4 +48,27 @@ void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo)
     }
     *hi = frontend->key_hi;
     *lo = ++frontend->key_lo;
+}
+
+int frontend_take_result(const struct rpc_reply *response, struct buf *result,
+                         struct tg_errmsg *msg)
+{
+    struct msg_query_reply reply;
+    int err = response->err;
+
+    buf_init(result);
+    if (err != 0)
+        return tg_fail(msg, err, "%s",
+                       response->message[0] != '\0' ? response->message : tg_strerror(err));
+    err = msg_query_reply_decode(response->header, &reply);
+    if (err == 0 && reply.is_result) {
+        *result = reply.data;
+        err = result_check(buf_slice(result));
+    } else if (err == 0) {
+        err = result_parse(buf_slice(&reply.data), result); /* the leader runs 0.1.0 */
+        msg_query_reply_close(&reply);
+    }
+    return err == 0 ? 0
+                    : tg_fail(msg, err, "the statement succeeded, but its result is unreadable: %s",
+                              tg_strerror(err));
 }

@@ -44,5 +44,9 @@ int frontend_open(struct leader_link *link, const struct frontend_options *optio
 void frontend_close(struct frontend *frontend);
 /* Generates a unique, nonzero idempotency key. */
 void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo);
+/* Takes the result (common/operation/result.h) from the reply to a MSG_QUERY that wanted one. The caller
+ * closes it, also after an error. */
+int frontend_take_result(const struct rpc_reply *response, struct buf *result,
+                         struct tg_errmsg *msg);
 
 #endif

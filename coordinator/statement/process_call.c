@@ -9,15 +9,15 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/ops/query_result.h"
 #include "coordinator/statement/fan_out.h"
 
-enum { PROCESS_LEVEL = 2, NODE_NAME_BYTES = 40 };
+enum { PROCESS_LEVEL = 2 };
 
 /* MySQL's, and the node. */
-static const struct query_column COLUMNS[] = {
-    {"Id", "BIGINT"},   {"User", "CHAR"},  {"Host", "CHAR"}, {"db", "CHAR"},  {"Command", "CHAR"},
-    {"Time", "BIGINT"}, {"State", "CHAR"}, {"Info", "CHAR"}, {"Node", "CHAR"}};
+static const struct result_column COLUMNS[] = {
+    {"Id", RESULT_NUMBER},  {"User", RESULT_TEXT},    {"Host", RESULT_TEXT},
+    {"db", RESULT_TEXT},    {"Command", RESULT_TEXT}, {"Time", RESULT_NUMBER},
+    {"State", RESULT_TEXT}, {"Info", RESULT_TEXT},    {"Node", RESULT_TEXT}};
 
 struct process_call {
     struct fan_out fan_out; /* must be first */
@@ -25,39 +25,25 @@ struct process_call {
     process_call_done *done;
     void *data;
     uint32_t selected;
-    struct buf json;
-    struct json_writer out;
+    struct result out;
 };
 
-static void print_optional(struct json_writer *out, const char *text)
-{
-    query_result_text(out, text[0] != 0 ? text : NULL);
-}
-
-static void print_row(struct json_writer *out, const struct process_row *row, const char *role,
+static void print_row(struct result *out, const struct process_row *row, const char *role,
                       uint64_t node)
 {
-    char name[NODE_NAME_BYTES];
-
-    json_writer_array(out);
-    if (row->id != 0)
-        json_writer_uint(out, row->id);
-    else
-        json_writer_null(out);
-    print_optional(out, row->user);
-    print_optional(out, row->host);
-    print_optional(out, row->db);
-    query_result_text(out, row->command);
-    json_writer_uint(out, row->elapsed_ms / 1000);
-    print_optional(out, row->state);
-    print_optional(out, row->info);
-    snprintf(name, sizeof name, "%s-%" PRIu64, role, node);
-    query_result_text(out, name);
-    json_writer_array_end(out);
+    result_uint_or_null(out, row->id);
+    result_text_or_null(out, row->user);
+    result_text_or_null(out, row->host);
+    result_text_or_null(out, row->db);
+    result_text(out, row->command);
+    result_uint(out, row->elapsed_ms / 1000);
+    result_text_or_null(out, row->state);
+    result_text_or_null(out, row->info);
+    result_printf(out, "%s-%" PRIu64, role, node);
 }
 
-static void print_rows(struct json_writer *out, const struct msg_process_reply *reply,
-                       const char *role, uint64_t node)
+static void print_rows(struct result *out, const struct msg_process_reply *reply, const char *role,
+                       uint64_t node)
 {
     struct process_row rest = {.command = "Unknown"};
 
@@ -85,10 +71,11 @@ static int add_reply(struct fan_out *fan_out, node_id node, struct slice header)
 
 static void finish(struct process_call *call, int err, const char *message)
 {
-    if (err == 0 && (err = call->json.err) != 0)
+    if (err == 0 && (err = call->out.bytes.err) != 0)
         message = tg_strerror(err);
-    call->done(call->data, err, message, err == 0 ? buf_slice(&call->json) : slice_of(NULL, 0));
-    buf_close(&call->json);
+    call->done(call->data, err, message,
+               err == 0 ? buf_slice(&call->out.bytes) : slice_of(NULL, 0));
+    buf_close(&call->out.bytes);
     free(call);
 }
 
@@ -101,7 +88,6 @@ static void end_listing(struct fan_out *fan_out)
     for (uint32_t i = 0; i < fan_out->call_count; i++)
         if (!fan_out->calls[i].responded)
             print_row(&call->out, &MISSING, "participant", fan_out->calls[i].node);
-    query_result_end(&call->out, 0);
     finish(call, 0, "");
 }
 
@@ -122,7 +108,7 @@ static void end_kill(struct fan_out *fan_out)
                           "could not kill the requests on participant %u: it did not respond; "
                           "repeat the statement",
                           fan_out->calls[i].node);
-    buf_append_str(&call->json, "{\"type\":\"exec_status\",\"status\":{},\"time\":0}");
+    result_begin(&call->out, NULL, 0);
     finish(call, err, msg.text);
 }
 
@@ -154,8 +140,7 @@ static void start_listing(struct process_call *call, struct frontend *frontend)
         finish(call, err, tg_strerror(err));
         return;
     }
-    json_writer_init(&call->out, &call->json, 0);
-    query_result_begin(&call->out, QUERY_COLUMNS(COLUMNS));
+    result_begin(&call->out, RESULT_COLUMNS(COLUMNS));
     print_rows(&call->out, &own, "coordinator", dispatch->self);
     msg_process_reply_close(&own);
     ask_participants(call, frontend);

@@ -7,8 +7,8 @@
 #include "coordinator/parser/session_statement.h"
 #include "coordinator/statement/frontend.h"
 
-/* json is the "data" of the HTTP query route, or empty after an error. Valid during the call. */
-typedef void process_call_done(void *data, int err, const char *message, struct slice json);
+/* result is as in common/operation/result.h, or empty after an error. Valid during the call. */
+typedef void process_call_done(void *data, int err, const char *message, struct slice result);
 
 /* `statement` is STATEMENT_SHOW_PROCESSLIST or a KILL. Calls done once, possibly before it returns. */
 void process_call_start(struct frontend *frontend, const char *user,

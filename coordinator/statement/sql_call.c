@@ -20,7 +20,7 @@ struct sql_call {
     struct frontend *frontend;
     struct sql_receiver receiver;
     struct msg_sql_open open;
-    enum dml_kind kind;
+    bool is_select;
     atomic_bool canceled;
     struct loop_call post;
     struct dml_context ctx; /* its error is the call's */
@@ -122,27 +122,29 @@ static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_don
 
     memcpy(request->user, call->open.session.user, sizeof request->user);
     frontend_next_key(call->frontend, &request->request_hi, &request->request_lo);
+    request->wants_result = true;
     msg_query_encode(request, &header);
     leader_client_call(call->frontend->link->client, MSG_QUERY, &header, timeout_ms, timeout_ms,
                        done, call);
 }
 
-static struct buf leader_json(struct sql_call *call, const struct rpc_reply *response)
+static struct buf take_result(struct sql_call *call, const struct rpc_reply *response)
 {
-    struct msg_query_reply reply = {0};
-    int err = response->err != 0 ? response->err : msg_query_reply_decode(response->header, &reply);
+    struct tg_errmsg msg;
+    struct buf result;
+    const int err = frontend_take_result(response, &result, &msg);
 
     if (err != 0)
-        dml_fail(&call->ctx, err, "%s", message_of(response, err));
-    return reply.data;
+        dml_fail(&call->ctx, err, "%s", msg.text);
+    return result;
 }
 
 static void on_leader_reply(void *data, const struct rpc_reply *response)
 {
-    struct buf json = leader_json(data, response);
+    struct buf result = take_result(data, response);
 
-    finish(data, (struct sql_outcome){.json = buf_slice(&json)});
-    buf_close(&json);
+    finish(data, (struct sql_outcome){.result = buf_slice(&result)});
+    buf_close(&result);
 }
 
 static void run_on_leader(struct sql_call *call)
@@ -200,7 +202,7 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
     const bool is_lost = not_sent || err == TG_CLOSED || err == TG_TIMEOUT || err == TG_CANCELED;
     const bool may_have_run = !not_sent || call->has_replied;
     const bool may_repeat =
-        !may_have_run || (call->kind == DML_SELECT && !call->has_columns && !call->was_restarted);
+        !may_have_run || (call->is_select && !call->has_columns && !call->was_restarted);
 
     close_cursor(call);
     if (is_lost && may_repeat && call->tried < PARTICIPANTS_TRIED_MAX) {
@@ -209,7 +211,7 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
         backend_list_choose(&call->frontend->backends, &call->wait);
         return;
     }
-    if (call->kind != DML_SELECT && !may_repeat)
+    if (!call->is_select && !may_repeat)
         dml_fail(&call->ctx, TG_UNKNOWN_OUTCOME,
                  "the statement may have committed on participant %u (%s); before repeating it, "
                  "check the state of its label, by default %s",
@@ -223,7 +225,7 @@ static void on_participant_error(struct sql_call *call, int err, const char *mes
 static bool is_in_sequence(const struct sql_call *call, const struct msg_sql_reply *reply,
                            struct slice rows)
 {
-    if (call->kind != DML_SELECT)
+    if (!call->is_select)
         return reply->column_count == 0 && rows.len == 0;
     return (reply->column_count > 0) == (!call->has_columns && (rows.len > 0 || reply->done));
 }
@@ -248,7 +250,7 @@ static void on_participant_reply(void *data, const struct rpc_reply *response)
         const bool wants_more = deliver(call, reply.columns, reply.column_count, response->payload);
 
         if (reply.done || is_canceled(call))
-            finish(call, (struct sql_outcome){.write = call->kind != DML_SELECT ? &reply : NULL});
+            finish(call, (struct sql_outcome){.write = call->is_select ? NULL : &reply});
         else if (wants_more)
             send_request(call, MSG_SQL_FETCH, on_participant_reply);
         else
@@ -338,7 +340,7 @@ static void on_result_set(void *data, const struct rpc_reply *response)
     struct sql_call *call = data;
 
     if (hold(call, response->header.len))
-        call->result_sets[call->result_set_count++] = leader_json(call, response);
+        call->result_sets[call->result_set_count++] = take_result(call, response);
     if (!finish_if_stopped(call))
         post(call, continue_select);
 }
@@ -369,31 +371,13 @@ static void parse(void *data)
 
 /* ---- On all nodes ---- */
 
-static void on_processes(void *data, int err, const char *message, struct slice json)
+static void on_processes(void *data, int err, const char *message, struct slice result)
 {
     struct sql_call *call = data;
 
     if (err != 0)
         dml_fail(&call->ctx, err, "%s", message);
-    finish(call, (struct sql_outcome){.json = json});
-}
-
-/* Returns false if the statement is neither SHOW PROCESSLIST nor KILL. */
-static bool run_on_processes(struct sql_call *call)
-{
-    struct session_statement statement;
-    struct tg_errmsg msg = {{0}};
-    const int err = session_statement_parse(buf_slice(&call->open.text), &statement, &msg);
-
-    buf_close(&statement.select);
-    if (statement.kind != STATEMENT_SHOW_PROCESSLIST && statement.kind != STATEMENT_KILL_QUERY &&
-        statement.kind != STATEMENT_KILL_CONNECTION)
-        return false;
-    if (err != 0)
-        on_processes(call, err, msg.text, slice_of(NULL, 0));
-    else
-        process_call_start(call->frontend, call->open.session.user, &statement, on_processes, call);
-    return true;
+    finish(call, (struct sql_outcome){.result = result});
 }
 
 /* Only a SELECT is shown, because other statements may contain a password. */
@@ -404,7 +388,7 @@ static void describe(const struct process *process, struct process_row *row)
     PROCESS_ROW_SET(row->db, call->open.session.db);
     PROCESS_ROW_SET(row->command, "Query");
     PROCESS_ROW_SET(row->state, "running");
-    if (call->kind == DML_SELECT)
+    if (call->is_select)
         process_row_set(row->info, sizeof row->info, buf_slice(&call->open.text));
 }
 
@@ -412,10 +396,9 @@ static void kill_call(struct process *process, bool query_only, const char *reas
 {
     struct sql_call *call = process->data;
     struct tg_errmsg msg;
-    const int err =
-        call->kind == DML_SELECT
-            ? tg_fail(&msg, TG_CANCELED, "%s", reason)
-            : tg_fail(&msg, TG_UNKNOWN_OUTCOME, "%s; the statement may still take effect", reason);
+    const int err = call->is_select ? tg_fail(&msg, TG_CANCELED, "%s", reason)
+                                    : tg_fail(&msg, TG_UNKNOWN_OUTCOME,
+                                              "%s; the statement may still take effect", reason);
 
     (void)query_only;
     call->receiver.done(call->receiver.data,
@@ -443,20 +426,29 @@ static void list_process(struct sql_call *call)
 static void on_started(struct loop_call *step)
 {
     struct sql_call *call = step->data;
+    struct session_statement statement;
+    struct tg_errmsg msg = {{0}};
 
     if (finish_if_stopped(call))
         return;
-    call->kind = dml_kind_of(buf_slice(&call->open.text));
-    if (call->kind == DML_NONE && run_on_processes(call))
-        return;
-    if (call->kind == DML_NONE || call->kind == DML_SELECT)
+    const int err = session_statement_parse(buf_slice(&call->open.text), &statement, &msg);
+    const bool is_on_processes = statement.kind == STATEMENT_SHOW_PROCESSLIST ||
+                                 statement.kind == STATEMENT_KILL_QUERY ||
+                                 statement.kind == STATEMENT_KILL_CONNECTION;
+    buf_close(&statement.select);
+    call->is_select = statement.kind == STATEMENT_SELECT;
+    if (!is_on_processes && statement.kind != STATEMENT_INSERT_OR_DELETE)
         list_process(call);
-    if (call->kind == DML_NONE)
-        run_on_leader(call);
-    else if (call->kind == DML_SELECT)
+    if (err == TG_NOMEM || (err != 0 && is_on_processes))
+        on_processes(call, err, msg.text, slice_of(NULL, 0));
+    else if (is_on_processes)
+        process_call_start(call->frontend, call->open.session.user, &statement, on_processes, call);
+    else if (call->is_select)
         submit(call, parse);
-    else
+    else if (statement.kind == STATEMENT_INSERT_OR_DELETE)
         backend_list_choose(&call->frontend->backends, &call->wait);
+    else
+        run_on_leader(call);
 }
 
 const char *sql_cluster_zone(const struct frontend *frontend)

@@ -12,8 +12,8 @@
 struct sql_outcome {
     int err;             /* may follow rows; the client must then see an error */
     const char *message; /* if err != 0 */
-    /* From the leader: the "data" of the HTTP query route, which may be a result set. Else empty. */
-    struct slice json;
+    /* As in common/operation/result.h. Empty for SELECT, INSERT and DELETE. */
+    struct slice result;
     const struct msg_sql_reply *write; /* of an INSERT or DELETE; else NULL */
 };
 

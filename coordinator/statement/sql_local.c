@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "common/base/json.h"
+#include "common/operation/result.h"
 #include "common/select/row_buffer.h"
 #include "coordinator/parser/ddl.h"
 
@@ -61,34 +61,12 @@ struct local_table {
     struct row_buffer rows;
 };
 
-static void read_columns(struct dml_context *ctx, const struct json_value *meta,
-                         struct local_table *t)
+static int append_cell(struct result_reader *in, struct vector *column)
 {
-    const size_t count = json_value_count(meta);
-
-    t->columns = dml_calloc(ctx, count, sizeof *t->columns);
-    t->names = dml_calloc(ctx, count, sizeof *t->names);
-    for (size_t i = 0; i < count && ctx->err == 0; i++) {
-        const struct slice name = json_value_text(json_value_get(json_value_at(meta, i), "name"));
-        const struct slice type = json_value_text(json_value_get(json_value_at(meta, i), "type"));
-
-        if (name.len > 0 && name.len < NAME_BYTES)
-            memcpy(t->names[i], name.data, name.len);
-        t->columns[i].name = t->names[i];
-        t->columns[i].type.kind = slice_equal_str(type, "BIGINT") || slice_equal_str(type, "INT")
-                                      ? TYPE_BIGINT
-                                  : slice_equal_str(type, "DATETIME") ? TYPE_DATETIME
-                                                                      : TYPE_STRING;
-        row_buffer_add_column(ctx, &t->rows, t->columns[i].type);
-    }
-}
-
-static int append_cell(const struct json_value *cell, struct vector *column)
-{
-    const struct slice text = json_value_text(cell);
     union type_value value;
+    struct slice text;
 
-    if (json_value_kind(cell) == JSON_NULL)
+    if (!result_read(in, &text))
         return vector_append_null(column);
     if (column->width == 0)
         return vector_append_bytes(column, text.data, text.len);
@@ -98,24 +76,23 @@ static int append_cell(const struct json_value *cell, struct vector *column)
     return vector_append_fixed(column, &value);
 }
 
-static void read_table(struct dml_context *ctx, const struct buf *json, struct local_table *t)
+static void read_table(struct dml_context *ctx, struct slice result, struct local_table *t)
 {
-    const struct json_value *row, *cell;
-    struct json_iter rows, cells;
-    struct json_doc *doc = NULL;
+    struct result_reader in;
 
-    if (dml_check(ctx, json_doc_parse(json->data, json->len, NULL, &doc, NULL))) {
-        read_columns(ctx, json_value_get(json_doc_root(doc), "meta"), t);
-        json_iter_init(&rows, json_value_get(json_doc_root(doc), "data"));
-        for (; ctx->err == 0 && json_iter_element(&rows, &row); t->rows.rows++) {
-            json_iter_init(&cells, row);
-            for (uint32_t i = 0; i < t->rows.column_count; i++)
-                dml_check(ctx, json_iter_element(&cells, &cell)
-                                   ? append_cell(cell, &t->rows.columns[i])
-                                   : TG_CORRUPT);
-        }
+    result_open(&in, result);
+    t->columns = dml_calloc(ctx, in.column_count, sizeof *t->columns);
+    t->names = dml_calloc(ctx, in.column_count, sizeof *t->names);
+    for (uint32_t i = 0; i < in.column_count && ctx->err == 0; i++) {
+        if (in.names[i].len > 0 && in.names[i].len < NAME_BYTES)
+            memcpy(t->names[i], in.names[i].data, in.names[i].len);
+        t->columns[i].name = t->names[i];
+        t->columns[i].type.kind = in.types[i] == RESULT_NUMBER ? TYPE_BIGINT : TYPE_STRING;
+        row_buffer_add_column(ctx, &t->rows, t->columns[i].type);
     }
-    json_doc_close(doc);
+    for (; ctx->err == 0 && in.column_count > 0 && result_has_more(&in); t->rows.rows++)
+        for (uint32_t i = 0; i < t->rows.column_count; i++)
+            dml_check(ctx, append_cell(&in, &t->rows.columns[i]));
 }
 
 bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statement,
@@ -128,7 +105,7 @@ bool sql_local_run(struct dml_context *ctx, const struct dml_statement *statemen
     for (uint32_t i = 0; i < statement->table_count && ctx->err == 0; i++) {
         const struct row_buffer *rows = &tables[i].rows;
 
-        read_table(ctx, &result_sets[i], &tables[i]);
+        read_table(ctx, buf_slice(&result_sets[i]), &tables[i]);
         descriptions[i] = (struct dml_table){.column_count = rows->column_count,
                                              .columns = tables[i].columns,
                                              .vectors = rows->columns,

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/partition_key.h"
+#include "common/expr/like.h"
 #include "coordinator/parser/ddl.h"
 #include "coordinator/parser/job_settings.h"
 
@@ -96,7 +97,7 @@ static void check(const struct ddl *ddl)
     if (ddl->kind == DDL_CREATE_JOB || ddl->kind == DDL_ALTER_JOB)
         check_job(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
-        (void)ddl_like(ddl->pattern, "a_b%c\\d");
+        (void)like_matches(ddl->pattern, "a_b%c\\d", false);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -72,8 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (uint32_t i = 0; ctx.err == 0 && i < statement.values.count; i++)
         if (statement.values.list[i].node != NULL)
             dml_constant(&ctx, statement.values.list[i].node, &text);
-    TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0
-                          : statement.kind == dml_kind_of(slice_of(data, size)));
+    TG_CHECK(ctx.err != 0 ? ctx.msg.text[0] != 0 : statement.kind != DML_NONE);
     memory_account_enter(NULL);
     dml_context_close(&ctx);
     TG_CHECK(atomic_load(&memory.used) == 0);

@@ -5,21 +5,21 @@
 
 #include "common/base/check.h"
 #include "coordinator/mysql/mysql_session.h"
-#include "coordinator/ops/query_command.h"
+#include "coordinator/parser/op_statement.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void start(void *data, const struct sql_session *session, struct slice text)
 {
     struct msg_query *statement = data;
-    const struct query_command *command;
-    struct msg_query request;
+    const struct operation *op = NULL;
+    struct op_args args;
 
     TG_CHECK(slice_equal_str(slice_str(session->user), "root"));
     buf_clear(&statement->text);
     buf_append(&statement->text, text.data, text.len);
-    (void)query_command_parse(statement, &command, &request, NULL);
-    msg_query_close(&request);
+    if (text.len > 0 && op_statement_find(text, &op) == 0 && op != NULL)
+        (void)op_statement_parse(text, op, statement->db, statement->table, &args, NULL);
 }
 
 /* Returns the statement's quoted strings as one row, so that the input chooses the values of SET. */

@@ -211,6 +211,12 @@ def test_rollback_never_claims_to_undo(db):
     assert query(db, "SELECT k FROM t ORDER BY k") == [(1,), (2,)]
 
 
+def test_like_matches_characters(c, db):
+    c.create_table("accents", "k INT, `é` INT, ab INT")
+    assert show(db, "SHOW COLUMNS FROM accents LIKE '_'", "Field") == [("k",), ("é",)]
+    assert show(db, "SHOW COLUMNS FROM accents LIKE '__'", "Field") == [("ab",)]
+
+
 def test_timeline_commands(c, db):
     for k in (1, 2, 3):
         c.load_ok("t", f"{k}\ta\n", {"label": f"load{k}"})
@@ -239,6 +245,14 @@ def test_timeline_commands(c, db):
     assert "letters" in c.sql("CREATE SAVEPOINT 'b&version=1' ON t", "d", fails=True)
     query(db, "DROP SAVEPOINT `a:1` ON t")
     assert query(db, "SHOW SAVEPOINTS FROM t") == []
+
+    for statement, error in {
+        "SHOW TIMELINE FROM t SINCE 'x'": "line 1, column 28: SINCE: time 'x' is neither",
+        "RESTORE TABLE t": "exactly one of VERSION, SAVEPOINT, TIME is required",
+        "CLEAN TABLE t KEEP 0": "invalid KEEP '0'",
+        "CLEAN TABLE t KEEP 5 KEEP 1": "KEEP was given more than once",
+    }.items():
+        assert error in c.sql(statement, "d", fails=True)
 
 
 def test_nodes_and_failover(cluster):

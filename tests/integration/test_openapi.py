@@ -55,6 +55,30 @@ def test_routes_and_privileges():
     }
 
 
+def members(schema):
+    """The names of the properties at any depth."""
+    if isinstance(schema, list):
+        return {name for item in schema for name in members(item)}
+    if not isinstance(schema, dict):
+        return set()
+    return set(schema.get("properties", ())) | members(list(schema.values()))
+
+
+def test_parameters_and_columns_of_operations():
+    described = {(method, path): op for role, method, path, op in operations() if role[0] == "c"}
+    for name, row in routes.operations().items():
+        parameters = re.findall(r'\{"(\w+)", (?:"\w+", |NULL, |\.type = )*OP_([^{}]*)', row)
+        columns = re.findall(r'"(\w+)", RESULT_', row) + re.findall(r'\.list = "(\w+)"', row)
+        for route in routes.of_operation(row):
+            op = described[route.method, route.pattern]
+            query = [p for p in op.get("parameters", []) if p["in"] == "query"]
+            assert {p["name"]: p.get("required", False) for p in query} == {
+                parameter: "OP_REQUIRED" in rest for parameter, rest in parameters
+            }, name
+            assert set(columns) <= members(op["responses"]["200"]), name
+            assert ("requestBody" in op) == route.takes_body, name
+
+
 def send_example(node, method, path, operation, **extra):
     values = {"path": {}, "query": extra, "header": {"label": str(uuid.uuid4())}}
     for parameter in operation.get("parameters", []):

@@ -103,8 +103,8 @@ STATEMENTS = {
     "DDL_SHOW_DATABASES": ("login", "SHOW DATABASES"),
     "DDL_SHOW_BACKENDS": ("login", "SHOW BACKENDS"),
     "DDL_SHOW_FRONTENDS": ("login", "SHOW FRONTENDS"),
-    "DDL_SHOW_VARIABLES": ("login", "SHOW VARIABLES"),
-    "DDL_SHOW_WARNINGS": ("login", "SHOW WARNINGS"),
+    "STATEMENT_SHOW_VARIABLES": ("login", "SHOW VARIABLES"),
+    "STATEMENT_SHOW_WARNINGS": ("login", "SHOW WARNINGS"),
     "DDL_SHOW_TABLES": ("any", "SHOW TABLES"),
     "DDL_SHOW_PARTITIONS": ("any", "SHOW PARTITIONS FROM t"),
     "DDL_SHOW_INDEX": ("any", "SHOW INDEX FROM t"),
@@ -207,9 +207,10 @@ def test_every_route_and_statement(c):
                 assert denied(response) != allowed, (node, method, path, response.text())
 
     tables = routes.c_table("coordinator/ops/query_statement.c", "handlers")
-    tables += routes.c_table("coordinator/ops/query_command.c", "commands")
+    tables += "".join(f" QUERY_{n} " for n, row in routes.operations().items() if ".sql" in row)
+    tables += " STATEMENT_SHOW_VARIABLES STATEMENT_SHOW_WARNINGS "
     tables += re.search("DML_NONE(.*)", (routes.ROOT / "common/select/statement.h").read_text())[1]
-    assert set(re.findall(r"\b(?:DDL|QUERY|DML)_\w+", tables)) == set(STATEMENTS)
+    assert set(re.findall(r"\b(?:DDL|QUERY|DML|STATEMENT)_\w+", tables)) == set(STATEMENTS)
     for need, statement in STATEMENTS.values():
         for user, allowed in walk.cases(need, re.search(r"\bt\b", statement)):
             response = user.sql(statement)

@@ -21,12 +21,29 @@ def c_table(path, name):
     return re.search(rf"\b{name}\[\] = \{{(.*?)\n\}};", (ROOT / path).read_text(), re.S)[1]
 
 
+def operations():
+    """The text of each row of the list of operations, by name, with its macros expanded."""
+    text = (ROOT / "common/proto/operation_list.h").read_text().replace("\\\n", "")
+    for name, value in re.findall(r"^#define (\w+) (.*)", text, re.M):
+        text = re.sub(rf"\b{name}\b", value, text)
+    return dict(re.findall(r"^OPERATION\((\w+),(.*?)\)\n\n", text, re.S | re.M))
+
+
+def of_operation(row):
+    method, need = re.search(r'\.method = "(\w+)"', row), re.search(r"\.need = ([^,]+)", row)
+    return [
+        Route(method[1], path, ".takes_body" in row, frozenset(re.findall(r"\w+", need[1])))
+        for path in re.findall(r'path = "(.+?)"', row)
+    ]
+
+
 def of(role):
     """The routes of "coordinator" or "participant"."""
     table = c_table(f"{role}/api/api.c", "routes")
     rows = re.findall(ROW, table)
     assert len(rows) == re.sub(r'"[^"]*"', "", table).count("{"), "could not parse every row"
-    return [
+    declared = operations().values() if role == "coordinator" else []
+    return [route for row in declared for route in of_operation(row)] + [
         Route(method, path, body == "HTTP_ANY_BODY", frozenset(re.findall(r"\w+_\w+", need)))
         for method, path, body, need in rows
     ]

@@ -12,6 +12,7 @@ import re
 import threading
 from urllib.parse import quote
 
+import pymysql
 import pytest
 
 import background
@@ -304,6 +305,80 @@ def test_backup_restores_into_a_new_cluster(release, cluster, s3, tmp_path):
     assert latest_rows(new.participants[0], "d") == latest_rows(old.participants[0], "d")
     assert new.load("types", b"", {"label": "used"})["ExistingJobStatus"] == "FINISHED"
     assert "+08:00" in new.sql("SHOW CREATE TABLE d.daily")["data"][0][1]
+
+
+# These leave the cluster as they found it, apart from its timeline.
+STATEMENTS = """
+    CREATE TABLE u (k INT) DISTRIBUTED BY HASH(k) PROPERTIES ('storage_format' = 'V2')
+    SHOW FULL TABLES
+    SHOW CREATE TABLE u
+    DROP TABLE u
+    DESC t
+    SHOW FULL COLUMNS FROM t
+    SHOW PARTITIONS FROM t
+    SHOW GRANTS
+    SHOW TRANSACTION WHERE label = 'first'
+    SHOW GLOBAL VARIABLES LIKE 'auto%'
+    SHOW VARIABLES LIKE 'auto%'
+    SHOW WARNINGS
+    SELECT * FROM information_schema.columns
+    SHOW TIMELINE FROM t ACTION deltacommit LIMIT 1
+    SHOW SAVEPOINTS FROM t
+    CREATE HOLD h ON t VERSION 2 TTL 900
+    DROP HOLD h ON t
+    SHOW HOLDS FROM t
+""".strip().splitlines()
+ROUTES = [
+    ("GET", "_timeline?action=deltacommit&limit=1"),
+    ("GET", "_savepoint"),
+    ("GET", "_savepoint?name=kept"),
+    ("POST", "_hold?name=h&version=2&ttl=900"),
+    ("DELETE", "_hold?name=h"),
+    ("GET", "_hold"),
+    ("GET", "_hold?name=h"),
+    ("POST", "_clean?keep=0"),
+]
+
+
+def responses(node):
+    """What a coordinator responds over HTTP and MySQL, without the times that differ."""
+    seen = []
+    host, port = tide.split_address(node.mysql)
+    for statement in STATEMENTS:
+        body = json.dumps({"stmt": statement})
+        seen.append(tide.request(node.http, "POST", "/api/query/internal/d", body).text())
+    with pymysql.connect(host=host, port=port, user="root", database="d") as db:
+        for statement in STATEMENTS:
+            with db.cursor() as rows:
+                rows.execute(statement)
+                seen.append(repr((rows.description, rows.fetchall(), rows.warning_count)))
+    for method, route in ROUTES:
+        seen.append(tide.request(node.http, method, f"/api/d/t/{route}").text())
+    seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"]))
+    return [
+        re.sub(r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+', "", r)
+        for r in seen
+    ]
+
+
+def test_statements_and_operations_between_versions(release, cluster):
+    c = cluster(3, 1, programs=release)
+    new, _, old = c.coordinators
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING DEFAULT 'é\"' COMMENT 'note'")
+    for label in "first", "second":
+        c.load_ok("t", b"1\ta\n", {"label": label})
+    c.sql("CREATE SAVEPOINT kept ON d.t VERSION 1")
+    expected = responses(old)
+    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 2
+
+    new.stop()
+    new.programs = tide.BIN
+    new.start()
+    for leader in old, new:
+        c.make_leader(leader)
+        for node in old, new:
+            assert responses(node) == expected, f"{node} with leader {leader}"
 
 
 def test_cluster_stopped_by_an_unreadable_command_starts(release, cluster):

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "common/expr/like.h"
 #include "coordinator/parser/ddl.h"
 
 static int parse(const char *text, struct ddl *ddl, struct tg_errmsg *msg)
@@ -182,16 +183,16 @@ static void test_truncated_statements(void **state)
 static void test_like(void **state)
 {
     (void)state;
-    assert_true(ddl_like("%", ""));
-    assert_true(ddl_like("a%c", "abbc"));
-    assert_true(ddl_like("a%c", "acbc"));
-    assert_false(ddl_like("a%c", "abb"));
-    assert_true(ddl_like("_b_", "abc"));
-    assert_false(ddl_like("_b_", "ab"));
-    assert_true(ddl_like("a\\_c", "a_c"));
-    assert_false(ddl_like("a\\_c", "abc"));
-    assert_true(ddl_like("%x%y%", "1x2y3"));
-    assert_false(ddl_like("", "a"));
+    assert_true(like_matches("%", "", false));
+    assert_true(like_matches("a%c", "abbc", false));
+    assert_true(like_matches("a%c", "acbc", false));
+    assert_false(like_matches("a%c", "abb", false));
+    assert_true(like_matches("_b_", "abc", false));
+    assert_false(like_matches("_b_", "ab", false));
+    assert_true(like_matches("a\\_c", "a_c", false));
+    assert_false(like_matches("a\\_c", "abc", false));
+    assert_true(like_matches("%x%y%", "1x2y3", false));
+    assert_false(like_matches("", "a", false));
 }
 
 static void test_key_attribute(void **state)

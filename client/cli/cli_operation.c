@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The commands of the operations in common/proto/operation_list.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
+#include "common/base/check.h"
+
+/* ---- Output ---- */
+
+static void print_action(const struct json_value *data)
+{
+    const struct json_value *stats = json_value_get(json_value_get(data, "instant"), "statistics");
+
+    if (slice_equal_str(member_text(data, "state"), "COMPLETED"))
+        printf("COMPLETED: %" PRIu64 " bytes written, %" PRIu64 " bytes freed\n",
+               client_json_uint(stats, "bytes_written"), client_json_uint(stats, "bytes_freed"));
+    else
+        printf("%.*s: it continues in the background; see tidegate timeline\n",
+               MEMBER(data, "state"));
+}
+
+static void print_clean(const struct json_value *data)
+{
+    const struct json_value *kept = json_value_get(data, "kept");
+    const struct json_value *row;
+    struct json_iter iter;
+    int width = table_column_width(kept, "name", 16);
+
+    if (json_value_get(data, "state") != NULL)
+        print_action(data);
+    else
+        printf("dry run: %.*s versions would expire, freeing about %.*s bytes\n",
+               MEMBER(data, "expiring_versions"), MEMBER(data, "reclaimable_bytes"));
+    printf("earliest version %.*s, latest version %.*s, %.*s live bytes\n",
+           MEMBER(data, "earliest_version"), MEMBER(data, "latest_version"),
+           MEMBER(data, "live_bytes"));
+    if (client_json_uint(data, "unreported_replicas") > 0)
+        printf("the bytes of %.*s replicas are unknown\n", MEMBER(data, "unreported_replicas"));
+    printf("%-10s %-*s %10s %10s %14s\n", "KEPT BY", width, "NAME", "FIRST", "LAST", "BYTES");
+    for (json_iter_init(&iter, kept); json_iter_element(&iter, &row);) {
+        printf("%-10.*s ", MEMBER(row, "reason"));
+        if (json_value_get(row, "node") != NULL)
+            printf("node %-*.*s", width - 5, MEMBER(row, "node"));
+        else
+            printf("%-*.*s", width, MEMBER(row, "name"));
+        printf(" %10.*s %10.*s %14.*s\n", MEMBER(row, "first_version"), MEMBER(row, "last_version"),
+               MEMBER(row, "bytes"));
+    }
+}
+
+static void print_restore(const struct json_value *data)
+{
+    uint64_t version = client_json_uint(data, "version");
+
+    printf("%.*s", MEMBER(data, "state"));
+    if (version > 0)
+        printf(": version %" PRIu64 " restores version %.*s; to undo, restore version %" PRIu64,
+               version, MEMBER(data, "restored_version"), version - 1);
+    printf("\n");
+}
+
+/* For output that a row's `line` cannot describe. */
+static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
+    [QUERY_COMPACT] = print_action,
+    [QUERY_CLUSTERING] = print_action,
+    [QUERY_CLEAN] = print_clean,
+    [QUERY_RESTORE] = print_restore};
+
+/* Prints the text before the next {name} and skips both. Returns false at the end. */
+static bool next_placeholder(const char **pattern, char name[NAME_BYTES], struct buf *out)
+{
+    const size_t len = strcspn(*pattern, "{");
+
+    buf_append(out, *pattern, len);
+    if (sscanf(*pattern + len, "{%64[^}]", name) != 1)
+        return false;
+    *pattern += len + strlen(name) + 2;
+    return true;
+}
+
+static void append_line(const char *line, const struct json_value *row, struct buf *out)
+{
+    for (char name[NAME_BYTES]; next_placeholder(&line, name, out);)
+        buf_printf(out, "%.*s", MEMBER(row, name));
+    buf_append_u8(out, '\n');
+}
+
+static int print_lines(const struct operation *op, const struct json_value *data,
+                       struct tg_errmsg *msg)
+{
+    const struct json_value *row;
+    struct json_iter rows;
+    struct buf text = BUF_INIT;
+
+    if (op->list == NULL)
+        append_line(op->line, data, &text);
+    else
+        for (json_iter_init(&rows, json_value_get(data, op->list)); json_iter_element(&rows, &row);)
+            append_line(op->line, row, &text);
+    const int err = buf_cstr(&text) != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
+    if (err == 0)
+        fputs((const char *)text.data, stdout);
+    buf_close(&text);
+    return err;
+}
+
+/* ---- Requests ---- */
+
+struct request {
+    struct cli_connect connect;
+    const char *table;
+    bool json;
+    /* The flags of all operations of the command. The first parameter_count are for parameters. */
+    struct cli_flag flags[CLI_FLAGS_MAX];
+    size_t parameter_count;
+    struct {
+        char name[NAME_BYTES];
+        const char *text;
+        bool is_set;
+    } given[CLI_FLAGS_MAX];
+    struct op_args args;
+};
+
+static int send_request(struct client *client, const struct request *request)
+{
+    const struct operation *op = request->args.op;
+    const char *pattern = op->path;
+    struct buf target = BUF_INIT;
+    struct http_reply reply = {0};
+    struct json_doc *doc = NULL;
+    const struct json_value *data = NULL;
+    struct tg_errmsg msg = {{0}};
+
+    for (char name[NAME_BYTES]; next_placeholder(&pattern, name, &target);)
+        client_url_encode(strcmp(name, "db") == 0 ? request->connect.db : request->table, &target);
+    for (size_t i = 0; i < OP_PARAMETERS_MAX; i++)
+        if (request->args.values[i].given)
+            cli_parameter(&target, op->parameters[i].name, request->args.values[i].text);
+    const char *path = buf_cstr(&target);
+    int err = path != NULL ? client_request(client, op->method, path, NULL, NULL, 0, &reply, &msg)
+                           : tg_fail(&msg, TG_NOMEM, "out of memory");
+    if (err == 0 && (err = client_envelope(&reply, &doc, &data, &msg)) == 0) {
+        if (request->json || (printers[op->kind] == NULL && op->line == NULL))
+            cli_print_body(&reply);
+        else if (printers[op->kind] != NULL)
+            printers[op->kind](data);
+        else
+            err = print_lines(op, data, &msg);
+    }
+    json_doc_close(doc);
+    http_reply_close(&reply);
+    buf_close(&target);
+    return err == 0 ? CLI_OK : cli_failed(&msg);
+}
+
+/* What follows `name` in the operation's command: "" or a second word. NULL if it has another. */
+static const char *action_of(const struct operation *op, const char *name)
+{
+    const size_t len = strlen(name);
+
+    if (op->command == NULL || strcspn(op->command, " ") != len ||
+        strncmp(op->command, name, len) != 0)
+        return NULL;
+    return op->command + len + (op->command[len] == ' ');
+}
+
+/* Returns parameter_count if the parameter has no flag yet. */
+static size_t find_flag(const struct request *request, const struct op_parameter *p)
+{
+    char name[NAME_BYTES];
+    size_t i = 0;
+
+    op_spell(p, OP_FLAGS, name);
+    while (i < request->parameter_count && strcmp(request->given[i].name, name) != 0)
+        i++;
+    return i;
+}
+
+static void add_flags(struct request *request, const struct operation *op)
+{
+    for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
+        const size_t i = find_flag(request, p);
+
+        if (p->flag.help == NULL || i < request->parameter_count)
+            continue;
+        TG_CHECK(++request->parameter_count < CLI_FLAGS_MAX);
+        request->flags[i] =
+            (struct cli_flag){.name = op_spell(p, OP_FLAGS, request->given[i].name) + strlen("--"),
+                              .kind = p->type == OP_SWITCH ? CLI_BOOL : CLI_TEXT,
+                              .into = p->type == OP_SWITCH ? (void *)&request->given[i].is_set
+                                                           : &request->given[i].text,
+                              .value = p->flag.value,
+                              .help = p->flag.help};
+    }
+}
+
+/* The arguments from `at` on are the table, if the operation has one, and the required parameters. */
+static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, size_t at,
+                          struct request *request)
+{
+    const struct operation *op = request->args.op;
+    struct tg_errmsg msg;
+
+    if (strstr(op->path, "{table}") != NULL &&
+        !cli_take_table(args, at, &request->connect, &request->table))
+        return cli_usage_error(usage, "expected either DB.TABLE, or --db and --table");
+    if (strstr(op->path, "{db}") != NULL && request->connect.db[0] == '\0')
+        return cli_usage_error(usage, "--db is required");
+    for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
+        const size_t i = find_flag(request, p);
+        const char *text = request->given[i].is_set ? "true" : request->given[i].text;
+
+        if (p->rule == OP_REQUIRED && at == args->count)
+            return cli_usage_error(usage, "expected the %s", p->name);
+        if (p->rule == OP_REQUIRED)
+            text = args->items[at++];
+        if (text != NULL && op_args_set(&request->args, p, text, &msg) != 0)
+            return cli_failed(&msg);
+        request->given[i].is_set = false;
+        request->given[i].text = NULL;
+    }
+    if (at < args->count)
+        return cli_usage_error(usage, "unexpected argument '%s'", args->items[at]);
+    for (size_t i = 0; i < request->parameter_count; i++)
+        if (request->given[i].is_set || request->given[i].text != NULL)
+            return cli_usage_error(usage, "%s has no %s", op->command, request->given[i].name);
+    return op_args_check(&request->args, &msg) == 0 ? CLI_OK : cli_failed(&msg);
+}
+
+static int parse(const struct operation *first, const char *name, int argc, char **argv,
+                 struct request *request)
+{
+    const struct cli_flag common[] = {
+        {"table", 't', CLI_TEXT, &request->table, 0, "NAME", "with --db, instead of DB.TABLE"},
+        {"json", 0, CLI_BOOL, &request->json, 0, NULL, "print the response as JSON"},
+        CLI_CONNECT_TABLE(request->connect)};
+    struct cli_args args;
+    char line[TG_ERRMSG_MAX];
+
+    for (const struct operation *op = first; op->kind != 0; op++)
+        if (action_of(op, name) != NULL)
+            add_flags(request, op);
+    const struct cli_usage usage = {line, first->help.description, request->flags,
+                                    request->parameter_count + sizeof common / sizeof *common};
+    TG_CHECK(usage.flag_count <= CLI_FLAGS_MAX);
+    memcpy(request->flags + request->parameter_count, common, sizeof common);
+    snprintf(line, sizeof line, "tidegate %s %s", name, first->help.usage);
+    const int rc = cli_flags_parse(&usage, argc, argv, &args);
+    if (rc != CLI_OK)
+        return rc;
+    for (const struct operation *op = first; op->kind != 0; op++) {
+        const char *action = action_of(op, name);
+
+        if (action != NULL &&
+            (action[0] == '\0' || (args.count > 0 && strcmp(action, args.items[0]) == 0))) {
+            op_args_init(&request->args, op, OP_FLAGS);
+            return bind_arguments(&usage, &args, action[0] != '\0' ? 1 : 0, request);
+        }
+    }
+    return cli_usage_error(&usage, "expected %s", first->help.usage);
+}
+
+const struct operation *cli_operation_find(const char *name)
+{
+    for (const struct operation *op = op_table; op->kind != 0; op++)
+        if (action_of(op, name) != NULL)
+            return op;
+    return NULL;
+}
+
+int cli_operation(const char *name, int argc, char **argv)
+{
+    struct request request = {.connect = CLI_CONNECT_INIT};
+    struct client *client;
+    int rc = parse(cli_operation_find(name), name, argc, argv, &request);
+
+    if (rc != CLI_OK || (rc = cli_connect(&request.connect, &client)) != CLI_OK)
+        return rc;
+    rc = send_request(client, &request);
+    client_close(client);
+    return rc;
+}

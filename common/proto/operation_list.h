@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The operations. A row is all that the HTTP route, the SQL statement and the command of an operation
+ * need; tests compare docs/reference/openapi.yaml with it.
+ *
+ *     OPERATION(NAME, number, handler, members of struct operation...)
+ *
+ * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
+ * The handler is a query_step in coordinator/ops, which runs on the leader. The other members are
+ * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
+ * the file, which therefore has no guard. */
+#ifndef OPERATION
+#define OPERATION(...)
+#endif
+/* clang-format off */
+
+#define VERSION_NUMBER OP_NUMBER, .max = INT64_MAX
+#define WAIT_PARAMETER                                                                            \
+    {"wait_ms", "NOWAIT", OP_NUMBER, .max = OP_WAIT_MS_MAX, .fallback = OP_WAIT_MS_MAX,           \
+     .implied = "0", .flag = {"MS", "time to wait for completion (default and maximum 20000)"}}
+#define NAME_PARAMETER {"name", NULL, OP_NAME, .rule = OP_REQUIRED}
+#define ACTION_COLUMNS                                                                               \
+    {{"State", "state", RESULT_TEXT}, {"Version", NULL, RESULT_NUMBER},                           \
+     {"Reason", NULL, RESULT_TEXT}, {NULL, "instant", RESULT_JSON}}
+#define SAVEPOINT_COLUMNS                                                                         \
+    {{"Name", "name", RESULT_TEXT}, {"Version", "version", RESULT_NUMBER},                        \
+     {"VersionTime", "version_time", RESULT_TEXT}, {"Created", "created", RESULT_TEXT}},          \
+    .line = "{name}: version {version} of {version_time}"
+#define HOLD_COLUMNS                                                                              \
+    {{"Name", "name", RESULT_TEXT}, {"Version", "version", RESULT_NUMBER},                        \
+     {"Ttl", "ttl", RESULT_NUMBER}, {"ExpiresIn", "expires_in", RESULT_NUMBER},                   \
+     {NULL, "user", RESULT_TEXT}},                                                                \
+    .line = "{name}: version {version}, expires in {expires_in} s"
+#define DROPPED_COLUMNS {{"Dropped", "dropped", RESULT_TEXT}}, .line = "{dropped}: dropped"
+
+/* ---- History ---- */
+
+OPERATION(TIMELINE, 6, op_timeline, .need = NEED_ANY,
+    .method = "GET", .path = "/api/{db}/{table}/_timeline", .other_path = "/api/{db}/_timeline",
+    .has_doris_errors = true,
+    .sql = {"SHOW TIMELINE", "FROM {table}"},
+    .parameters = {
+        {"from", "SINCE", .type = OP_TIME},
+        {"to", "UNTIL", OP_TIME, .fallback = UINT64_MAX},
+        /* Apache Hudi's names, including actions that never occur here. */
+        {"action", "ACTION", OP_CHOICE,
+         .choices = "commit, deltacommit, rollback, clean, savepoint, restore, compaction, "
+                    "logcompaction, clustering, replacecommit, indexing, archive"},
+        {"state", "STATE", OP_CHOICE, .choices = "REQUESTED, INFLIGHT, COMPLETED"},
+        {"label", "LABEL", OP_TEXT, .max = OP_TEXT_BYTES - 1},
+        {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = 100},
+        {"version", "VERSION", OP_NUMBER, .min = 1, .max = UINT64_MAX},
+        {"cursor", "CURSOR", OP_TEXT, .max = 23}},
+    .columns = {
+        {"Version", NULL, RESULT_NUMBER}, {"Action", NULL, RESULT_TEXT},
+        {"State", NULL, RESULT_TEXT}, {"Requested", NULL, RESULT_TEXT},
+        {"Completed", NULL, RESULT_TEXT}, {"TransactionId", NULL, RESULT_NUMBER},
+        {"Label", NULL, RESULT_TEXT}, {"User", NULL, RESULT_TEXT}, {"Rows", NULL, RESULT_NUMBER},
+        {"Bytes", NULL, RESULT_NUMBER}, {"Reason", NULL, RESULT_TEXT},
+        {"NextCursor", NULL, RESULT_TEXT}})
+
+OPERATION(RESTORE, 19, op_restore, .need = PRIV_LOAD | PRIV_ALTER, .writes_rows = true,
+    .method = "POST", .path = "/api/{db}/{table}/_restore",
+    .sql = {"RESTORE TABLE", "{table}"},
+    .command = "restore",
+    .help = {"DB.TABLE --version N | --savepoint NAME | --as-of TIME",
+        "return a table to an earlier version",
+        "Commits a new version with the rows, partitions and columns of an earlier one. Nothing is\n"
+        "deleted, so another restore undoes it."},
+    .parameters = {
+        {"version", "VERSION", VERSION_NUMBER, .rule = OP_ONE_OF,
+         .flag = {"N", "version to return to"}},
+        {"savepoint", "SAVEPOINT", OP_TEXT, .max = NAME_BYTES - 1, .rule = OP_ONE_OF,
+         .flag = {"NAME", "the version of this savepoint"}},
+        {"as_of", "TIME", OP_TIME, .rule = OP_ONE_OF,
+         .flag = {"TIME", "the version at this RFC 3339 time"}},
+        {"if_version", "IF_VERSION", VERSION_NUMBER,
+         .flag = {"N", "fail unless this is the latest version"}},
+        {"force", "FORCE", OP_SWITCH,
+         .flag = {NULL, "even if precommitted transactions can then no longer commit"}}},
+    .columns = {
+        {"State", "state", RESULT_TEXT}, {NULL, "txn", RESULT_NUMBER},
+        {"Version", "version", RESULT_NUMBER},
+        {"RestoredVersion", "restored_version", RESULT_NUMBER},
+        {"TransactionId", NULL, RESULT_NUMBER}})
+
+/* ---- Retention ---- */
+
+OPERATION(SAVEPOINT_CREATE, 13, op_create_savepoint, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_savepoint",
+    .sql = {"CREATE SAVEPOINT", "{name} ON {table}"},
+    .command = "savepoint create",
+    .help = {"create|drop|list DB.TABLE [NAME]",
+        "create, drop or list named versions that never expire",
+        "A savepoint keeps one version readable until it is dropped. Read it with --savepoint."},
+    .parameters = {
+        NAME_PARAMETER,
+        {"version", "VERSION", VERSION_NUMBER,
+         .flag = {"N", "version to keep (default: the latest)"}}},
+    .columns = SAVEPOINT_COLUMNS)
+
+OPERATION(SAVEPOINT_DROP, 14, op_drop_savepoint, .need = PRIV_ALTER,
+    .method = "DELETE", .path = "/api/{db}/{table}/_savepoint",
+    .sql = {"DROP SAVEPOINT", "{name} ON {table}"},
+    .command = "savepoint drop",
+    .parameters = {NAME_PARAMETER},
+    .columns = DROPPED_COLUMNS)
+
+OPERATION(SAVEPOINT_LIST, 15, op_list_savepoints, .need = NEED_ANY,
+    .method = "GET", .path = "/api/{db}/{table}/_savepoint",
+    .sql = {"SHOW SAVEPOINTS", "FROM {table}"},
+    .command = "savepoint list",
+    .parameters = {{"name", .type = OP_NAME}},
+    .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
+
+OPERATION(HOLD_SET, 16, op_set_hold, .need = PRIV_SELECT,
+    .method = "POST", .path = "/api/{db}/{table}/_hold",
+    .sql = {"CREATE HOLD", "{name} ON {table}"},
+    .command = "hold create",
+    .help = {"create|drop|list DB.TABLE [NAME]",
+        "keep changes for a consumer that has yet to read them",
+        "A hold keeps a version and all later changes for a consumer of the change feed. Creating\n"
+        "it again renews it; the version and TTL then default to their current values."},
+    .parameters = {
+        NAME_PARAMETER,
+        {"version", "VERSION", VERSION_NUMBER,
+         .flag = {"N", "last version consumed (default: the latest)"}},
+        {"ttl", "TTL", OP_NUMBER, .min = 1, .max = UINT32_MAX,
+         .flag = {"SECONDS", "time until it expires (default 86400)"}}},
+    .columns = HOLD_COLUMNS)
+
+OPERATION(HOLD_DROP, 17, op_drop_hold, .need = PRIV_SELECT,
+    .method = "DELETE", .path = "/api/{db}/{table}/_hold",
+    .sql = {"DROP HOLD", "{name} ON {table}"},
+    .command = "hold drop",
+    .parameters = {NAME_PARAMETER},
+    .columns = DROPPED_COLUMNS)
+
+OPERATION(HOLD_LIST, 18, op_list_holds, .need = NEED_ANY,
+    .method = "GET", .path = "/api/{db}/{table}/_hold",
+    .sql = {"SHOW HOLDS", "FROM {table}"},
+    .command = "hold list",
+    .parameters = {{"name", .type = OP_NAME}},
+    .list = "holds", .columns = HOLD_COLUMNS)
+
+OPERATION(CLEAN, 12, op_clean, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_clean",
+    .sql = {"CLEAN TABLE", "{table}"},
+    .command = "clean",
+    .help = {"DB.TABLE [--keep N] [--dry-run]",
+        "delete old versions now, or show what keeps them",
+        "Permanently deletes old versions, except those that savepoints, holds and running reads\n"
+        "need. Lists what keeps the remaining ones."},
+    .parameters = {
+        {"keep", "KEEP", VERSION_NUMBER, .min = 1,
+         .flag = {"N", "versions to keep (default: the table's retention)"}},
+        {"dry_run", "DRY_RUN", OP_SWITCH, .flag = {NULL, "only show what would happen"}},
+        WAIT_PARAMETER},
+    .columns = {
+        {"State", "state", RESULT_TEXT}, {NULL, "instant", RESULT_JSON},
+        {NULL, "dry_run", RESULT_JSON}, {"EarliestVersion", "earliest_version", RESULT_NUMBER},
+        {"LatestVersion", "latest_version", RESULT_NUMBER},
+        {NULL, "expiring_versions", RESULT_NUMBER}, {NULL, "latest_bytes", RESULT_NUMBER},
+        {"LiveBytes", "live_bytes", RESULT_NUMBER},
+        {"ReclaimableBytes", "reclaimable_bytes", RESULT_NUMBER},
+        {NULL, "unreported_replicas", RESULT_NUMBER}, {"Kept", "kept", RESULT_JSON}})
+
+/* ---- Layout ---- */
+
+OPERATION(CLUSTERING, 21, op_cluster, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_cluster",
+    .sql = {"CLUSTER TABLE", "{table}"},
+    .command = "recluster",
+    .help = {"DB.TABLE [--partition NAME] [--buckets N]",
+        "sort a table fully, or change its number of buckets",
+        "Rewrites the table into fully sorted runs, including its bulk loads. With --buckets it\n"
+        "creates a version with the same rows, and fails if a load writes the partition meanwhile."},
+    .parameters = {
+        {"partition", "PARTITION", OP_TEXT, .min = 1, .max = NAME_BYTES - 1,
+         .flag = {"NAME", "partition (default: all)"}},
+        {"buckets", "BUCKETS", OP_NUMBER, .min = 1, .max = BUCKETS_MAX,
+         .flag = {"N", "redistribute the rows over N buckets"}},
+        WAIT_PARAMETER},
+    .columns = ACTION_COLUMNS)
+
+OPERATION(COMPACT, 11, op_compact, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_compact",
+    .sql = {"COMPACT TABLE", "{table}"},
+    .command = "compact",
+    .help = {"DB.TABLE", "merge a table's data now",
+        "Flushes and merges the table on every replica now. The results of reads do not change."},
+    .parameters = {WAIT_PARAMETER},
+    .columns = ACTION_COLUMNS)
+
+/* ---- The steps of tidegate backup ---- */
+
+OPERATION(BACKUP, 23, op_backup, .need = PRIV_SELECT,
+    .method = "GET", .path = "/api/{db}/_backup")
+
+OPERATION(LABELS_LIST, 24, op_list_labels, .need = PRIV_SELECT,
+    .method = "GET", .path = "/api/{db}/_labels",
+    .parameters = {
+        {"first_txn", NULL, OP_NUMBER, .max = INT64_MAX},
+        {"time_us", NULL, OP_NUMBER, .max = INT64_MAX, .fallback = UINT64_MAX}})
+
+OPERATION(LABELS_IMPORT, 25, op_import_labels, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
+
+#undef OPERATION

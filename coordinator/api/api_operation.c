@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The query string goes to the leader as it is, as from participants and from 0.1.0 coordinators. The
+ * leader binds it, and responds with JSON that is passed on unread. */
+#include "coordinator/api/api_operation.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/operation/operation.h"
+#include "coordinator/api/api_request.h"
+
+static void on_reply(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_query_reply reply;
+    int err = response->err != 0 ? response->err : msg_query_reply_decode(response->header, &reply);
+
+    if (err == 0)
+        api_respond_json(request, &reply.data);
+    else
+        api_respond_failure(request, err,
+                            response->message[0] != '\0' ? response->message : tg_strerror(err));
+}
+
+static void send_query(struct api_request *request, struct slice text)
+{
+    struct msg_query *message = &request->operation;
+
+    buf_append(&message->text, text.data, text.len);
+    TG_CHECK_MEMORY(message->text.err == 0);
+    frontend_next_key(request->frontend, &message->request_hi, &message->request_lo);
+    api_request_call(request, MSG_QUERY, message, request->frontend->options.txn_timeout_ms,
+                     on_reply);
+    msg_query_close(message);
+}
+
+static void send_body(struct api_request *request)
+{
+    if (api_request_check_params(request))
+        send_query(request, buf_slice(&request->body));
+}
+
+static const struct operation *find(const char *method, const char *pattern)
+{
+    const struct operation *op = op_table;
+
+    if (strcmp(method, "HEAD") == 0)
+        method = "GET";
+    while ((op->path != pattern && op->other_path != pattern) || strcmp(op->method, method) != 0) {
+        op++;
+        TG_CHECK(op->kind != 0);
+    }
+    return op;
+}
+
+static void handle(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    const struct http_request *http = http_exchange_request(exchange);
+    const struct operation *op = find(http->method, params->pattern);
+    const char *db = http_param(params, "{db}"), *table = http_param(params, "{table}");
+    struct api_request *request = api_request_open(ctx, exchange);
+    struct msg_query *message = &request->operation;
+
+    message->kind = op->kind;
+    memcpy(message->user, params->user, sizeof message->user);
+    if (op->has_doris_errors) {
+        api_request_query(request, op->kind, db, table, "", slice_str(http->query));
+    } else if (op->writes_rows && (http_request_raw_header(http, "if_version") != NULL ||
+                                   http_request_raw_header(http, "if_unchanged_since") != NULL)) {
+        /* A load takes them there, so ignoring them would lose the condition. */
+        api_respond_failure(request, TG_INVALID,
+                            "this route takes no condition in a header; put if_version in the URL");
+    } else if (snprintf(message->db, NAME_BYTES, "%s", db) >= NAME_BYTES ||
+               snprintf(message->table, NAME_BYTES, "%s", table) >= NAME_BYTES) {
+        api_respond_failure(request, TG_INVALID, "database or table name is too long");
+    } else if (op->takes_body) {
+        request->query.text = http->query;
+        api_request_read(request, QUERY_TEXT_MAX, send_body);
+    } else {
+        send_query(request, slice_str(http->query));
+    }
+}
+
+size_t api_operation_routes(struct http_route routes[API_OPERATION_ROUTES_MAX])
+{
+    size_t count = 0;
+
+    for (const struct operation *op = op_table; op->kind != 0; op++) {
+        const enum http_route_body body = op->takes_body ? HTTP_ANY_BODY : HTTP_NO_BODY;
+
+        if (op->path != NULL)
+            routes[count++] = (struct http_route){op->method, op->path, handle, body, op->need};
+        if (op->other_path != NULL)
+            routes[count++] =
+                (struct http_route){op->method, op->other_path, handle, body, op->need};
+    }
+    return count;
+}

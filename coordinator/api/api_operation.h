@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The HTTP form of the operations in common/proto/operation_list.h. */
+#ifndef TG_COORDINATOR_API_API_OPERATION_H
+#define TG_COORDINATOR_API_API_OPERATION_H
+
+#include "common/http/http_router.h"
+#include "common/proto/msg_query.h"
+
+enum { API_OPERATION_ROUTES_MAX = 2 * QUERY_KIND_END };
+
+/* Writes their routes, whose ctx is a struct frontend. Returns how many there are. */
+size_t api_operation_routes(struct http_route routes[API_OPERATION_ROUTES_MAX]);
+
+#endif

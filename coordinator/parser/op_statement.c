@@ -1,0 +1,102 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Follows the `sql` member of an operation's row. */
+#include "coordinator/parser/op_statement.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/expr/sql_lexer.h"
+#include "coordinator/parser/ddl.h"
+
+enum { KEYWORDS_MAX = 4, KEYWORD_BYTES = 32 };
+
+int op_statement_find(struct slice text, const struct operation **op)
+{
+    char words[KEYWORDS_MAX * KEYWORD_BYTES] = "";
+    struct sql_lexer lexer;
+    size_t len = 0;
+    const int err = sql_lexer_open(&lexer, (const char *)text.data, text.len, NULL);
+
+    *op = NULL;
+    for (int i = 0; i < KEYWORDS_MAX && *op == NULL && lexer.token.kind == SQL_WORD; i++) {
+        len += (size_t)snprintf(words + len, sizeof words - len, "%s%.*s", i > 0 ? " " : "",
+                                KEYWORD_BYTES - 1, lexer.token.text);
+        for (const struct operation *row = op_table; row->kind != 0; row++)
+            if (row->sql.keywords != NULL && strcasecmp(row->sql.keywords, words) == 0)
+                *op = row;
+        sql_lexer_step(&lexer);
+    }
+    sql_lexer_close(&lexer);
+    return err == TG_NOMEM ? err : 0; /* the statement's parser reports any other */
+}
+
+static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, struct op_args *args)
+{
+    const char *implied = p->type == OP_SWITCH ? "true" : p->implied;
+    struct tg_errmsg msg;
+
+    /* As in FOR VERSION AS OF. */
+    if (implied == NULL && !sql_lexer_take(lexer, "=") && sql_lexer_take(lexer, "AS"))
+        sql_lexer_expect(lexer, "OF");
+    if (implied == NULL && (lexer->token.kind == SQL_END || lexer->token.kind == SQL_SYMBOL))
+        sql_lexer_fail(lexer, "a name, number or string");
+    else if (op_args_set(args, p, implied != NULL ? implied : lexer->token.text, &msg) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+    else if (implied == NULL)
+        sql_lexer_step(lexer);
+}
+
+static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[NAME_BYTES],
+                          char table[NAME_BYTES], struct op_args *args)
+{
+    for (size_t len; *pattern != '\0'; pattern += len + (pattern[len] == ' ')) {
+        char word[KEYWORD_BYTES];
+
+        len = strcspn(pattern, " ");
+        snprintf(word, sizeof word, "%.*s", (int)len, pattern);
+        if (strcmp(word, "{table}") == 0)
+            ddl_parse_table_name(lexer, db, table);
+        else if (word[0] == '{')
+            parse_value(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
+        else
+            sql_lexer_expect(lexer, word);
+    }
+}
+
+static void parse_option(struct sql_lexer *lexer, struct op_args *args)
+{
+    char expected[(OP_PARAMETERS_MAX + 1) * (KEYWORD_BYTES + 2)] = "";
+
+    for (const struct op_parameter *p = args->op->parameters; p->name != NULL; p++) {
+        if (p->keyword == NULL)
+            continue;
+        if (sql_lexer_take(lexer, p->keyword)) {
+            parse_value(lexer, p, args);
+            return;
+        }
+        strcat(strcat(expected, expected[0] != '\0' ? ", " : ""), p->keyword);
+    }
+    strcat(strcat(expected, expected[0] != '\0' ? " or " : ""), "the end of the statement");
+    sql_lexer_fail(lexer, expected);
+}
+
+int op_statement_parse(struct slice text, const struct operation *op, char db[NAME_BYTES],
+                       char table[NAME_BYTES], struct op_args *args, struct tg_errmsg *msg)
+{
+    struct sql_lexer lexer;
+    int err = sql_lexer_open(&lexer, (const char *)text.data, text.len, msg);
+
+    op_args_init(args, op, OP_SQL);
+    if (err == 0) {
+        parse_pattern(&lexer, op->sql.keywords, db, table, args);
+        parse_pattern(&lexer, op->sql.operands, db, table, args);
+        sql_lexer_take(&lexer, "TO");
+        /* This is bounded, because no parameter may be repeated. */
+        while (lexer.token.kind != SQL_END && !sql_lexer_is(&lexer, ";") && lexer.err == 0)
+            parse_option(&lexer, args);
+        err = ddl_parse_end(&lexer);
+    }
+    sql_lexer_close(&lexer);
+    return err != 0 ? err : op_args_check(args, msg);
+}
