@@ -214,20 +214,18 @@ static void test_order_and_limit(void **state)
     session.select_limit = 0;
 }
 
-/* One call fits. `count` of them, each on another s, do not. */
-static void fails_in_sum(const char *call, int count)
+/* How many calls fit into one statement. The first argument is added. */
+static unsigned calls_that_fit(const char *function, const char *arguments)
 {
-    const char *s = strstr(call, "(s,") != NULL ? strstr(call, "(s,") + 1 : call;
     struct buf text = BUF_INIT;
+    unsigned count = 0;
 
     buf_append_str(&text, "select 1 from t where k < 0");
-    for (int i = 0; i < count; i++) {
-        buf_printf(&text, " and (%.*sconcat(s, '%d')%s) is null", (int)(s - call), call, i, s + 1);
-        if (i == 0)
-            GIVES(buf_cstr(&text), "");
-    }
-    fails(buf_cstr(&text), "more; advice");
+    for (; run(buf_cstr(&text))[0] == 0; count++)
+        buf_printf(&text, " and %s(s, %s) is null", function, arguments);
+    assert_non_null(strstr(buf_cstr(&result), "more; advice"));
     buf_close(&text);
+    return count - 1;
 }
 
 static void test_memory_is_bounded(void **state)
@@ -245,9 +243,11 @@ static void test_memory_is_bounded(void **state)
     fails("select length(cast(concat('[', repeat('1,', 50000), '1]') as json))", "more; advice");
     fails("select repeat('ab', 3000) regexp '^(a|b)*$'", "more; advice");
     /* Memory of each call: compiled patterns, zones and paths. */
-    fails_in_sum("s regexp '(abcdefgh){500}'", 30);
-    fails_in_sum("convert_tz(s, 'Europe/London', 'America/Chicago')", 90);
-    fails_in_sum("json_length(s, concat('$.', repeat('k', 50000)))", 30);
+    assert_true(calls_that_fit("regexp_replace", "'(abcdefgh){500}', ''") < 30);
+    assert_true(calls_that_fit("convert_tz", "'Europe/London', 'America/Chicago'") <
+                calls_that_fit("convert_tz", "'+01:00', '+02:00'") * 3 / 4);
+    assert_true(calls_that_fit("json_length", "rpad('$.', 15000, 'k')") <
+                calls_that_fit("instr", "rpad('$.', 15000, 'k')") * 3 / 4);
     memory.limit = 64 << 20;
 }
 
