@@ -164,6 +164,16 @@ def test_background_work_on_rows_that_expand(cluster):
     assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+@pytest.mark.slow
+def test_index_build_that_does_not_fit(cluster):
+    c = start(cluster, 64)
+    c.load_ok("t", b"".join(b"%d\t%0100d\n" % (k, k) for k in range(1000)))
+    c.sql("CREATE INDEX i ON t (length(repeat(s, 1000)))", "d")
+    tide.run("tidegate", "compact", "-t", "t", "-D", "d", "--url", c.address())
+    wait_until("it is refused", lambda: REFUSED in c.participants[0].log())
+    assert c.scan("t", "&columns=k&where=length(repeat(s,1000))=100000&limit=1") == [["0"]]
+
+
 def test_syntax_trees_are_charged(cluster):
     c = cluster(1, 1, coordinator=["memory_bytes=64m"], participant=["sql_memory_bytes=16m"])
     c.sql("CREATE DATABASE d")
