@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Coordinator startup: lock the data directory, listen for RPC, run the preflight check or wait to
- * join if the directory is empty, start Raft and the daemons, then listen for clients.
+ * join if the directory is empty, open the core on Raft and the network, then listen for clients.
  *
  * Everything that uses the state runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
@@ -32,6 +32,50 @@ static void init_memory(struct coordinator *c)
     memory_budget_init(&c->sql_memory, &c->memory, SQL_MEMORY_BYTES, "statements", "select less");
 }
 
+static struct daemon_options daemon_options_of(const struct coordinator_options *o)
+{
+    return (struct daemon_options){
+        .publish_wait_ms = o->publish_wait_s * 1000,
+        .precommit_timeout_ms = o->precommit_timeout_s * 1000,
+        .replace_dead_ms = o->replace_dead_after_s * 1000,
+        .balance = o->balance,
+        .compare_interval_ms = o->compare_interval_s * 1000,
+        .clean_interval_ms = o->clean_interval_ms,
+        .archive_after_ms = o->archive_after_s * 1000,
+        .timeline_sealed_bytes = o->timeline_memory,
+        .timeline_summary_ms = o->timeline_summary_s * 1000,
+        .feature_level = o->hold_feature_level ? 1 : FEATURE_LEVEL_MAX,
+        .limits = {.running_txns_per_db_max = (uint32_t)o->max_running_txn_num_per_db,
+                   .unpublished_per_table_max = (uint32_t)o->max_unpublished_per_table,
+                   .label_memory_max = o->label_memory_max,
+                   .label_keep_ms = o->label_keep_s * 1000},
+        .max_tablets = (uint32_t)o->max_tablets,
+        .state_memory_max = o->state_memory_max};
+}
+
+static int init_core(struct coordinator *c, struct tg_errmsg *msg)
+{
+    struct coordinator_core_options options = {.self = c->options->coordinator_id,
+                                               .participant_lease_ms =
+                                                   c->options->participant_lease_ms,
+                                               .daemons = daemon_options_of(c->options)};
+    int err = coordinator_options_addresses(c->options, c->addresses, &c->address_count, msg);
+
+    for (uint32_t i = 0; err == 0 && i < c->address_count; i++) {
+        const struct coordinator_address *address = &c->addresses[i];
+        struct coordinator_info *info = &options.configured.list[options.configured.count++];
+
+        info->id = address->id;
+        memcpy(info->raft, address->raft, sizeof info->raft);
+        memcpy(info->rpc, address->rpc, sizeof info->rpc);
+        memcpy(info->http, address->http, sizeof info->http);
+        if (address->id == options.self)
+            c->own = address;
+    }
+    coordinator_core_init(&c->core, &options);
+    return err;
+}
+
 static int open_tls(struct coordinator *c, struct tg_errmsg *msg)
 {
     char host[HOST_BYTES];
@@ -50,7 +94,7 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
         .connections_max = c->connections.rpc,
     };
 
-    c->handlers.dispatch = &c->dispatch;
+    c->handlers.dispatch = &c->core.dispatch;
     c->handlers.phase = STATUS_DISCOVERING;
     int err = rpc_server_open(c->loop, &options, rpc_handlers_call, &c->handlers, &c->rpc, msg);
     return err != 0 ? tg_wrap(msg, err, "rpc port") : 0;
@@ -58,9 +102,9 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
 
 static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
 {
-    struct consensus_observer observer = {.leadership = coordinator_watch_leadership,
-                                          .applied = coordinator_watch_applied,
-                                          .data = c};
+    struct consensus_observer observer = {.leadership = coordinator_core_on_leadership,
+                                          .applied = coordinator_core_on_applied,
+                                          .data = &c->core};
     struct raft_node_options options;
     char listen[ADDRESS_BYTES];
 
@@ -80,78 +124,66 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
     options.disk_reserve_bytes = c->options->disk_reserve_bytes;
-    coordinator_peers_set_callbacks(c, &options);
+    options.clock_state = coordinator_core_clock_state;
+    options.can_lead = coordinator_core_can_lead;
+    options.peers_have_space = coordinator_core_peers_have_space;
+    options.has_successor = coordinator_core_has_successor;
+    options.peers_data = &c->core;
     return raft_node_open(c->loop, &options, clock_system(), &observer, &c->raft, msg);
 }
 
-static int open_timeline(struct coordinator *c, struct tg_errmsg *msg)
+/* Raft tries a member's configured address as well as the replicated one; see core/core_peers.c. */
+static void on_members_changed(void *data, const struct coordinator_infos *members)
 {
-    struct consensus *consensus = raft_node_consensus(c->raft);
-    struct timeline_daemon_options options = {.sealed_bytes = c->options->timeline_memory,
-                                              .summary_ms = c->options->timeline_summary_s * 1000};
-    int err = rpc_archive_open(c->loop, c->options->cluster_secret, consensus, &c->health,
-                               &c->archive_store, msg);
+    struct coordinator *c = data;
+    struct raft_node_server servers[2 * COORDINATORS_MAX];
+    uint32_t count = 0;
 
-    if (err == 0)
-        err = timeline_daemon_open(consensus, c->archive_store, &c->health.reports, clock_system(),
-                                   &options, &c->timeline);
-    c->dispatch.archive = c->archive_store;
-    return err;
+    for (uint32_t i = 0; i < members->count; i++) {
+        for (uint32_t j = 0; j < c->address_count; j++) {
+            if (c->addresses[j].id != members->list[i].id)
+                continue;
+            servers[count].id = members->list[i].id;
+            memcpy(servers[count++].address, c->addresses[j].raft, ADDRESS_BYTES);
+        }
+        servers[count].id = members->list[i].id;
+        memcpy(servers[count++].address, members->list[i].raft, ADDRESS_BYTES);
+    }
+    raft_node_set_servers(c->raft, servers, count, members->next_id);
 }
 
-static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
+static void on_removed(void *data)
 {
-    struct consensus *consensus = raft_node_consensus(c->raft);
-    struct clock *clock = clock_system();
-    struct publish_daemon_options publish = {.publish_wait_ms = c->options->publish_wait_s * 1000,
-                                             .rpc_timeout_ms = COORDINATOR_PUBLISH_RPC_MS};
-    struct txn_sweeper_options sweep = {
-        .precommit_timeout_ms = c->options->precommit_timeout_s * 1000,
-    };
-    struct move_options move = {.replace_dead_ms = c->options->replace_dead_after_s * 1000,
-                                .balance = c->options->balance};
-    int err;
+    struct coordinator *c = data;
 
-    health_init(&c->health, c->options->participant_lease_ms, clock_monotonic_ms(clock));
-    err = rpc_participants_open(c->loop, c->options->cluster_secret, &c->participants, msg);
+    if (c->stopping)
+        return;
+    log_warn("coordinator", "removed id=%" PRIu64 " reason=%s", c->own->id,
+             log_quote("no longer a member of the cluster; shutting down"));
+    coordinator_stop(c, 0);
+}
+
+static int open_core(struct coordinator *c, struct tg_errmsg *msg)
+{
+    const char *secret = c->options->cluster_secret;
+    struct consensus *consensus = raft_node_consensus(c->raft);
+    int err = rpc_network_init(&c->network, c->loop, secret, msg);
+
     if (err == 0)
-        err = txn_manager_open(consensus, &c->health, c->archive_store, clock, &c->txns);
-    if (err == 0)
-        err = txn_archiver_open(consensus, c->archive_store, clock,
-                                c->options->archive_after_s * 1000, &c->txn_archiver);
-    if (err == 0)
-        err = publish_daemon_open(consensus, rpc_participants_calls(c->participants), clock,
-                                  &publish, &c->publisher);
-    if (err == 0)
-        err = sweep_daemon_open(consensus, &c->health, clock, &sweep, &c->sweeper);
-    if (err == 0)
-        err = repair_daemon_open(consensus, rpc_participants_calls(c->participants), &c->health,
-                                 clock, &c->repairer);
-    if (err == 0)
-        err = move_daemon_open(consensus, &c->health, clock, &move, &c->mover);
-    if (err == 0)
-        err = clean_daemon_open(consensus, &c->health, clock, c->options->clean_interval_ms,
-                                &c->cleaner);
-    if (err == 0)
-        rpc_participants_watch(c->participants, &c->health);
-    if (err == 0)
-        c->comparer =
-            (struct compare_daemon){.consensus = consensus,
-                                    .participants = rpc_participants_calls(c->participants),
-                                    .clock = clock,
-                                    .interval_ms = c->options->compare_interval_s * 1000};
-    c->dispatch.txns = c->txns;
-    c->dispatch.feature_level = c->options->hold_feature_level ? 1 : FEATURE_LEVEL_MAX;
-    c->dispatch.peer_status = peer_watch_table(c->peer_watch);
-    c->dispatch.health = &c->health;
-    if (err == 0)
-        c->dispatch.jobs = job_daemon_open(consensus, rpc_participants_calls(c->participants),
-                                           &c->health, clock, random_system());
-    c->dispatch.waits = &c->waits;
-    c->dispatch.growth = &c->growth;
-    c->dispatch.publisher = c->publisher;
-    c->dispatch.repairs = c->repairer;
-    return err;
+        err = rpc_archive_open(c->loop, secret, consensus, &c->core.health, &c->archive_store, msg);
+    if (err != 0)
+        return err;
+    const struct coordinator_env env = {.clock = clock_system(),
+                                        .random = random_system(),
+                                        .network = &c->network.network,
+                                        .consensus = consensus,
+                                        .archive = c->archive_store,
+                                        .admitted = c->known,
+                                        .members_changed = on_members_changed,
+                                        .removed = on_removed,
+                                        .data = c};
+    coordinator_core_open(&c->core, &env);
+    return 0;
 }
 
 static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
@@ -168,10 +200,11 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
         .refresh_metrics = coordinator_metrics_refresh,
         .refresh_data = c,
     };
-    int err = leader_link_open(&c->link, c->loop, &c->dispatch, c->options->cluster_secret, msg);
+    int err =
+        leader_link_open(&c->link, c->loop, &c->core.dispatch, c->options->cluster_secret, msg);
 
     if (err == 0)
-        err = query_workers_open(c->loop, &c->dispatch.workers);
+        err = query_workers_open(c->loop, &c->core.dispatch.workers);
     return err != 0 ? err : frontend_open(&c->link, &options, random_system(), &c->frontend);
 }
 
@@ -208,7 +241,7 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
                                  : tg_fail(msg, TG_INVALID, "%" PRIu64 " is not a port", port);
 
     if (err == 0)
-        c->dispatch.mysql_port = options.port;
+        c->core.dispatch.mysql_port = options.port;
     else if (configured)
         return tg_wrap(msg, err, "mysql port");
     else /* a port that the operator did not choose must not cost the cluster a voter */
@@ -217,15 +250,25 @@ static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
     return 0;
 }
 
+static void on_tick(void *data)
+{
+    struct coordinator *c = data;
+    struct raft_node_stats raft;
+
+    raft_node_stats(c->raft, &raft);
+    c->core.dispatch.disk_free_bytes = raft.disk_free_bytes;
+    c->core.dispatch.disk = (enum status_disk)raft.disk;
+    coordinator_metrics_tick(c);
+    coordinator_core_tick(&c->core);
+}
+
 static int start_timers(struct coordinator *c)
 {
-    c->tick = loop_timer_open(c->loop, coordinator_watch_tick, c);
-    c->sweep = loop_timer_open(c->loop, coordinator_watch_sweep, c);
-    if (c->tick == NULL || c->sweep == NULL)
+    c->tick = loop_timer_open(c->loop, on_tick, c);
+    if (c->tick == NULL)
         return TG_NOMEM;
-    loop_timer_start(c->tick, COORDINATOR_TICK_MS, COORDINATOR_TICK_MS);
-    loop_timer_start(c->sweep, SWEEP_MS, SWEEP_MS);
-    user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->dispatch.self);
+    loop_timer_start(c->tick, 0, COORDINATOR_TICK_MS);
+    user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->core.dispatch.self);
     return 0;
 }
 
@@ -243,17 +286,13 @@ static void serve(struct coordinator *c)
     int err = open_raft(c, &msg);
 
     if (err == 0)
-        err = coordinator_peers_open(c, &msg);
-    if (err == 0)
-        err = open_timeline(c, &msg);
-    if (err == 0)
-        err = open_txns(c, &msg);
+        err = open_core(c, &msg);
     if (err == 0)
         err = open_frontend(c, &msg);
     if (err == 0)
         err = raft_node_start(c->raft, &msg);
     if (err == 0) {
-        c->dispatch.in_cluster = c->handlers.hide_status || c->joins;
+        c->core.dispatch.in_cluster = c->handlers.hide_status || c->joins;
         c->handlers.phase = STATUS_SERVING;
         err = open_http(c, &msg);
     }
@@ -288,7 +327,7 @@ static void join_done(void *data, int err, const char *reason,
         fail_start(c, err, reason);
         return;
     }
-    log_info("join", "admitted id=%" PRIu64, c->dispatch.self);
+    log_info("join", "admitted id=%" PRIu64, c->core.dispatch.self);
     c->joins = true;
     c->known = *infos;
     serve(c);
@@ -296,7 +335,7 @@ static void join_done(void *data, int err, const char *reason,
 
 static int start_join(struct coordinator *c, struct tg_errmsg *msg)
 {
-    int err = join_nonce(c->options->data_dir, c->dispatch.self, random_system(),
+    int err = join_nonce(c->options->data_dir, c->core.dispatch.self, random_system(),
                          &c->handlers.nonce, msg);
 
     if (err != 0)
@@ -304,14 +343,14 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
     log_info("join", "pending id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc,
              c->own->raft);
     c->handlers.phase = STATUS_JOINING;
-    return join_start(c->loop, &c->dispatch, c->options->cluster_secret, c->handlers.nonce,
+    return join_start(c->loop, &c->core.dispatch, c->options->cluster_secret, c->handlers.nonce,
                       join_done, c, &c->join, msg);
 }
 
 static int start(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct raft_dir dir = {0};
-    int err = coordinator_peers_init(c, msg);
+    int err = init_core(c, msg);
 
     if (err == 0)
         err = open_tls(c, msg);
@@ -331,8 +370,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     c->handlers.hide_status = !fresh;
     if (dir.kind != RAFT_DIR_COMPLETE && c->options->join)
         return start_join(c, msg);
-    if (fresh && c->options->bootstrap && c->dispatch.peer_count > 1)
-        return preflight_start(c->loop, &c->dispatch, c->options->cluster_secret,
+    if (fresh && c->options->bootstrap && c->core.dispatch.peer_count > 1)
+        return preflight_start(c->loop, &c->core.dispatch, c->options->cluster_secret,
                                &c->handlers.phase, preflight_done, c, &c->preflight, msg);
     serve(c);
     return 0;

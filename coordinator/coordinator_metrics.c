@@ -11,11 +11,11 @@ static void set_duration(const char *name, const char *help, uint64_t us)
 /* Only the leader knows which participants are online. The others report zeros. */
 static uint64_t count_offline(const struct coordinator *c, const struct state *state, bool leads)
 {
-    uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
+    uint64_t now_ms = clock_monotonic_ms(c->core.dispatch.clock);
     uint64_t offline = 0;
 
     for (uint32_t i = 0; leads && i < state->participants.count; i++)
-        offline += !health_is_online(&c->health, state->participants.list[i].node, now_ms);
+        offline += !health_is_online(&c->core.health, state->participants.list[i].node, now_ms);
     return offline;
 }
 
@@ -23,8 +23,8 @@ static uint64_t count_offline(const struct coordinator *c, const struct state *s
 static void count_tablets(struct coordinator *c, bool leads)
 {
     enum { STEP_TABLETS = 32768 };
-    const struct state *state = consensus_state(c->dispatch.consensus);
-    const uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
+    const struct state *state = consensus_state(c->core.dispatch.consensus);
+    const uint64_t now_ms = clock_monotonic_ms(c->core.dispatch.clock);
     const bool all_online = count_offline(c, state, leads) == 0;
     const struct table *table = catalog_table_by_id(&state->catalog, c->count_next);
 
@@ -41,9 +41,9 @@ static void count_tablets(struct coordinator *c, bool leads)
             if (!leads || table->dropped)
                 continue;
             for (unsigned i = 0; i < tablet->replica_count; i++)
-                usable +=
-                    (tablet_healthy(tablet) >> i & 1) != 0 &&
-                    (all_online || health_is_online(&c->health, tablet->replicas[i].node, now_ms));
+                usable += (tablet_healthy(tablet) >> i & 1) != 0 &&
+                          (all_online ||
+                           health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
             c->counting.under_replicated += usable < table->replication;
             c->counting.without_quorum += 2 * usable <= table->replication;
         }
@@ -88,16 +88,19 @@ static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
     return wall_us - oldest_us;
 }
 
-static void set_comparison_metrics(const struct compare_daemon *daemon, uint64_t disputed)
+static void set_daemon_metrics(const struct daemon_counters *counters, uint64_t disputed)
 {
     metrics_set_gauge("tidegate_tablets_disputed",
                       "tablets whose replicas differ without a majority", disputed);
     metrics_set_counter("tidegate_comparisons_total", "tablets whose replicas were compared",
-                        daemon->compared);
+                        counters->compared);
     metrics_set_counter("tidegate_comparisons_skipped_total", "comparisons that could not finish",
-                        daemon->skipped);
+                        counters->comparisons_skipped);
     metrics_set_counter("tidegate_comparison_mismatches_total",
-                        "comparisons that found different rows", daemon->mismatches);
+                        "comparisons that found different rows", counters->mismatches);
+    metrics_set_counter("tidegate_archive_failures_total",
+                        "batches of transactions that could not be archived",
+                        counters->archive_failures);
 }
 
 static void set_raft_metrics(const struct raft_node_stats *raft)
@@ -146,13 +149,13 @@ static void set_transaction_metrics(const struct coordinator *c, const struct st
                       label_filter_bytes(&state->txns.evicted_labels));
     metrics_set_counter("tidegate_transactions_archived_total", "transactions moved to the archive",
                         state->txns.evicted);
-    if (c->txns != NULL) {
+    if (c->core.dispatch.txns != NULL) {
         metrics_set_counter("tidegate_loads_delayed_total",
                             "loads delayed because compaction or archiving lagged",
-                            txn_manager_stats(c->txns).delayed);
+                            txn_manager_stats(c->core.dispatch.txns).delayed);
         metrics_set_counter("tidegate_loads_refused_total",
                             "loads refused because compaction or archiving lagged",
-                            txn_manager_stats(c->txns).refused);
+                            txn_manager_stats(c->core.dispatch.txns).refused);
     }
 }
 
@@ -167,7 +170,7 @@ static void set_memory_metrics(const struct coordinator *c)
 void coordinator_metrics_refresh(void *data)
 {
     struct coordinator *c = data;
-    const struct state *state = consensus_state(c->dispatch.consensus);
+    const struct state *state = consensus_state(c->core.dispatch.consensus);
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
@@ -196,12 +199,13 @@ void coordinator_metrics_refresh(void *data)
                       "lagging replicas, under repair or waiting for it",
                       state->catalog.lagging_count);
     count_tablets(c, raft.is_leader);
-    set_comparison_metrics(&c->comparer, c->counted.disputed);
-    metrics_set_gauge("tidegate_clones", "clones in flight (leader only)",
-                      c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
+    set_daemon_metrics(&c->core.context.counters, c->counted.disputed);
+    metrics_set_gauge(
+        "tidegate_clones", "clones in flight (leader only)",
+        c->core.dispatch.repairs != NULL ? repair_daemon_active(c->core.dispatch.repairs) : 0);
     metrics_set_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
-                        c->clock_watch.jumps);
-    uint64_t wall = clock_wall_us(c->dispatch.clock);
+                        c->core.clock_watch.jumps);
+    uint64_t wall = clock_wall_us(c->core.dispatch.clock);
     set_duration("tidegate_clock_behind_seconds",
                  "how far the wall clock is behind the last log timestamp",
                  state->timestamp_us > wall ? state->timestamp_us - wall : 0);

@@ -18,16 +18,13 @@ static void close_rest(void *data)
     struct coordinator *c = data;
 
     leader_link_close(&c->link);
-    rpc_participants_close(c->participants);
+    rpc_network_close(&c->network);
     rpc_archive_close(c->archive_store);
     frontend_close(c->frontend);
-    query_workers_close(c->dispatch.workers);
+    query_workers_close(c->core.dispatch.workers);
     preflight_close(c->preflight);
     join_close(c->join);
-    members_calls_close(c->dispatch.members);
-    peer_watch_close(c->peer_watch);
-    c->peer_watch = NULL;
-    health_close(&c->health);
+    coordinator_core_close(&c->core);
     if (c->rpc != NULL)
         rpc_server_close(c->rpc, rpc_closed, c);
     else
@@ -39,33 +36,14 @@ static void close_raft(struct coordinator *c)
     c->handlers.phase = STATUS_DISCOVERING; /* redirect further requests */
     c->handlers.hide_status = true;         /* and stop reporting cluster status */
     loop_timer_close(c->tick);
-    loop_timer_close(c->sweep);
     loop_timer_close(c->transfer_timer);
     user_sync_stop(&c->user_sync);
     /* A retried call would be dispatched locally, to the components freed below. */
     if (c->link.client != NULL)
         leader_client_shutdown(c->link.client);
     rpc_archive_shutdown(c->archive_store);
-    timeline_daemon_close(c->timeline);
-    c->timeline = NULL;
-    query_workers_stop(c->dispatch.workers);
-    query_waits_end(&c->waits);
-    sweep_daemon_close(c->sweeper);
-    txn_archiver_close(c->txn_archiver);
-    publish_daemon_close(c->publisher);
-    compare_daemon_reset(&c->comparer);
-    repair_daemon_close(c->repairer);
-    members_daemon_close(c->members);
-    job_daemon_close(c->dispatch.jobs);
-    clean_daemon_close(c->cleaner);
-    move_daemon_close(c->mover);
-    txn_manager_close(c->txns);
-    c->publisher = NULL;
-    c->repairer = NULL;
-    c->dispatch.jobs = NULL;
-    c->cleaner = NULL;
-    c->mover = NULL;
-    c->txns = NULL;
+    query_workers_stop(c->core.dispatch.workers);
+    coordinator_core_stop(&c->core);
     if (c->raft != NULL)
         raft_node_close(c->raft, close_rest, c);
     else
@@ -144,7 +122,7 @@ void coordinator_stop(struct coordinator *c, int status)
         c->stop_pending++;
         mysql_server_close(c->mysql, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
     }
-    if (c->http != NULL && c->dispatch.peer_count > 1)
+    if (c->http != NULL && c->core.dispatch.peer_count > 1)
         start_transfer(c);
     step_done(c);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/archive/timeline_key.h"
 
 enum {
@@ -23,34 +24,19 @@ struct work {
 };
 
 struct timeline_daemon {
-    struct consensus *consensus;
-    struct archive_store *archive;
-    struct replica_reports *reports;
-    struct clock *clock;
-    struct timeline_daemon_options options;
-    struct work *work; /* iterates in the order of due_ms */
-    struct consensus_request request;
+    struct daemon base;
+    struct work *work;  /* iterates in the order of due_ms */
     uint64_t put_pages; /* what archived_pages becomes once the put in flight has succeeded */
     uint64_t retry_ms, collect_ms; /* when they are next due */
     bool failing;                  /* the last put failed */
-    bool in_flight;
-    bool closed; /* the step in flight frees the daemon */
 };
 
-static void end_step(struct timeline_daemon *d, int err)
-{
-    d->in_flight = false;
-    if (d->closed)
-        free(d);
-    else if (err != 0)
-        d->retry_ms = clock_monotonic_ms(d->clock) + TIMELINE_RETRY_MS;
-}
-
-static void on_applied(struct consensus_request *request, int err,
+static void on_applied(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    (void)result;
-    end_step(request->data, err);
+    (void)arg, (void)result;
+    if (err != 0)
+        ((struct timeline_daemon *)daemon)->retry_ms = daemon_now_ms(daemon) + TIMELINE_RETRY_MS;
 }
 
 /* ---- Summaries ---- */
@@ -58,7 +44,7 @@ static void on_applied(struct consensus_request *request, int err,
 static void add_work(struct timeline_daemon *d, table_id table, enum instant_action action,
                      const struct instant_stats *stats)
 {
-    const struct table *found = catalog_table_by_id(&consensus_state(d->consensus)->catalog, table);
+    const struct table *found = catalog_table_by_id(&daemon_state(&d->base)->catalog, table);
     uint64_t key = table * INSTANT_ACTION_END + action;
     struct work *work;
 
@@ -68,9 +54,11 @@ static void add_work(struct timeline_daemon *d, table_id table, enum instant_act
     if (work == NULL) {
         work = tg_must_calloc(1, sizeof *work);
         work->key = key;
-        work->due_ms = clock_monotonic_ms(d->clock) + d->options.summary_ms;
+        work->due_ms = daemon_now_ms(&d->base) + d->base.context->options.timeline_summary_ms;
         work->summary = (struct work_summary){
-            .table = table, .action = action, .since_us = d->consensus->ops->now_us(d->consensus)};
+            .table = table,
+            .action = action,
+            .since_us = d->base.context->consensus->ops->now_us(d->base.context->consensus)};
         HASH_ADD(hh, d->work, key, sizeof key, work);
     }
 #define ADD_STAT(type, name) work->summary.stats.name += stats->name;
@@ -89,7 +77,8 @@ static void take_work(struct timeline_daemon *d, table_id table, enum instant_ac
 
 static void collect_work(struct timeline_daemon *d)
 {
-    for (struct table_work *work = d->reports->work; work != NULL; work = work->hh.next) {
+    for (struct table_work *work = d->base.context->health->reports.work; work != NULL;
+         work = work->hh.next) {
         take_work(d, work->table, INSTANT_COMPACTION, &work->compaction);
         take_work(d, work->table, INSTANT_LOGCOMPACTION, &work->logcompaction);
         take_work(d, work->table, INSTANT_CLEAN, &work->clean);
@@ -114,15 +103,14 @@ static void summarize(struct timeline_daemon *d, uint64_t now_ms)
         summaries[command.summarize.count++] = d->work->summary;
         remove_first_work(d);
     }
-    d->in_flight = true;
-    consensus_propose(d->consensus, &command, &d->request);
+    daemon_propose(&d->base, &command, on_applied, DAEMON_NO_ARG);
 }
 
 /* ---- Archiving ---- */
 
 static void add_archive_work(struct timeline_daemon *d)
 {
-    const struct timeline *timeline = &consensus_state(d->consensus)->timeline;
+    const struct timeline *timeline = &daemon_state(&d->base)->timeline;
     const struct timeline_page *page = timeline->sealed;
 
     for (uint64_t n = timeline->archived_pages; n < d->put_pages; n++, page = page->next)
@@ -131,25 +119,27 @@ static void add_archive_work(struct timeline_daemon *d)
             &(struct instant_stats){.instants = page->count, .bytes_written = page->instants.len});
 }
 
-static void on_put(void *data, int err, const char *error, struct slice rows)
+static void on_put(struct daemon *daemon, const void *arg, int err, const char *error,
+                   const void *reply)
 {
-    struct timeline_daemon *d = data;
+    struct timeline_daemon *d = (struct timeline_daemon *)daemon;
     struct command command = {.type = COMMAND_TIMELINE_EVICT, .timeline_evict.pages = d->put_pages};
 
-    (void)rows;
+    (void)arg, (void)reply;
     if (err != 0 && !d->failing)
         log_warn("timeline", "archive_failed reason=%s", log_quote(error));
     d->failing = err != 0;
-    if (err != 0 || d->closed) {
-        end_step(d, err);
+    if (err != 0) {
+        d->retry_ms = daemon_now_ms(daemon) + TIMELINE_RETRY_MS;
         return;
     }
     add_archive_work(d);
-    consensus_propose(d->consensus, &command, &d->request);
+    daemon_propose(&d->base, &command, on_applied, DAEMON_NO_ARG);
 }
 
 static void put_pages(struct timeline_daemon *d, const struct timeline *timeline)
 {
+    struct archive_store *archive = d->base.context->archive;
     struct buf rows = BUF_INIT, key = BUF_INIT, value = BUF_INIT;
 
     d->put_pages = timeline->archived_pages;
@@ -162,8 +152,8 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
         TG_CHECK_MEMORY(value.err == 0 && rows.err == 0);
         d->put_pages++;
     }
-    d->in_flight = true;
-    d->archive->ops->put(d->archive, slice_of(rows.data, rows.len), on_put, d);
+    archive->ops->put(archive, buf_slice(&rows), daemon_call_end,
+                      daemon_call_begin(&d->base, on_put, DAEMON_NO_ARG));
     buf_close(&rows);
     buf_close(&key);
     buf_close(&value);
@@ -171,55 +161,33 @@ static void put_pages(struct timeline_daemon *d, const struct timeline *timeline
 
 /* ---- The daemon ---- */
 
-void timeline_daemon_run(struct timeline_daemon *d)
+static void run(struct daemon *daemon)
 {
-    const struct timeline *timeline = &consensus_state(d->consensus)->timeline;
-    uint64_t now_ms = clock_monotonic_ms(d->clock);
+    struct timeline_daemon *d = (struct timeline_daemon *)daemon;
+    const uint64_t sealed_bytes = daemon->context->options.timeline_sealed_bytes;
+    const struct timeline *timeline = &daemon_state(&d->base)->timeline;
+    uint64_t now_ms = daemon_now_ms(&d->base);
 
-    if (!consensus_is_leader(d->consensus)) {
-        while (d->work != NULL)
-            remove_first_work(d);
-        return;
-    }
+    TG_CHECK(sealed_bytes > 0 && sealed_bytes <= SEALED_BYTES_MAX);
     if (now_ms >= d->collect_ms) {
         collect_work(d);
         d->collect_ms = now_ms + COLLECT_MS;
     }
-    if (d->in_flight)
+    if (daemon->calls != NULL)
         return;
     if (d->work != NULL && d->work->due_ms <= now_ms && timeline->sealed_bytes < SEALED_BYTES_MAX)
         summarize(d, now_ms);
-    else if (timeline->sealed_bytes >= d->options.sealed_bytes && now_ms >= d->retry_ms)
+    else if (timeline->sealed_bytes >= sealed_bytes && now_ms >= d->retry_ms)
         put_pages(d, timeline);
 }
 
-int timeline_daemon_open(struct consensus *consensus, struct archive_store *archive,
-                         struct replica_reports *reports, struct clock *clock,
-                         const struct timeline_daemon_options *options,
-                         struct timeline_daemon **daemon)
+static void release(struct daemon *daemon)
 {
-    struct timeline_daemon *d = malloc(sizeof *d);
+    struct timeline_daemon *d = (struct timeline_daemon *)daemon;
 
-    TG_CHECK(options->sealed_bytes > 0 && options->sealed_bytes <= SEALED_BYTES_MAX);
-    if (d == NULL)
-        return TG_NOMEM;
-    *d = (struct timeline_daemon){.consensus = consensus,
-                                  .archive = archive,
-                                  .reports = reports,
-                                  .clock = clock,
-                                  .options = *options,
-                                  .request = {.done = on_applied, .data = d}};
-    *daemon = d;
-    return 0;
-}
-
-void timeline_daemon_close(struct timeline_daemon *d)
-{
-    if (d == NULL)
-        return;
     while (d->work != NULL)
         remove_first_work(d);
-    d->closed = true;
-    if (!d->in_flight)
-        free(d);
 }
+
+const struct daemon_type timeline_daemon = {
+    .size = sizeof(struct timeline_daemon), .run = run, .release = release};

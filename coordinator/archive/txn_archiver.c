@@ -2,25 +2,16 @@
 /* Archives and evicts one batch of transactions at a time. */
 #include "coordinator/archive/txn_archiver.h"
 
-#include <stdlib.h>
-
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "common/base/metrics.h"
+#include "coordinator/archive/archive_store.h"
 #include "coordinator/archive/txn_rows.h"
 
 struct txn_archiver {
-    struct consensus *consensus;
-    struct archive_store *store;
-    struct clock *clock;
-    uint64_t after_ms;
-    struct consensus_request request;
-    uint64_t until;  /* position of the last transaction of the batch in flight; 0 if idle */
-    uint64_t losses; /* of the archive when that batch started */
+    struct daemon base;
     uint64_t retry_at_ms;
-    bool failing, closed;
-    struct metric *failures;
+    bool failing;
     const struct txn *batch[TXN_ARCHIVER_BATCH_MAX]; /* scratch */
 };
 
@@ -41,69 +32,42 @@ uint32_t txn_archiver_plan(const struct state *state, uint64_t elapsed_ms, uint6
     return count;
 }
 
-int txn_archiver_open(struct consensus *consensus, struct archive_store *store, struct clock *clock,
-                      uint64_t after_ms, struct txn_archiver **archiver)
+static void end_batch(struct daemon *daemon, int err, const char *error)
 {
-    struct txn_archiver *a = calloc(1, sizeof *a);
+    struct txn_archiver *a = (struct txn_archiver *)daemon;
 
-    if (a == NULL)
-        return TG_NOMEM;
-    a->consensus = consensus;
-    a->store = store;
-    a->clock = clock;
-    a->after_ms = after_ms;
-    a->failures = metric_counter("tidegate_archive_failures_total",
-                                 "batches of transactions that could not be archived", NULL, 0);
-    *archiver = a;
-    return 0;
-}
-
-void txn_archiver_close(struct txn_archiver *a)
-{
-    if (a != NULL && a->until != 0)
-        a->closed = true;
-    else
-        free(a);
-}
-
-static void end_batch(struct txn_archiver *a, int err, const char *error)
-{
-    if (a->closed) {
-        free(a);
-        return;
-    }
     if (err != 0) {
         if (!a->failing)
             log_warn("archive", "could not archive transactions error=%s reason=%s",
                      tg_err_name(err), log_quote(error));
-        metric_add(a->failures, 1);
-        a->retry_at_ms = clock_monotonic_ms(a->clock) + TXN_ARCHIVER_RETRY_MS;
+        daemon->context->counters.archive_failures++;
+        a->retry_at_ms = daemon_now_ms(daemon) + TXN_ARCHIVER_RETRY_MS;
     }
     a->failing = err != 0;
-    a->until = 0;
 }
 
-static void on_evicted(struct consensus_request *request, int err,
+static void on_evicted(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
+    (void)arg;
     if (err == 0)
         err = result->err;
-    end_batch(request->data, err, tg_strerror(err));
+    end_batch(daemon, err, tg_strerror(err));
 }
 
-static void on_put(void *data, int err, const char *error, struct slice rows)
+static void on_put(struct daemon *daemon, const void *arg, int err, const char *error,
+                   const void *reply)
 {
-    struct txn_archiver *a = data;
-    struct command command = {.type = COMMAND_TXN_EVICT, .evict = {a->until, a->losses}};
+    const struct command command = {.type = COMMAND_TXN_EVICT,
+                                    .evict = *(const struct command_evict *)arg};
 
-    (void)rows;
-    if (err != 0 || a->closed) {
-        end_batch(a, err, error);
+    (void)reply;
+    if (err != 0) {
+        end_batch(daemon, err, error);
         return;
     }
     FAILPOINT("archive.put_before_evict");
-    a->request = (struct consensus_request){.done = on_evicted, .data = a};
-    consensus_propose(a->consensus, &command, &a->request);
+    daemon_propose(daemon, &command, on_evicted, DAEMON_NO_ARG);
 }
 
 /* Encodes the first `count` finished transactions, or as many as fit a put. Returns their number. */
@@ -123,23 +87,28 @@ static uint32_t encode_batch(struct txn_archiver *a, const struct state *state, 
     }
 }
 
-void txn_archiver_run(struct txn_archiver *a)
+static void run(struct daemon *daemon)
 {
-    if (a->until != 0 || !consensus_is_leader(a->consensus) ||
-        clock_monotonic_ms(a->clock) < a->retry_at_ms)
-        return;
-    const struct state *state = consensus_state(a->consensus);
-    uint32_t count =
-        txn_archiver_plan(state, a->consensus->ops->elapsed_ms(a->consensus), a->after_ms);
+    struct txn_archiver *a = (struct txn_archiver *)daemon;
+    struct archive_store *archive = daemon->context->archive;
+    const struct state *state = daemon_state(daemon);
     struct buf rows = BUF_INIT;
 
+    if (daemon->calls != NULL || daemon_now_ms(daemon) < a->retry_at_ms)
+        return;
+    uint32_t count = txn_archiver_plan(state, daemon_elapsed_ms(daemon),
+                                       daemon->context->options.archive_after_ms);
     if (count == 0)
         return;
-    a->losses = state->txns.evicted_labels.losses;
-    a->until = state->txns.evicted + encode_batch(a, state, count, &rows);
+    const struct command_evict evict = {state->txns.evicted + encode_batch(a, state, count, &rows),
+                                        state->txns.evicted_labels.losses};
     if (rows.err == 0)
-        a->store->ops->put(a->store, slice_of(rows.data, rows.len), on_put, a);
+        archive->ops->put(archive, buf_slice(&rows), daemon_call_end,
+                          daemon_call_begin(daemon, on_put, DAEMON_ARG(evict)));
     else
-        end_batch(a, rows.err, tg_strerror(rows.err));
+        end_batch(daemon, rows.err, tg_strerror(rows.err));
     buf_close(&rows);
 }
+
+const struct daemon_type txn_archiver = {
+    .size = sizeof(struct txn_archiver), .run = run, .after_batch = run};

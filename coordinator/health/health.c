@@ -172,11 +172,11 @@ bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms)
     return health_heartbeat_age_ms(health, node, now_ms) <= health->lease_ms;
 }
 
-void health_mark_suspect(struct health *health, node_id node)
+void health_record_error(struct health *health, node_id node, int err)
 {
     struct health_node *n = (struct health_node *)health_find(health, node);
 
-    if (n != NULL)
+    if (n != NULL && (err == TG_UNREACHABLE || err == TG_CLOSED))
         n->suspect = true;
 }
 

@@ -77,8 +77,9 @@ bool health_has_backlog(const struct health *health, uint64_t now_ms);
 /* The backlog that a node reports for a tablet, or NULL. Reports expire with the node's lease. */
 const struct tablet_backlog *health_backlog(const struct health *health, node_id node,
                                             tablet_id tablet, uint64_t now_ms);
-/* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
-void health_mark_suspect(struct health *health, node_id node);
+/* Records the status of an RPC. If its connection failed, clients are not redirected to the node until
+ * its next heartbeat. */
+void health_record_error(struct health *health, node_id node, int err);
 /* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
 /* Alive and not unreachable. This is the status shown to operators. */

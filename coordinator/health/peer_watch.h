@@ -4,20 +4,30 @@
 #define TG_COORDINATOR_HEALTH_PEER_WATCH_H
 
 #include "common/base/clock.h"
-#include "common/base/err.h"
-#include "common/net/loop.h"
 #include "coordinator/health/peer_status.h"
+#include "coordinator/link/network.h"
 
-struct peer_watch;
+/* Set the first five fields and zero the rest. It must outlive the network's calls. */
+struct peer_watch {
+    struct network *network;
+    struct clock *clock;
+    uint64_t self;
+    /* Called after each response has been recorded. */
+    void (*on_update)(void *data, const struct msg_status_reply *status);
+    void *data;
 
-/* on_update, which may be NULL, is called after each response has been recorded. */
-int peer_watch_open(struct loop *loop, const char *secret, struct clock *clock, uint64_t self,
-                    void (*on_update)(void *data, const struct msg_status_reply *status),
-                    void *data, struct peer_watch **watch, struct tg_errmsg *msg);
-/* Accepts NULL. */
-void peer_watch_close(struct peer_watch *watch);
-/* Replaces the set of peers and polls them immediately. */
+    struct peer_table table;
+    uint64_t due_ms;      /* of the next poll */
+    struct peer_request { /* at most one is in flight per peer */
+        struct peer_watch *watch;
+        uint64_t id; /* 0: free */
+        uint64_t sent_us;
+    } requests[PEER_TABLE_MAX];
+};
+
+/* Replaces the set of peers. The next tick polls them. */
 void peer_watch_set(struct peer_watch *watch, const struct coordinator_infos *infos);
-const struct peer_table *peer_watch_table(const struct peer_watch *watch);
+/* Polls the peers every PEER_POLL_MS. */
+void peer_watch_tick(struct peer_watch *watch);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests in flight name their run instead of pointing to it, so a run can end at any time. */
+/* Requests in flight name their planner instead of pointing to it, so that it can end at any time. */
 #include "coordinator/job/job_daemon.h"
 
 #include <inttypes.h>
@@ -8,188 +8,157 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 
 enum { CALL_MS = TASK_LEASE_MS / 2 };
 
 struct job_daemon {
-    struct consensus *consensus;
-    struct participant_calls *participants;
-    struct clock *clock;
-    struct job_view view;
-    uint64_t term; /* in which the runs began */
+    struct daemon base;
     struct job_planner *planners[LOAD_JOBS_MAX];
     uint32_t planner_count;
-    uint32_t references; /* the owner, and requests in flight */
 };
 
+/* What a request or proposal belongs to. */
 struct call {
-    struct consensus_request request;
-    struct job_daemon *daemon;
-    uint64_t term, job, generation, task;
+    uint64_t job, generation, task;
+    node_id node;
 };
 
-static struct job_planner *find_planner(const struct job_daemon *daemon, uint64_t job,
+static struct job_planner *find_planner(const struct daemon *daemon, uint64_t job,
                                         uint64_t generation)
 {
-    for (uint32_t i = 0; daemon != NULL && i < daemon->planner_count; i++)
-        if (daemon->planners[i]->job == job && daemon->planners[i]->generation == generation)
-            return daemon->planners[i];
+    const struct job_daemon *d = (const struct job_daemon *)daemon;
+
+    for (uint32_t i = 0; d != NULL && i < d->planner_count; i++)
+        if (d->planners[i]->job == job && d->planners[i]->generation == generation)
+            return d->planners[i];
     return NULL;
 }
 
-const struct job_planner *job_daemon_find(const struct job_daemon *daemon,
-                                          const struct load_job *job)
+const struct job_planner *job_daemon_find(const struct daemon *daemon, const struct load_job *job)
 {
     static const struct job_planner none;
+
+    TG_CHECK(daemon == NULL || daemon->type == &job_daemon);
     const struct job_planner *planner = find_planner(daemon, job->id, job->generation);
     return planner != NULL && !load_job_has_ended(job) ? planner : &none;
 }
 
-static bool is_current(const struct job_daemon *daemon, const struct job_planner *planner)
+static bool is_current(const struct daemon *daemon, const struct job_planner *planner)
 {
-    const struct consensus *consensus = daemon->consensus;
-    const struct load_job *job =
-        load_jobs_find(&consensus_state(consensus)->load_jobs, planner->job);
+    const struct load_job *job = load_jobs_find(&daemon_state(daemon)->load_jobs, planner->job);
     return job != NULL && job->generation == planner->generation &&
-           consensus_is_leader(consensus) && consensus->ops->term(consensus) == daemon->term;
-}
-
-static const struct job_view *view_of(struct job_daemon *daemon)
-{
-    daemon->view.state = consensus_state(daemon->consensus);
-    daemon->view.now_ms = clock_monotonic_ms(daemon->clock);
-    daemon->view.elapsed_ms = daemon->consensus->ops->elapsed_ms(daemon->consensus);
-    return &daemon->view;
+           consensus_is_leader(daemon->context->consensus);
 }
 
 /* ---- Requests ---- */
 
-static struct call *open_call(struct job_daemon *daemon, uint64_t job, uint64_t generation)
+static struct job_view view_of(struct daemon *daemon);
+
+static struct job_planner *planner_of(const struct daemon *daemon, const struct call *call)
 {
-    struct call *call = tg_must_malloc(sizeof *call);
-    *call =
-        (struct call){.daemon = daemon, .term = daemon->term, .job = job, .generation = generation};
-    daemon->references++;
-    return call;
+    struct job_planner *planner = find_planner(daemon, call->job, call->generation);
+    return planner != NULL && is_current(daemon, planner) ? planner : NULL;
 }
 
-static struct job_planner *run_of(const struct call *call)
+static void on_replied(struct daemon *daemon, const void *arg, int err, const char *error,
+                       const void *reply)
 {
-    struct job_planner *planner = find_planner(call->daemon, call->job, call->generation);
-    return planner != NULL && call->term == call->daemon->term && is_current(call->daemon, planner)
-               ? planner
-               : NULL;
-}
+    const struct call *call = arg;
+    const struct job_view view = view_of(daemon);
+    struct job_planner *planner = planner_of(daemon, call);
 
-static void close_call(struct call *call)
-{
-    if (--call->daemon->references == 0)
-        free(call->daemon);
-    free(call);
-}
-
-static void on_replied(void *data, int err, const struct msg_task_reply *reply)
-{
-    struct call *call = data;
-    struct job_planner *planner = run_of(call);
-
+    (void)error;
+    health_record_error(daemon->context->health, call->node, err);
     if (planner != NULL)
-        job_planner_replied(view_of(call->daemon), planner, call->task, err, reply);
-    close_call(call);
+        job_planner_replied(&view, planner, call->task, err, reply);
 }
 
-static void send_task(void *data, const struct job_planner *planner, node_id node,
+static void send_task(void *daemon, const struct job_planner *planner, node_id node,
                       const struct msg_task *task)
 {
-    struct job_daemon *daemon = data;
     const struct participant_info *participant =
-        participants_find(&daemon->view.state->participants, node);
+        participants_find(&daemon_state(daemon)->participants, node);
+    const struct call call = {planner->job, planner->generation, task->id, node};
 
-    if (participant == NULL)
-        return;
-    struct call *call = open_call(daemon, planner->job, planner->generation);
-    call->task = task->id;
-    daemon->participants->ops->task(daemon->participants, node, participant->rpc, task, CALL_MS,
-                                    on_replied, call);
+    if (participant != NULL)
+        daemon_send(daemon, participant, MSG_TASK, task, CALL_MS, on_replied, DAEMON_ARG(call));
 }
 
-static void on_applied(struct consensus_request *request, int err,
+static void on_applied(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    struct call *call = request->data;
-    struct job_planner *planner = run_of(call);
+    const struct job_view view = view_of(daemon);
+    struct job_planner *planner = planner_of(daemon, arg);
 
     if (planner != NULL)
-        job_planner_applied(view_of(call->daemon), planner, err == 0 ? result : NULL);
-    close_call(call);
+        job_planner_applied(&view, planner, err == 0 ? result : NULL);
 }
 
-static void propose(void *data, const struct command *command)
+static void propose(void *daemon, const struct command *command)
 {
     const struct command_job_step *step = &command->job_step;
-    struct call *call = open_call(data, step->batch.job, step->batch.generation);
+    const struct call call = {.job = step->batch.job, .generation = step->batch.generation};
 
     if (step->reason[0] != '\0')
-        log_warn("job", "failed id=%" PRIu64 " command=%s reason=%s", call->job,
+        log_warn("job", "failed id=%" PRIu64 " command=%s reason=%s", call.job,
                  command_type_name(command->type), log_quote(step->reason));
-    call->request = (struct consensus_request){.done = on_applied, .data = call};
-    consensus_propose(call->daemon->consensus, command, &call->request);
+    daemon_propose(daemon, command, on_applied, DAEMON_ARG(call));
 }
 
-/* ---- Lifecycle ---- */
-
-struct job_daemon *job_daemon_open(struct consensus *consensus,
-                                   struct participant_calls *participants,
-                                   const struct health *health, struct clock *clock,
-                                   struct random_source *random)
+static struct job_view view_of(struct daemon *daemon)
 {
-    struct job_daemon *daemon = tg_must_malloc(sizeof *daemon);
-    *daemon = (struct job_daemon){.consensus = consensus,
-                                  .participants = participants,
-                                  .clock = clock,
-                                  .view = {.health = health,
-                                           .random = random,
-                                           .send = send_task,
-                                           .propose = propose,
-                                           .data = daemon},
-                                  .references = 1};
-    return daemon;
+    return (struct job_view){.state = daemon_state(daemon),
+                             .health = daemon->context->health,
+                             .random = daemon->context->random,
+                             .now_ms = daemon_now_ms(daemon),
+                             .elapsed_ms = daemon_elapsed_ms(daemon),
+                             .send = send_task,
+                             .propose = propose,
+                             .data = daemon};
 }
 
-static void remove_run(struct job_daemon *daemon, uint32_t i, const struct job_view *view)
+/* ---- Planners ---- */
+
+static void remove_planner(struct job_daemon *d, uint32_t i, const struct job_view *view)
 {
-    job_planner_close(view, daemon->planners[i]);
-    free(daemon->planners[i]);
-    daemon->planners[i] = daemon->planners[--daemon->planner_count];
+    job_planner_close(view, d->planners[i]);
+    free(d->planners[i]);
+    d->planners[i] = d->planners[--d->planner_count];
 }
 
-void job_daemon_close(struct job_daemon *daemon)
+static void plan_jobs(struct daemon *daemon)
 {
-    while (daemon != NULL && daemon->planner_count > 0)
-        remove_run(daemon, 0, NULL);
-    if (daemon != NULL && --daemon->references == 0)
-        free(daemon);
-}
+    struct job_daemon *d = (struct job_daemon *)daemon;
+    const struct job_view view = view_of(daemon);
+    const struct load_jobs *jobs = &view.state->load_jobs;
 
-void job_daemon_run(struct job_daemon *daemon)
-{
-    const struct job_view *view = view_of(daemon);
-    const struct load_jobs *jobs = &view->state->load_jobs;
-
-    for (uint32_t i = daemon->planner_count; i-- > 0;)
-        if (!is_current(daemon, daemon->planners[i]))
-            remove_run(daemon, i, view);
-    daemon->term = daemon->consensus->ops->term(daemon->consensus);
-    for (uint32_t i = 0; i < jobs->count && consensus_is_leader(daemon->consensus); i++) {
+    for (uint32_t i = d->planner_count; i-- > 0;)
+        if (!is_current(daemon, d->planners[i]))
+            remove_planner(d, i, &view);
+    for (uint32_t i = 0; i < jobs->count; i++) {
         struct job_planner *planner =
             find_planner(daemon, jobs->list[i].id, jobs->list[i].generation);
         if (planner == NULL) {
-            planner = daemon->planners[daemon->planner_count++] = tg_must_malloc(sizeof *planner);
-            job_planner_init(planner, &jobs->list[i], view->now_ms);
+            planner = d->planners[d->planner_count++] = tg_must_malloc(sizeof *planner);
+            job_planner_init(planner, &jobs->list[i], view.now_ms);
         }
-        job_planner_plan(view, planner);
+        job_planner_plan(&view, planner);
     }
 }
+
+/* A deposed leader stops its tasks. Those of a leader that shuts down end with their leases. */
+static void release(struct daemon *daemon)
+{
+    struct job_daemon *d = (struct job_daemon *)daemon;
+    const struct job_view view = view_of(daemon);
+
+    while (d->planner_count > 0)
+        remove_planner(d, 0, consensus_is_leader(daemon->context->consensus) ? NULL : &view);
+}
+
+const struct daemon_type job_daemon = {
+    .size = sizeof(struct job_daemon), .run = plan_jobs, .release = release};
 
 /* ---- Metrics ---- */
 
@@ -216,7 +185,7 @@ static void print_header(const char *name, const char *type, const char *help, s
     buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, type);
 }
 
-void job_daemon_print_metrics(const struct job_daemon *daemon, struct buf *out)
+void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
 {
     enum { RECENT_MS = 3600 * 1000 };
     static const struct {
@@ -229,9 +198,9 @@ void job_daemon_print_metrics(const struct job_daemon *daemon, struct buf *out)
         [RETRYING] = {"tidegate_routine_load_retrying", "gauge", "1 while tasks keep failing"},
         [PAUSED] = {"tidegate_routine_load_paused", "gauge", "1 if an error paused the job"}};
 
-    if (daemon == NULL || !consensus_is_leader(daemon->consensus))
+    if (daemon == NULL || !consensus_is_leader(daemon->context->consensus))
         return;
-    const struct load_jobs *jobs = &consensus_state(daemon->consensus)->load_jobs;
+    const struct load_jobs *jobs = &daemon_state(daemon)->load_jobs;
     for (enum series series = 0; series < SERIES_COUNT; series++) {
         print_header(table[series].name, table[series].type, table[series].help, out);
         for (uint32_t i = 0; i < jobs->count; i++) {
@@ -242,7 +211,7 @@ void job_daemon_print_metrics(const struct job_daemon *daemon, struct buf *out)
                            measure(series, job, job_daemon_find(daemon, job)));
         }
     }
-    const uint64_t elapsed_ms = daemon->consensus->ops->elapsed_ms(daemon->consensus);
+    const uint64_t elapsed_ms = daemon_elapsed_ms(daemon);
     unsigned running = 0, failed = 0;
     for (uint32_t i = 0; i < jobs->count; i++)
         running += jobs->list[i].kind == BROKER_LOAD;

@@ -9,15 +9,14 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
-#include "common/rpc/rpc_pool.h"
 #include "coordinator/membership/members_plan.h"
 
 struct members_calls {
     struct consensus *consensus;
+    struct network *network;
     struct clock *clock;
     uint64_t self;
     const struct peer_table *peers;
-    struct rpc_pool pool; /* connections to candidates */
 };
 
 struct call {
@@ -29,32 +28,18 @@ struct call {
     void *data;
 };
 
-int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_table *peers,
-                       struct members_calls **calls, struct tg_errmsg *msg)
+struct members_calls *members_calls_open(struct consensus *consensus, struct network *network,
+                                         struct clock *clock, uint64_t self,
+                                         const struct peer_table *peers)
 {
-    struct members_calls *c = calloc(1, sizeof *c);
+    struct members_calls *calls = tg_must_malloc(sizeof *calls);
 
-    if (c == NULL)
-        return tg_fail(msg, TG_NOMEM, "out of memory");
-    int err = rpc_pool_init(&c->pool, loop, secret, msg);
-    if (err != 0) {
-        free(c);
-        return err;
-    }
-    c->consensus = consensus;
-    c->clock = clock;
-    c->self = self;
-    c->peers = peers;
-    *calls = c;
-    return 0;
+    *calls = (struct members_calls){consensus, network, clock, self, peers};
+    return calls;
 }
 
 void members_calls_close(struct members_calls *calls)
 {
-    if (calls == NULL)
-        return;
-    rpc_pool_close(&calls->pool);
     free(calls);
 }
 
@@ -219,12 +204,10 @@ static int probe_candidate(struct call *call, struct tg_errmsg *msg)
             msg, TG_EXISTS,
             "coordinator id %lu has been used before and cannot be reused; the next free id is %lu",
             (unsigned long)call->message.id, (unsigned long)coordinators->next_id);
-    struct rpc_client *client =
-        rpc_pool_client(&call->calls->pool, call->message.id, call->message.rpc, msg);
-    if (client == NULL)
-        return TG_REFUSED;
-    rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0),
-                    MEMBERS_PROBE_TIMEOUT_MS, on_candidate_status, call);
+    const struct network_node to = {NETWORK_CANDIDATE, call->message.id, call->message.rpc};
+    struct buf header = BUF_INIT;
+    call->calls->network->call(call->calls->network, to, MSG_STATUS, &header,
+                               MEMBERS_PROBE_TIMEOUT_MS, on_candidate_status, call);
     return 0;
 }
 

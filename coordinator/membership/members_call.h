@@ -5,10 +5,10 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
-#include "common/net/loop.h"
 #include "common/proto/msg_coordinator.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/health/peer_status.h"
+#include "coordinator/link/network.h"
 
 enum { MEMBERS_PROBE_TIMEOUT_MS = 2000 /* for a candidate's status response */ };
 
@@ -18,11 +18,11 @@ struct members_calls;
  * call. */
 typedef void members_done(void *data, int err, const char *message, struct slice header);
 
-/* The caller keeps peers up to date. Errors: TG_TOO_LARGE (secret), TG_NOMEM. */
-int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_table *peers,
-                       struct members_calls **calls, struct tg_errmsg *msg);
-/* Close consensus first. Accepts NULL. */
+/* Borrows its arguments. The caller keeps peers up to date. */
+struct members_calls *members_calls_open(struct consensus *consensus, struct network *network,
+                                         struct clock *clock, uint64_t self,
+                                         const struct peer_table *peers);
+/* Close consensus and the network first. Accepts NULL. */
 void members_calls_close(struct members_calls *calls);
 /* done is called if and only if this returns 0. */
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,

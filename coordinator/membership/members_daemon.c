@@ -2,64 +2,25 @@
 /* Executes the actions chosen by members_plan. */
 #include "coordinator/membership/members_daemon.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/membership/members_plan.h"
 
 struct members_daemon {
-    struct consensus *consensus;
-    struct clock *clock;
-    uint64_t self;
-    struct coordinator_infos initial;
-    struct consensus_request request;
-    bool proposing;
-    bool closed;
+    struct daemon base;
     uint64_t not_before_ms;
 };
 
-int members_daemon_open(struct consensus *consensus, struct clock *clock, uint64_t self,
-                        const struct coordinator_infos *initial, struct members_daemon **daemon)
+static void back_off(struct daemon *daemon)
 {
-    struct members_daemon *d = calloc(1, sizeof *d);
-
-    if (d == NULL)
-        return TG_NOMEM;
-    d->consensus = consensus;
-    d->clock = clock;
-    d->self = self;
-    d->initial = *initial;
-    *daemon = d;
-    return 0;
+    ((struct members_daemon *)daemon)->not_before_ms = daemon_now_ms(daemon) + MEMBERS_RETRY_MS;
 }
 
-void members_daemon_close(struct members_daemon *daemon)
-{
-    if (daemon == NULL)
-        return;
-    daemon->closed = true;
-    if (!daemon->proposing)
-        free(daemon);
-}
-
-static void back_off(struct members_daemon *daemon)
-{
-    daemon->not_before_ms = clock_monotonic_ms(daemon->clock) + MEMBERS_RETRY_MS;
-}
-
-static void on_applied(struct consensus_request *request, int err,
+static void on_applied(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    struct members_daemon *daemon = request->data;
-
-    TG_CHECK(daemon->proposing);
-    daemon->proposing = false;
-    if (daemon->closed) {
-        free(daemon);
-        return;
-    }
+    (void)arg;
     if (err == 0)
         err = result->err;
     if (err != 0) {
@@ -70,11 +31,11 @@ static void on_applied(struct consensus_request *request, int err,
 }
 
 /* Copies an initial member's addresses from the options. They stay empty if it is not listed. */
-static void copy_initial_addresses(const struct members_daemon *daemon,
+static void copy_initial_addresses(const struct coordinator_infos *configured,
                                    struct command_coordinator *command)
 {
-    for (uint32_t i = 0; i < daemon->initial.count; i++) {
-        const struct coordinator_info *info = &daemon->initial.list[i];
+    for (uint32_t i = 0; i < configured->count; i++) {
+        const struct coordinator_info *info = &configured->list[i];
 
         if (info->id != command->id)
             continue;
@@ -84,38 +45,34 @@ static void copy_initial_addresses(const struct members_daemon *daemon,
     }
 }
 
-static void propose(struct members_daemon *daemon, const struct members_plan *plan)
+static void propose(struct daemon *daemon, const struct members_plan *plan)
 {
     struct command command = {.type = plan->command};
 
     command.coordinator.id = plan->id;
     if (plan->command == COMMAND_COORDINATOR_BOOTSTRAP)
-        copy_initial_addresses(daemon, &command.coordinator);
+        copy_initial_addresses(daemon->context->configured, &command.coordinator);
     log_info("members", "%s id=%lu",
              plan->command == COMMAND_COORDINATOR_BOOTSTRAP ? "initial_member"
              : plan->command == COMMAND_COORDINATOR_PROMOTE ? "caught_up"
                                                             : "removed",
              (unsigned long)plan->id);
-    daemon->proposing = true;
-    daemon->request.done = on_applied;
-    daemon->request.data = daemon;
-    consensus_propose(daemon->consensus, &command, &daemon->request);
+    daemon_propose(daemon, &command, on_applied, DAEMON_NO_ARG);
 }
 
-void members_daemon_run(struct members_daemon *daemon)
+static void run(struct daemon *daemon)
 {
-    struct consensus *consensus = daemon->consensus;
+    struct consensus *consensus = daemon->context->consensus;
     const struct coordinators *coordinators = &consensus_state(consensus)->coordinators;
     struct consensus_servers servers;
     const struct coordinator_record *record;
     int err = 0;
 
-    TG_CHECK(!daemon->closed);
-    if (!consensus_is_leader(consensus) || daemon->proposing || consensus->ops->servers == NULL ||
-        clock_monotonic_ms(daemon->clock) < daemon->not_before_ms)
+    if (daemon->calls != NULL || consensus->ops->servers == NULL ||
+        daemon_now_ms(daemon) < ((struct members_daemon *)daemon)->not_before_ms)
         return;
     consensus->ops->servers(consensus, &servers);
-    struct members_plan plan = members_plan(coordinators, &servers, daemon->self);
+    struct members_plan plan = members_plan(coordinators, &servers, daemon->context->self);
     switch (plan.action) {
     case MEMBERS_IDLE:
         return;
@@ -136,3 +93,6 @@ void members_daemon_run(struct members_daemon *daemon)
                  tg_err_name(err));
     back_off(daemon);
 }
+
+const struct daemon_type members_daemon = {
+    .size = sizeof(struct members_daemon), .run = run, .after_batch = run};

@@ -35,7 +35,7 @@ struct query_context {
     uint64_t self;                 /* this coordinator's id */
     uint16_t mysql_port;
     const struct peer_table *peers; /* may be NULL */
-    struct job_daemon *const *jobs; /* may be NULL, and *jobs becomes NULL at shutdown */
+    struct daemon *const *jobs;     /* may be NULL, and *jobs becomes NULL at shutdown */
 };
 
 /* Called exactly once, possibly before query_run returns. On success, header is an encoded

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 #include "coordinator/state/table_schemas.h"
 
 /* The progress of one replica. */
@@ -20,9 +21,8 @@ struct replica_read {
 
 struct comparison {
     struct comparison *next;
-    unsigned refs;          /* one for the daemon's list and one for each call in flight */
+    unsigned in_flight;     /* reads; it is not freed while there are any, except by a reset */
     struct command command; /* names the tablet and the slots from the start */
-    struct consensus_request request;
     uint32_t generation;
     uint32_t schema_id;
     version_t version, clustered;
@@ -32,33 +32,29 @@ struct comparison {
     struct replica_read reads[REPLICAS_MAX];
 };
 
-static void release(struct comparison *c)
+struct compare_daemon {
+    struct daemon base;
+    uint64_t scanned_ms; /* wall time up to which due tablets have been queued */
+    struct buf due;      /* tablet ids */
+    struct comparison *running;
+};
+
+static void free_comparison(struct comparison *c)
 {
-    if (--c->refs > 0)
-        return;
     for (unsigned i = 0; i < REPLICAS_MAX; i++)
         buf_close(&c->reads[i].position);
     free(c);
 }
 
-void compare_daemon_reset(struct compare_daemon *d)
-{
-    while (d->running != NULL) {
-        struct comparison *c = d->running;
-
-        d->running = c->next;
-        release(c);
-    }
-    buf_close(&d->due);
-    d->scanned_ms = 0;
-}
-
 /* ---- one tablet ---- */
 
-static void on_read(void *data, int err, const struct msg_read_tablet_reply *reply)
+static void on_read(struct daemon *daemon, const void *arg, int err, const char *error,
+                    const void *record)
 {
-    struct replica_read *read = data;
+    struct replica_read *read = *(struct replica_read *const *)arg;
+    const struct msg_read_tablet_reply *reply = record;
 
+    (void)daemon, (void)error;
     if (err != 0) {
         read->comparison->err = err;
     } else {
@@ -69,7 +65,7 @@ static void on_read(void *data, int err, const struct msg_read_tablet_reply *rep
         buf_append(&read->position, reply->position.data, reply->position.len);
         TG_CHECK_MEMORY(read->position.err == 0);
     }
-    release(read->comparison);
+    read->comparison->in_flight--;
 }
 
 /* Returns false if every replica has been read to the end. */
@@ -93,15 +89,16 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if ((c->command.compared.compared >> i & 1) == 0 || c->reads[i].done)
             continue;
-        const struct participant_info *participant = participants_find(
-            &consensus_state(d->consensus)->participants, tablet->replicas[i].node);
+        const struct participant_info *participant =
+            participants_find(&daemon_state(&d->base)->participants, tablet->replicas[i].node);
         TG_CHECK(participant != NULL);
-        message.position = c->reads[i].position;
-        c->refs++;
-        d->participants->ops->read(d->participants, participant->node, participant->rpc, &message,
-                                   COMPARE_RPC_MS, on_read, &c->reads[i]);
+        struct replica_read *read = &c->reads[i];
+        message.position = read->position;
+        c->in_flight++;
+        daemon_send(&d->base, participant, MSG_READ_TABLET, &message, COMPARE_RPC_MS, on_read,
+                    DAEMON_ARG(read));
     }
-    return c->refs > 1;
+    return c->in_flight > 0;
 }
 
 static uint8_t largest_equal_group(const struct replica_read *reads)
@@ -121,34 +118,23 @@ static uint8_t largest_equal_group(const struct replica_read *reads)
     return (uint8_t)largest;
 }
 
-/* After a failure, the tablet's next comparison proposes it again. */
-static void on_proposed(struct consensus_request *request, int err,
-                        const struct apply_result *result)
-{
-    (void)err;
-    (void)result;
-    release(request->data);
-}
-
 static void conclude(struct compare_daemon *d, struct comparison *c, const struct tablet *tablet)
 {
     struct command_compared *result = &c->command.compared;
 
     result->equal = largest_equal_group(c->reads);
     bool differ = result->equal != result->compared;
-    d->compared++;
-    d->mismatches += differ;
+    d->base.context->counters.compared++;
+    d->base.context->counters.mismatches += differ;
     for (unsigned i = 0; differ && i < tablet->replica_count; i++)
         if (c->reads[i].done)
             log_error("compare",
                       "replicas_differ tablet=%lu version=%lu node=%u rows=%lu digest=%016lx",
                       tablet->id, c->version, tablet->replicas[i].node, c->reads[i].rows,
                       c->reads[i].digest);
-    if (!differ && !tablet->disputed)
-        return;
-    c->refs++;
-    c->request = (struct consensus_request){.done = on_proposed, .data = c};
-    consensus_propose(d->consensus, &c->command, &c->request);
+    /* If this fails, the tablet's next comparison proposes it again. */
+    if (differ || tablet->disputed)
+        daemon_propose(&d->base, &c->command, NULL, DAEMON_NO_ARG);
 }
 
 /* A comparison does not hold back clean; it starts again if its version expires. */
@@ -167,15 +153,14 @@ static void start_reading(struct comparison *c, const struct tablet *tablet)
 static bool advance(struct compare_daemon *d, struct comparison *c)
 {
     struct command_compared *result = &c->command.compared;
-    const struct tablet *tablet =
-        catalog_tablet(&consensus_state(d->consensus)->catalog, result->tablet);
-    uint64_t now = clock_monotonic_ms(d->clock);
+    const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, result->tablet);
+    uint64_t now = daemon_now_ms(&d->base);
 
-    if (c->refs > 1 || now < c->not_before_ms)
+    if (c->in_flight > 0 || now < c->not_before_ms)
         return true;
     if (tablet == NULL || tablet->generation != c->generation ||
         tablet_healthy(tablet) != result->compared || c->errors == COMPARE_ERRORS_MAX) {
-        d->skipped++;
+        d->base.context->counters.comparisons_skipped++;
         return false;
     }
     if (table_schema_at(tablet->table, c->version)->id != c->schema_id)
@@ -199,18 +184,19 @@ static bool advance(struct compare_daemon *d, struct comparison *c)
 
 static void queue_due(struct compare_daemon *d)
 {
-    uint64_t now = clock_wall_us(d->clock) / 1000;
+    const uint64_t interval_ms = d->base.context->options.compare_interval_ms;
+    uint64_t now = clock_wall_us(d->base.context->clock) / 1000;
 
     if (d->scanned_ms == 0 || now < d->scanned_ms)
         d->scanned_ms = now;
-    if (now - d->scanned_ms < COMPARE_SCAN_MS && now - d->scanned_ms < d->interval_ms)
+    if (now - d->scanned_ms < COMPARE_SCAN_MS && now - d->scanned_ms < interval_ms)
         return;
-    for (const struct tablet *tablet = consensus_state(d->consensus)->catalog.tablets;
-         tablet != NULL; tablet = tablet->hh.next) {
-        uint64_t offset = checksum64(&tablet->id, sizeof tablet->id) % d->interval_ms;
+    for (const struct tablet *tablet = daemon_state(&d->base)->catalog.tablets; tablet != NULL;
+         tablet = tablet->hh.next) {
+        uint64_t offset = checksum64(&tablet->id, sizeof tablet->id) % interval_ms;
 
         if (tablet->disputed ||
-            (d->scanned_ms + offset) / d->interval_ms != (now + offset) / d->interval_ms)
+            (d->scanned_ms + offset) / interval_ms != (now + offset) / interval_ms)
             buf_append(&d->due, &tablet->id, sizeof tablet->id);
     }
     TG_CHECK_MEMORY(d->due.err == 0);
@@ -225,14 +211,13 @@ static bool start_next(struct compare_daemon *d)
 
     d->due.len -= sizeof id;
     memcpy(&id, d->due.data + d->due.len, sizeof id);
-    const struct tablet *tablet = catalog_tablet(&consensus_state(d->consensus)->catalog, id);
+    const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, id);
     LL_SEARCH_SCALAR(d->running, c, command.compared.tablet, id);
     if (c != NULL || tablet == NULL || tablet->table->dropped ||
         (tablet->first_touched == 0 && !tablet->disputed) ||
         __builtin_popcount(tablet_healthy(tablet)) < 2)
         return false;
     c = tg_must_calloc(1, sizeof *c);
-    c->refs = 1;
     c->command.type = COMMAND_REPLICAS_COMPARED;
     c->command.compared =
         (struct command_compared){.tablet = id, .compared = tablet_healthy(tablet)};
@@ -242,11 +227,12 @@ static bool start_next(struct compare_daemon *d)
     return true;
 }
 
-void compare_daemon_run(struct compare_daemon *d)
+static void run(struct daemon *daemon)
 {
+    struct compare_daemon *d = (struct compare_daemon *)daemon;
     uint32_t running = 0;
 
-    if (d->interval_ms == 0 || !consensus_is_leader(d->consensus))
+    if (daemon->context->options.compare_interval_ms == 0)
         return;
     for (struct comparison **at = &d->running, *c; (c = *at) != NULL;) {
         if (advance(d, c)) {
@@ -254,13 +240,28 @@ void compare_daemon_run(struct compare_daemon *d)
             at = &c->next;
         } else {
             *at = c->next;
-            release(c);
+            free_comparison(c);
         }
     }
     if (d->due.len == 0)
         queue_due(d);
     /* About one replica per participant is read at a time. */
-    while (d->due.len > 0 &&
-           running * REPLICATION_MAX < consensus_state(d->consensus)->participants.count)
+    while (d->due.len > 0 && running * REPLICATION_MAX < daemon_state(&d->base)->participants.count)
         running += start_next(d);
 }
+
+static void release(struct daemon *daemon)
+{
+    struct compare_daemon *d = (struct compare_daemon *)daemon;
+
+    while (d->running != NULL) {
+        struct comparison *c = d->running;
+
+        d->running = c->next;
+        free_comparison(c);
+    }
+    buf_close(&d->due);
+}
+
+const struct daemon_type compare_daemon = {
+    .size = sizeof(struct compare_daemon), .run = run, .release = release};

@@ -9,9 +9,9 @@
 
 /* `next` is the first version to discard. If it is still being published, a replica may have a copy
  * that the Raft log does not know of, sealed before its participant re-registered. */
-static int check_next(const struct state *state, const struct repair_daemon *repairs,
-                      const struct publish_daemon *publisher, const struct tablet *tablet,
-                      version_t next, struct tg_errmsg *msg)
+static int check_next(const struct state *state, const struct daemon *repairs,
+                      const struct daemon *publisher, const struct tablet *tablet, version_t next,
+                      struct tg_errmsg *msg)
 {
     const struct txn *txn = table_publishing_txn(state, tablet->table, next);
 
@@ -69,8 +69,8 @@ static struct candidate candidate_of(const struct tablet *tablet, const struct r
     return candidate;
 }
 
-static int choose_survivor(const struct repair_daemon *repairs, const struct tablet *tablet,
-                           bool force, struct candidate *best, struct tg_errmsg *msg)
+static int choose_survivor(const struct daemon *repairs, const struct tablet *tablet, bool force,
+                           struct candidate *best, struct tg_errmsg *msg)
 {
     node_id cleaned = 0;
 
@@ -105,8 +105,8 @@ static int choose_survivor(const struct repair_daemon *repairs, const struct tab
     return 0;
 }
 
-int lost_plan(const struct state *state, const struct repair_daemon *repairs,
-              const struct publish_daemon *publisher, const struct tablet *tablet, bool force,
+int lost_plan(const struct state *state, const struct daemon *repairs,
+              const struct daemon *publisher, const struct tablet *tablet, bool force,
               struct command_lost *command, struct tg_errmsg *msg)
 {
     struct candidate best = {0};

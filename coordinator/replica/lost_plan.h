@@ -18,8 +18,8 @@
  * Returns TG_REFUSED if a replica has not reported yet or its participant is down. `force` ignores
  * participants that are down, and replicas that would have to go back to a version that they no
  * longer retain. */
-int lost_plan(const struct state *state, const struct repair_daemon *repairs,
-              const struct publish_daemon *publisher, const struct tablet *tablet, bool force,
+int lost_plan(const struct state *state, const struct daemon *repairs,
+              const struct daemon *publisher, const struct tablet *tablet, bool force,
               struct command_lost *command, struct tg_errmsg *msg);
 
 #endif

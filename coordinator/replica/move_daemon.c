@@ -2,104 +2,48 @@
 /* Moves replicas between participants. */
 #include "coordinator/replica/move_daemon.h"
 
-#include <stdlib.h>
-
-#include "common/base/check.h"
 #include "common/base/log.h"
 
-struct move_call {
-    struct consensus_request request;
-    struct move_daemon *daemon; /* NULL after a reset */
-    struct move_call *next;
-    struct command command;
+struct move_daemon {
+    struct daemon base;
+    uint64_t next_plan_ms; /* when to plan next */
+    uint64_t members_seen; /* the inputs of the last plan */
+    uint64_t moves_seen;
+};
+
+struct proposal {
+    bool adds;
+    tablet_id tablet;
+    node_id node;
     enum move_reason reason;
 };
 
-struct move_daemon {
-    struct consensus *consensus;
-    struct health *health;
-    struct clock *clock;
-    struct move_options options;
-    struct move_call *calls; /* in flight; planning waits for them */
-    uint64_t next_plan_ms;   /* when to plan next */
-    uint64_t members_seen;   /* the inputs of the last plan */
-    uint64_t moves_seen;
-    bool running;
-};
-
-int move_daemon_open(struct consensus *consensus, struct health *health, struct clock *clock,
-                     const struct move_options *options, struct move_daemon **daemon)
+static void log_move(struct daemon *daemon, const void *arg, int err,
+                     const struct apply_result *result)
 {
-    struct move_daemon *d = calloc(1, sizeof *d);
+    const struct proposal *move = arg;
 
-    if (d == NULL)
-        return TG_NOMEM;
-    d->consensus = consensus;
-    d->health = health;
-    d->clock = clock;
-    d->options = *options;
-    *daemon = d;
-    return 0;
-}
-
-void move_daemon_reset(struct move_daemon *d)
-{
-    for (struct move_call *call = d->calls; call != NULL; call = call->next)
-        call->daemon = NULL;
-    d->calls = NULL;
-    d->next_plan_ms = 0;
-}
-
-void move_daemon_close(struct move_daemon *d)
-{
-    if (d == NULL)
-        return;
-    move_daemon_reset(d);
-    free(d);
-}
-
-static void on_proposed(struct consensus_request *request, int err,
-                        const struct apply_result *result)
-{
-    struct move_call *call = request->data;
-    struct move_daemon *d = call->daemon;
-    bool adds = call->command.type == COMMAND_REPLICA_ADD;
-
+    (void)daemon;
     if (err == 0 && result->err != 0)
         log_info("moves", "refused %s tablet=%lu node=%u error=%s reason=%s",
-                 adds ? "add" : "remove", call->command.move.tablet, call->command.move.node,
-                 tg_err_name(result->err), log_quote(result->msg.text));
+                 move->adds ? "add" : "remove", move->tablet, move->node, tg_err_name(result->err),
+                 log_quote(result->msg.text));
     else if (err == 0)
-        log_info("moves", "%s tablet=%lu node=%u reason=%s", adds ? "added" : "removed",
-                 call->command.move.tablet, call->command.move.node,
-                 move_reason_name(call->reason));
-    if (d != NULL) {
-        struct move_call **at = &d->calls;
-
-        while (*at != call)
-            at = &(*at)->next;
-        *at = call->next;
-    }
-    free(call);
+        log_info("moves", "%s tablet=%lu node=%u reason=%s", move->adds ? "added" : "removed",
+                 move->tablet, move->node, move_reason_name(move->reason));
 }
 
 static void propose(struct move_daemon *d, const struct move_step *step)
 {
-    struct move_call *call = calloc(1, sizeof *call);
+    const struct proposal move = {step->action == MOVE_ADD, step->tablet->id, step->node,
+                                  step->reason};
+    const struct command command = {
+        .type = move.adds ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE,
+        .move = {.tablet = move.tablet,
+                 .node = move.node,
+                 .placement_epoch = step->tablet->table->placement_epoch}};
 
-    TG_CHECK_MEMORY(call != NULL);
-    call->daemon = d;
-    call->reason = step->reason;
-    call->command.type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE;
-    call->command.move =
-        (struct command_move){.tablet = step->tablet->id,
-                              .node = step->node,
-                              .placement_epoch = step->tablet->table->placement_epoch};
-    call->request.done = on_proposed;
-    call->request.data = call;
-    call->next = d->calls;
-    d->calls = call;
-    consensus_propose(d->consensus, &call->command, &call->request);
+    daemon_propose(&d->base, &command, log_move, DAEMON_ARG(move));
 }
 
 /* Changes whenever a participant joins, leaves, re-registers or starts or stops draining. */
@@ -121,28 +65,31 @@ static bool is_first_of_table(const struct move_step *steps, uint32_t at)
     return true;
 }
 
-void move_daemon_run(struct move_daemon *d)
+static void run(struct daemon *daemon)
 {
+    struct move_daemon *d = (struct move_daemon *)daemon;
+    const struct move_options options = {daemon->context->options.replace_dead_ms,
+                                         daemon->context->options.balance};
     struct move_step steps[MOVE_STEPS_MAX];
-    uint64_t now = clock_monotonic_ms(d->clock);
+    uint64_t now = daemon_now_ms(&d->base);
 
-    if (d->running || d->calls != NULL || !consensus_is_leader(d->consensus))
+    if (daemon->calls != NULL)
         return;
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
     uint64_t fingerprint = participants_fingerprint(&state->participants);
     if (now < d->next_plan_ms && fingerprint == d->members_seen &&
         state->catalog.moves == d->moves_seen)
         return;
-    d->running = true;
     d->members_seen = fingerprint;
     d->moves_seen = state->catalog.moves;
-    health_evict_unregistered(d->health, &state->participants);
-    uint32_t count = move_plan(state, d->health, &d->options, now, steps);
+    health_evict_unregistered(d->base.context->health, &state->participants);
+    uint32_t count = move_plan(state, d->base.context->health, &options, now, steps);
     for (uint32_t i = 0; i < count; i++)
         if (is_first_of_table(steps, i))
             propose(d, &steps[i]);
     /* A lagging replica may be about to complete a move. */
     bool busy = count > 0 || state->catalog.lagging_count > 0;
     d->next_plan_ms = now + (busy ? MOVE_PLAN_MS : MOVE_IDLE_MS);
-    d->running = false;
 }
+
+const struct daemon_type move_daemon = {.size = sizeof(struct move_daemon), .run = run};

@@ -8,42 +8,19 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 #include "coordinator/replica/repair_plan.h"
 
-/* An in-flight RPC or proposal. */
-struct repair_call {
-    struct consensus_request request;
-    struct repair_call *next;
-    struct repair_daemon *daemon; /* NULL after a reset */
-    struct repair_key key;
-    struct msg_clone message;
-    struct command command;
-};
-
 struct repair_daemon {
-    struct consensus *consensus;
-    struct participant_calls *participants;
-    struct health *health;
-    struct clock *clock;
+    struct daemon base;
     struct repair *repairs;
-    struct repair_call *calls;
     uint64_t next_plan_ms; /* when to plan next */
-    bool running;
 };
 
-int repair_daemon_open(struct consensus *consensus, struct participant_calls *participants,
-                       struct health *health, struct clock *clock, struct repair_daemon **daemon)
+static struct repair *repairs_of(const struct daemon *daemon)
 {
-    struct repair_daemon *d = calloc(1, sizeof *d);
-
-    if (d == NULL)
-        return TG_NOMEM;
-    d->consensus = consensus;
-    d->participants = participants;
-    d->health = health;
-    d->clock = clock;
-    *daemon = d;
-    return 0;
+    TG_CHECK(daemon->type == &repair_daemon);
+    return ((const struct repair_daemon *)daemon)->repairs;
 }
 
 static void discard(struct repair_daemon *d, struct repair *repair)
@@ -52,38 +29,18 @@ static void discard(struct repair_daemon *d, struct repair *repair)
     free(repair);
 }
 
-void repair_daemon_reset(struct repair_daemon *d)
-{
-    struct repair *repair, *next;
-
-    HASH_ITER(hh, d->repairs, repair, next)
-    discard(d, repair);
-    for (struct repair_call *call = d->calls; call != NULL; call = call->next)
-        call->daemon = NULL;
-    d->calls = NULL;
-    d->next_plan_ms = 0;
-}
-
-void repair_daemon_close(struct repair_daemon *d)
-{
-    if (d == NULL)
-        return;
-    repair_daemon_reset(d);
-    free(d);
-}
-
-uint32_t repair_daemon_active(const struct repair_daemon *d)
+uint32_t repair_daemon_active(const struct daemon *daemon)
 {
     uint32_t active = 0;
 
-    for (const struct repair *repair = d->repairs; repair != NULL; repair = repair->hh.next)
+    for (const struct repair *repair = repairs_of(daemon); repair != NULL; repair = repair->hh.next)
         active += repair->active;
     return active;
 }
 
 static uint32_t generation_of(const struct repair_daemon *d, tablet_id id)
 {
-    const struct tablet *tablet = catalog_tablet(&consensus_state(d->consensus)->catalog, id);
+    const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, id);
 
     return tablet != NULL ? tablet->generation : 0;
 }
@@ -102,35 +59,13 @@ static struct repair *repair_of(struct repair_daemon *d, tablet_id tablet, node_
     return repair;
 }
 
-static struct repair_call *new_call(struct repair_daemon *d, const struct repair_key *key)
+/* Ends the request or proposal of a repair. A repair is not discarded while one is in flight. */
+static struct repair *end_call(struct repair_daemon *d, const struct repair_key *key)
 {
-    struct repair_call *call = calloc(1, sizeof *call);
+    struct repair *repair = repair_find(d->repairs, key->tablet, (node_id)key->node);
 
-    TG_CHECK_MEMORY(call != NULL);
-    call->daemon = d;
-    call->key = *key;
-    call->next = d->calls;
-    d->calls = call;
-    return call;
-}
-
-/* Frees a completed call. Returns its repair, or NULL if that has been discarded. */
-static struct repair *end_call(struct repair_call *call)
-{
-    struct repair_daemon *d = call->daemon;
-    struct repair *repair = NULL;
-
-    if (d != NULL) {
-        struct repair_call **at = &d->calls;
-
-        while (*at != call)
-            at = &(*at)->next;
-        *at = call->next;
-        repair = repair_find(d->repairs, call->key.tablet, (node_id)call->key.node);
-        if (repair != NULL)
-            repair->in_flight = false;
-    }
-    free(call);
+    TG_CHECK(repair != NULL);
+    repair->in_flight = false;
     return repair;
 }
 
@@ -141,7 +76,7 @@ static void wait_longer(struct repair_daemon *d, struct repair *repair, uint64_t
     repair->wait_ms = repair->wait_ms < min ? min : repair->wait_ms * 2;
     if (repair->wait_ms > max)
         repair->wait_ms = max;
-    repair->not_before_ms = clock_monotonic_ms(d->clock) + repair->wait_ms;
+    repair->not_before_ms = daemon_now_ms(&d->base) + repair->wait_ms;
 }
 
 /* Exponential backoff after consecutive rounds without progress. */
@@ -153,7 +88,7 @@ static void back_off(struct repair_daemon *d, struct repair *repair)
         wait *= 2;
     if (wait > REPAIR_RETRY_MS_MAX)
         wait = REPAIR_RETRY_MS_MAX;
-    repair->not_before_ms = clock_monotonic_ms(d->clock) + wait;
+    repair->not_before_ms = daemon_now_ms(&d->base) + wait;
 }
 
 /* A full disk rarely recovers within seconds, so it gets only one retry. */
@@ -165,7 +100,7 @@ static void count_error(struct repair_daemon *d, struct repair *repair, int err,
         return; /* without a healthy source, another target would fail too */
     repair->errors += err == TG_NOSPACE ? REPAIR_ERRORS_MAX / 2 : 1;
     if (repair->errors >= REPAIR_ERRORS_MAX)
-        health_exclude_target(d->health, node, reason, clock_monotonic_ms(d->clock));
+        health_exclude_target(d->base.context->health, node, reason, daemon_now_ms(&d->base));
 }
 
 static void record_versions(struct repair *repair, const struct msg_clone_reply *reply)
@@ -201,7 +136,7 @@ static void round_done(struct repair_daemon *d, struct repair *repair,
     repair->verified = true;
     repair->failures = progress ? 0 : repair->failures + 1;
     repair->rounds++;
-    repair->round_took_ms = clock_monotonic_ms(d->clock) - repair->round_began_ms;
+    repair->round_took_ms = daemon_now_ms(&d->base) - repair->round_began_ms;
     record_versions(repair, reply);
     repair->chain_version = reply->verified;
     repair->chain = reply->chain;
@@ -223,14 +158,15 @@ static void round_running(struct repair_daemon *d, struct repair *repair)
     wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_POLL_MS_MAX);
 }
 
-static void on_response(void *data, int err, const struct msg_clone_reply *reply)
+static void on_response(struct daemon *daemon, const void *arg, int err, const char *error,
+                        const void *record)
 {
-    struct repair_call *call = data;
-    struct repair_daemon *d = call->daemon;
-    struct repair *repair = end_call(call);
+    struct repair_daemon *d = (struct repair_daemon *)daemon;
+    const struct msg_clone_reply *reply = record;
+    struct repair *repair = end_call(d, arg);
 
-    if (repair == NULL)
-        return;
+    (void)error;
+    health_record_error(daemon->context->health, (node_id)repair->key.node, err);
     if (err == 0 && reply->state == CLONE_FAILED)
         record_versions(repair, reply);
     if (err == TG_BUSY || (err == 0 && reply->state == CLONE_FAILED))
@@ -254,10 +190,10 @@ static void add_peers(const struct repair_daemon *d, const struct tablet *tablet
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         node_id node = tablet->replicas[i].node;
         const struct participant_info *participant =
-            participants_find(&consensus_state(d->consensus)->participants, node);
+            participants_find(&daemon_state(&d->base)->participants, node);
 
         if (participant == NULL || node == message->node || node == message->source ||
-            tablet->replicas[i].diverged || !repair_daemon_is_alive(d, node))
+            tablet->replicas[i].diverged || !repair_daemon_is_alive(&d->base, node))
             continue;
         struct clone_peer *peer = &message->peers[message->peer_count++];
         peer->node = node;
@@ -265,19 +201,20 @@ static void add_peers(const struct repair_daemon *d, const struct tablet *tablet
     }
 }
 
-static uint8_t alive_slots(const struct repair_daemon *d, const struct tablet *tablet)
+static uint8_t alive_slots(const struct daemon *daemon, const struct tablet *tablet)
 {
     unsigned slots = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++)
-        if (tablet->replicas[i].node != 0 && repair_daemon_is_alive(d, tablet->replicas[i].node))
+        if (tablet->replicas[i].node != 0 &&
+            repair_daemon_is_alive(daemon, tablet->replicas[i].node))
             slots |= 1u << i;
     return (uint8_t)slots;
 }
 
 static void send_clone(struct repair_daemon *d, const struct repair_step *step)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
     const struct participant_info *participant =
         participants_find(&state->participants, step->node);
     struct repair *repair = repair_of(d, step->tablet->id, step->node);
@@ -287,62 +224,66 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
         repair->active = true;
         repair->source = step->source;
         repair->trusted = step->trusted;
-        repair->alive = alive_slots(d, step->tablet);
+        repair->alive = alive_slots(&d->base, step->tablet);
         repair->lagging_version = replica->first_missing;
-        repair->round = d->consensus->ops->now_us(d->consensus);
-        repair->round_began_ms = clock_monotonic_ms(d->clock);
+        repair->round = d->base.context->consensus->ops->now_us(d->base.context->consensus);
+        repair->round_began_ms = daemon_now_ms(&d->base);
         repair->wait_ms = 0;
     }
     const struct participant_info *source = participants_find(&state->participants, repair->source);
     TG_CHECK(participant != NULL && source != NULL);
-    struct repair_call *call = new_call(d, &repair->key);
-    call->message = (struct msg_clone){.node = step->node,
-                                       .epoch = participant->epoch,
-                                       .tablet = step->tablet->id,
-                                       .table = step->tablet->table->id,
-                                       .round = repair->round,
-                                       .check_from = repair->verified ? 0 : replica->first_missing,
-                                       .source = repair->source,
-                                       .trusted = repair->trusted,
-                                       .replace = replica->diverged && !repair->verified};
-    add_peers(d, step->tablet, &call->message);
-    repair_set_expected(step->tablet, replica, &call->message);
-    memcpy(call->message.address, source->rpc, sizeof call->message.address);
+    struct msg_clone message = {.node = step->node,
+                                .epoch = participant->epoch,
+                                .tablet = step->tablet->id,
+                                .table = step->tablet->table->id,
+                                .round = repair->round,
+                                .check_from = repair->verified ? 0 : replica->first_missing,
+                                .source = repair->source,
+                                .trusted = repair->trusted,
+                                .replace = replica->diverged && !repair->verified};
+    add_peers(d, step->tablet, &message);
+    repair_set_expected(step->tablet, replica, &message);
+    memcpy(message.address, source->rpc, sizeof message.address);
     repair->in_flight = true;
-    d->participants->ops->clone(d->participants, step->node, participant->rpc, &call->message,
-                                REPAIR_RPC_MS, on_response, call);
+    daemon_send(&d->base, participant, MSG_CLONE, &message, REPAIR_RPC_MS, on_response,
+                DAEMON_ARG(repair->key));
 }
 
-bool repair_daemon_is_alive(const struct repair_daemon *d, node_id node)
+bool repair_daemon_is_alive(const struct daemon *daemon, node_id node)
 {
-    return health_is_alive(d->health, node, clock_monotonic_ms(d->clock));
+    return health_is_alive(daemon->context->health, node, daemon_now_ms(daemon));
 }
 
-const struct repair *repair_daemon_report(const struct repair_daemon *d,
-                                          const struct tablet *tablet, node_id node)
+const struct repair *repair_daemon_report(const struct daemon *daemon, const struct tablet *tablet,
+                                          node_id node)
 {
-    const struct repair *repair = repair_find(d->repairs, tablet->id, node);
+    const struct repair *repair = repair_find(repairs_of(daemon), tablet->id, node);
 
     if (repair == NULL || !repair->reported || repair->active ||
         repair->generation != tablet->generation)
         return NULL;
     /* A replica that has since returned may have what is corrupt here. */
     bool damaged = repair->intact < repair->bound || clone_damage_is_flushed(&repair->damage);
-    return damaged && (alive_slots(d, tablet) & ~repair->alive) != 0 ? NULL : repair;
+    return damaged && (alive_slots(daemon, tablet) & ~repair->alive) != 0 ? NULL : repair;
 }
 
 /* ---- commands ---- */
 
-static void on_proposed(struct consensus_request *request, int err,
+struct proposal {
+    struct repair_key key;
+    enum command_type type;
+};
+
+static void on_proposed(struct daemon *daemon, const void *arg, int err,
                         const struct apply_result *result)
 {
-    struct repair_call *call = request->data;
-    struct repair_daemon *d = call->daemon;
-    struct repair_key key = call->key;
-    enum command_type type = call->command.type;
-    struct repair *repair = end_call(call);
+    struct repair_daemon *d = (struct repair_daemon *)daemon;
+    const struct proposal *proposal = arg;
+    const struct repair_key key = proposal->key;
+    const enum command_type type = proposal->type;
+    struct repair *repair = end_call(d, &key);
 
-    if (err == 0 && result->err == 0 && !result->repeated && d != NULL)
+    if (err == 0 && result->err == 0 && !result->repeated)
         log_info("repair", "%s tablet=%lu node=%lu",
                  type == COMMAND_REPLICA_VERIFY     ? "healed"
                  : type == COMMAND_REPLICA_CATCH_UP ? "catching_up"
@@ -352,14 +293,11 @@ static void on_proposed(struct consensus_request *request, int err,
     if (err == 0 && result->err == TG_DIGEST)
         log_error("repair", "verification_failed tablet=%lu node=%lu reason=%s", key.tablet,
                   key.node, log_quote(result->msg.text));
-    if (repair == NULL)
-        return;
     if (err == 0 && result->err == 0 && type == COMMAND_REPLICA_VERIFY)
-        health_target_succeeded(d->health, (node_id)key.node);
+        health_target_succeeded(d->base.context->health, (node_id)key.node);
     if (err != 0 || result->err != 0) {
         /* The replica has missed more versions, or leadership was lost. Run another round. */
-        const struct tablet *tablet =
-            catalog_tablet(&consensus_state(d->consensus)->catalog, key.tablet);
+        const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, key.tablet);
         bool ahead_of_log = tablet != NULL && repair->bound > tablet->table->committed;
 
         repair->done = false;
@@ -373,42 +311,41 @@ static void on_proposed(struct consensus_request *request, int err,
 static void propose(struct repair_daemon *d, struct repair *repair, enum command_type type,
                     version_t corrupt)
 {
-    struct repair_call *call = new_call(d, &repair->key);
-    const struct catalog *catalog = &consensus_state(d->consensus)->catalog;
+    const struct proposal proposal = {repair->key, type};
+    struct command command = {.type = type};
+    const struct catalog *catalog = &daemon_state(&d->base)->catalog;
     tablet_id tablet = repair->key.tablet;
     node_id node = (node_id)repair->key.node;
 
-    call->command.type = type;
     if (type == COMMAND_REPLICA_VERIFY)
-        call->command.verify = (struct command_verify){.tablet = tablet,
-                                                       .node = node,
-                                                       .bound = repair->bound,
-                                                       .version = repair->chain_version,
-                                                       .chain = repair->chain};
+        command.verify = (struct command_verify){.tablet = tablet,
+                                                 .node = node,
+                                                 .bound = repair->bound,
+                                                 .version = repair->chain_version,
+                                                 .chain = repair->chain};
     else if (type == COMMAND_REPLICA_REMOVE)
-        call->command.move = (struct command_move){
+        command.move = (struct command_move){
             .tablet = tablet,
             .node = node,
             .placement_epoch = catalog_tablet(catalog, tablet)->table->placement_epoch};
     else
-        call->command.replica =
+        command.replica =
             (struct command_replica){.tablet = tablet, .node = node, .version = corrupt};
-    call->request.done = on_proposed;
-    call->request.data = call;
     repair->in_flight = true;
-    consensus_propose(d->consensus, &call->command, &call->request);
+    daemon_propose(&d->base, &command, on_proposed, DAEMON_ARG(proposal));
 }
 
 /* Records reported corruption in the replicated state, which triggers the repair. Any progress of a
  * running repair is discarded. */
 static void propose_corrupt(struct repair_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
 
     for (uint32_t i = 0; i < state->participants.count; i++) {
         node_id node = state->participants.list[i].node;
         uint32_t count;
-        struct corrupt_version *corrupt = health_take_corrupt(d->health, node, &count);
+        struct corrupt_version *corrupt =
+            health_take_corrupt(d->base.context->health, node, &count);
 
         for (uint32_t j = 0; j < count; j++) {
             const struct tablet *tablet = catalog_tablet(&state->catalog, corrupt[j].tablet);
@@ -434,8 +371,8 @@ static void propose_corrupt(struct repair_daemon *d)
 /* Discards finished and obsolete repairs, and frees the clone slots of nodes that are down. */
 static void discard_obsolete(struct repair_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
-    uint64_t now = clock_monotonic_ms(d->clock);
+    const struct state *state = daemon_state(&d->base);
+    uint64_t now = daemon_now_ms(&d->base);
     struct repair *repair, *next;
 
     HASH_ITER(hh, d->repairs, repair, next)
@@ -452,7 +389,7 @@ static void discard_obsolete(struct repair_daemon *d)
              repair->lagging_version != tablet->replicas[slot].first_missing) ||
             (repair->active && participants_find(&state->participants, repair->source) == NULL))
             discard(d, repair);
-        else if (repair->active && !health_is_alive(d->health, node, now))
+        else if (repair->active && !health_is_alive(d->base.context->health, node, now))
             repair->active = false;
     }
 }
@@ -467,17 +404,18 @@ static void schedule_plan(struct repair_daemon *d, uint64_t now)
             d->next_plan_ms = repair->not_before_ms;
 }
 
-void repair_daemon_run(struct repair_daemon *d)
+static void run(struct daemon *daemon)
 {
+    struct repair_daemon *d = (struct repair_daemon *)daemon;
     struct repair_step steps[REPAIR_STEPS_MAX];
-    uint64_t now = clock_monotonic_ms(d->clock);
+    uint64_t now = daemon_now_ms(&d->base);
 
-    if (d->running || now < d->next_plan_ms || !consensus_is_leader(d->consensus))
+    if (now < d->next_plan_ms)
         return;
-    d->running = true;
     propose_corrupt(d);
     discard_obsolete(d);
-    uint32_t count = repair_plan(consensus_state(d->consensus), d->health, d->repairs, now, steps);
+    uint32_t count =
+        repair_plan(daemon_state(&d->base), d->base.context->health, d->repairs, now, steps);
     for (uint32_t i = 0; i < count; i++) {
         const struct repair_step *step = &steps[i];
 
@@ -491,5 +429,16 @@ void repair_daemon_run(struct repair_daemon *d)
                     0);
     }
     schedule_plan(d, now);
-    d->running = false;
 }
+
+static void release(struct daemon *daemon)
+{
+    struct repair_daemon *d = (struct repair_daemon *)daemon;
+    struct repair *repair, *next;
+
+    HASH_ITER(hh, d->repairs, repair, next)
+    discard(d, repair);
+}
+
+const struct daemon_type repair_daemon = {
+    .size = sizeof(struct repair_daemon), .run = run, .release = release};

@@ -1,19 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repairs lagging and corrupt replicas. It starts a clone from a healthy replica and polls it,
  * proposes that loads write to the replica again, and after a final clone proposes that it is
- * healthy. Level-triggered, so a new leader needs no handover. Runs on the event loop.
+ * healthy.
  *
  * When a clone keeps failing, its node is excluded as a target (health_exclude_target). A joining
  * replica is then removed, and an established one is replaced by move_daemon if possible. */
 #ifndef TG_COORDINATOR_REPLICA_REPAIR_DAEMON_H
 #define TG_COORDINATOR_REPLICA_REPAIR_DAEMON_H
 
-#include <stdint.h>
-
-#include "common/base/clock.h"
-#include "coordinator/consensus/consensus.h"
-#include "coordinator/health/health.h"
-#include "coordinator/health/participant_calls.h"
+#include "coordinator/daemon/daemon.h"
 
 enum {
     REPAIR_PLAN_MS = 100,    /* planning interval */
@@ -24,22 +19,14 @@ enum {
     REPAIR_RPC_MS = 5000
 };
 
-struct repair_daemon;
+extern const struct daemon_type repair_daemon;
 
-int repair_daemon_open(struct consensus *consensus, struct participant_calls *participants,
-                       struct health *health, struct clock *clock, struct repair_daemon **daemon);
-/* In-flight calls free themselves when they complete. */
-void repair_daemon_close(struct repair_daemon *daemon);
-/* Plans and starts repairs when due. Call it periodically; it does nothing on a follower. */
-void repair_daemon_run(struct repair_daemon *daemon);
 /* Whether the participant is alive, as far as this leader knows. */
-bool repair_daemon_is_alive(const struct repair_daemon *daemon, node_id node);
+bool repair_daemon_is_alive(const struct daemon *daemon, node_id node);
 /* The result of the replica's last round, or NULL if there is none or it may be outdated. */
-const struct repair *repair_daemon_report(const struct repair_daemon *daemon,
-                                          const struct tablet *tablet, node_id node);
-/* Call when leadership changes. Discards all progress information. */
-void repair_daemon_reset(struct repair_daemon *daemon);
+const struct repair *repair_daemon_report(const struct daemon *daemon, const struct tablet *tablet,
+                                          node_id node);
 /* The number of running clones. */
-uint32_t repair_daemon_active(const struct repair_daemon *daemon);
+uint32_t repair_daemon_active(const struct daemon *daemon);
 
 #endif

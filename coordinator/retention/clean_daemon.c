@@ -3,9 +3,7 @@
 #include "coordinator/retention/clean_daemon.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 
-#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/retention/clean_plan.h"
 #include "coordinator/retention/clustering_plan.h"
@@ -17,79 +15,50 @@ enum { ROUND_COMMANDS = 512, ROUND_TABLETS = 16384 };
 enum { WARNING_INTERVAL_MS = 60000 };
 
 struct clean_daemon {
-    struct consensus *consensus;
-    struct health *health;
-    struct clock *clock;
-    uint64_t interval_ms;
-    uint64_t due_ms;    /* of the next automatic pass */
-    table_id resume_at; /* where that pass continues */
+    struct daemon base;
+    uint64_t next_pass_ms; /* when the next automatic pass is due */
+    table_id resume_at;    /* where that pass continues */
     uint64_t next_warning_ms;
-    uint32_t in_flight;
-    bool closed;
+    uint32_t proposed; /* in this round */
 };
 
-int clean_daemon_open(struct consensus *consensus, struct health *health, struct clock *clock,
-                      uint64_t interval_ms, struct clean_daemon **daemon)
-{
-    *daemon = malloc(sizeof **daemon);
-    if (*daemon == NULL)
-        return TG_NOMEM;
-    **daemon = (struct clean_daemon){
-        .consensus = consensus, .health = health, .clock = clock, .interval_ms = interval_ms};
-    return 0;
-}
-
-void clean_daemon_close(struct clean_daemon *daemon)
-{
-    if (daemon != NULL && daemon->in_flight > 0)
-        daemon->closed = true;
-    else
-        free(daemon);
-}
-
 /* A step that failed is planned again. */
-static void on_applied(struct consensus_request *request, int err,
+static void on_applied(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    struct clean_daemon *daemon = request->data;
-
-    if (err == 0 && result->expired > 0 && !daemon->closed) {
-        struct table_work *work = replica_reports_work(&daemon->health->reports, result->table);
+    (void)arg;
+    if (err == 0 && result->expired > 0) {
+        struct table_work *work =
+            replica_reports_work(&daemon->context->health->reports, result->table);
 
         if (work != NULL)
             work->clean.versions += result->expired;
     }
-    free(request);
-    if (--daemon->in_flight == 0 && daemon->closed)
-        free(daemon);
 }
 
-static void warn_partitions(struct clean_daemon *daemon, table_id table, const char *reason)
+static void warn_partitions(struct clean_daemon *d, table_id table, const char *reason)
 {
-    uint64_t now_ms = clock_monotonic_ms(daemon->clock);
+    uint64_t now_ms = daemon_now_ms(&d->base);
 
-    if (now_ms < daemon->next_warning_ms)
+    if (now_ms < d->next_warning_ms)
         return;
-    daemon->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
+    d->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
     log_warn("clean", "dynamic_partitions_failed table=%" PRIu64 " reason=%s", table,
              log_quote(reason));
 }
 
-static void on_partitions_applied(struct consensus_request *request, int err,
+static void on_partitions_applied(struct daemon *daemon, const void *arg, int err,
                                   const struct apply_result *result)
 {
-    struct clean_daemon *daemon = request->data;
-
-    if (err == 0 && result->err != 0 && !daemon->closed)
-        warn_partitions(daemon, result->table, result->msg.text);
-    on_applied(request, err, result);
+    if (err == 0 && result->err != 0)
+        warn_partitions((struct clean_daemon *)daemon, result->table, result->msg.text);
+    on_applied(daemon, arg, err, result);
 }
 
-static void reset_action_work(struct clean_daemon *daemon, const struct command_action *end)
+static void reset_action_work(struct clean_daemon *d, const struct command_action *end)
 {
-    const struct table *table =
-        catalog_table_by_id(&consensus_state(daemon->consensus)->catalog, end->table);
-    struct table_work *work = replica_reports_work(&daemon->health->reports, end->table);
+    const struct table *table = catalog_table_by_id(&daemon_state(&d->base)->catalog, end->table);
+    struct table_work *work = replica_reports_work(&d->base.context->health->reports, end->table);
 
     if (work != NULL)
         work->requested[table_action_find(&table->retention, end->id)->kind] =
@@ -98,23 +67,21 @@ static void reset_action_work(struct clean_daemon *daemon, const struct command_
 
 static void propose(void *data, const struct command *command)
 {
-    struct clean_daemon *daemon = data;
-    struct consensus_request *request = malloc(sizeof *request);
+    struct clean_daemon *d = data;
+    const bool partitions =
+        command->type == COMMAND_PARTITION_ADD || command->type == COMMAND_PARTITION_DROP;
 
-    TG_CHECK_MEMORY(request != NULL);
-    *request = (struct consensus_request){.done = on_applied, .data = daemon};
-    if (command->type == COMMAND_PARTITION_ADD || command->type == COMMAND_PARTITION_DROP)
-        request->done = on_partitions_applied;
     if (command->type == COMMAND_ACTION_END)
-        reset_action_work(daemon, &command->action);
+        reset_action_work(d, &command->action);
     if (command->type == COMMAND_HOLD_EXPIRE && !hold_is_for_scans(command->keep.name))
         log_warn("clean", "hold_expired table=%" PRIu64 " name=%s", command->keep.table,
                  log_quote(command->keep.name));
-    daemon->in_flight++;
-    consensus_propose(daemon->consensus, command, request);
+    d->proposed++;
+    daemon_propose(&d->base, command, partitions ? on_partitions_applied : on_applied,
+                   DAEMON_NO_ARG);
 }
 
-static void plan_partitions(struct clean_daemon *daemon, const struct clean_view *view,
+static void plan_partitions(struct clean_daemon *d, const struct clean_view *view,
                             const struct table *table)
 {
     struct dynamic_policy policy;
@@ -126,40 +93,44 @@ static void plan_partitions(struct clean_daemon *daemon, const struct clean_view
         !policy.enabled)
         return;
     if (time_zone_open(policy.time_zone, &zone) != 0) {
-        warn_partitions(daemon, table->id, "could not read the time zone; install tzdata");
+        warn_partitions(d, table->id, "could not read the time zone; install tzdata");
         return;
     }
-    partition_plan(view, table, &policy, &zone, clock_wall_us(daemon->clock), propose, daemon);
+    partition_plan(view, table, &policy, &zone, clock_wall_us(d->base.context->clock), propose, d);
     time_zone_close(&zone);
 }
 
-void clean_daemon_run(struct clean_daemon *daemon)
+static void run(struct daemon *daemon)
 {
-    if (daemon->in_flight > 0 || !consensus_is_leader(daemon->consensus))
+    struct clean_daemon *d = (struct clean_daemon *)daemon;
+
+    if (daemon->calls != NULL)
         return;
-    const struct clean_view view = {.state = consensus_state(daemon->consensus),
-                                    .health = daemon->health,
-                                    .elapsed_ms =
-                                        daemon->consensus->ops->elapsed_ms(daemon->consensus),
-                                    .now_ms = clock_monotonic_ms(daemon->clock)};
-    bool is_due = view.now_ms >= daemon->due_ms;
+    d->proposed = 0;
+    const struct clean_view view = {.state = daemon_state(&d->base),
+                                    .health = d->base.context->health,
+                                    .elapsed_ms = daemon_elapsed_ms(&d->base),
+                                    .now_ms = daemon_now_ms(&d->base)};
+    bool is_due = view.now_ms >= d->next_pass_ms;
     const struct table *table = view.state->catalog.tables; /* in order of id */
     uint32_t tablets = 0;
 
-    for (; table != NULL && daemon->in_flight < ROUND_COMMANDS && tablets < ROUND_TABLETS;
+    for (; table != NULL && d->proposed < ROUND_COMMANDS && tablets < ROUND_TABLETS;
          table = table->hh.next) {
-        bool automatic = is_due && table->id >= daemon->resume_at;
+        bool automatic = is_due && table->id >= d->resume_at;
 
-        clean_plan(&view, table, automatic, propose, daemon);
-        clustering_plan(&view, table, automatic, propose, daemon);
+        clean_plan(&view, table, automatic, propose, d);
+        clustering_plan(&view, table, automatic, propose, d);
         if (automatic) {
-            plan_partitions(daemon, &view, table);
+            plan_partitions(d, &view, table);
             tablets += TABLE_COST_TABLETS + table->tablet_count;
         }
     }
     if (!is_due)
         return;
-    daemon->resume_at = table != NULL ? table->id : 0;
+    d->resume_at = table != NULL ? table->id : 0;
     if (table == NULL)
-        daemon->due_ms = view.now_ms + daemon->interval_ms;
+        d->next_pass_ms = view.now_ms + daemon->context->options.clean_interval_ms;
 }
+
+const struct daemon_type clean_daemon = {.size = sizeof(struct clean_daemon), .run = run};

@@ -38,9 +38,9 @@ struct dispatch {
     struct query_waits *waits;
     struct query_workers *workers; /* this and the next may be NULL; see struct query_context */
     struct query_growth *growth;
-    struct publish_daemon *publisher;
-    struct job_daemon *jobs;       /* may be NULL */
-    struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */
+    struct daemon *publisher;
+    struct daemon *jobs;           /* may be NULL */
+    struct daemon *repairs;        /* NULL disables MSG_DECLARE_LOST */
     struct members_calls *members; /* NULL disables MSG_COORDINATOR */
     bool in_cluster;               /* the data directory belongs to a cluster */
     enum status_disk disk;         /* free space on the local disk */

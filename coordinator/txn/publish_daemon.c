@@ -9,16 +9,20 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 #include "coordinator/txn/publish_message.h"
 
 enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
 _Static_assert(TXN_TABLETS_MAX + VISIBLE_TXN_BYTES <= PUBLISH_VISIBLE_BYTES_MAX,
                "any single transaction must fit in one command");
+_Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX,
+               "a publish request must fit in a frame");
 
 /* Publish responses received for one transaction. */
 struct progress {
@@ -35,53 +39,24 @@ struct progress {
 /* Publishing state of one participant. */
 struct peer {
     node_id node;
-    uint64_t epoch;            /* of the registration that last responded */
-    struct publish_call *call; /* in flight, or NULL */
-    uint64_t not_before_ms;    /* backoff after a failure */
+    uint64_t epoch;          /* of the registration that last responded */
+    struct msg_publish sent; /* the request in flight; without binds if there is none */
+    uint64_t not_before_ms;  /* backoff after a failure */
     uint64_t retry_ms;
 };
 
-struct publish_call {
-    struct publish_daemon *daemon; /* NULL after a reset: discard the response */
-    node_id node;
-    struct msg_publish message;
-};
-
+/* A TXN_VISIBLE or TXN_CONFIRM that is being built. */
 struct proposal {
-    struct consensus_request request;
-    struct publish_daemon *daemon; /* NULL after a reset */
-    struct proposal *next;
     struct command command;
     size_t visible_bytes; /* upper bound on the encoded size of command.visible */
 };
 
 struct publish_daemon {
-    struct consensus *consensus;
-    struct participant_calls *participants;
-    struct clock *clock;
-    struct publish_daemon_options options;
+    struct daemon base;
     struct progress *progress;
     struct peer peers[NODES_MAX];
     uint32_t peer_count;
-    struct proposal *proposals;
-    bool running;
 };
-
-int publish_daemon_open(struct consensus *consensus, struct participant_calls *participants,
-                        struct clock *clock, const struct publish_daemon_options *options,
-                        struct publish_daemon **daemon)
-{
-    struct publish_daemon *d = calloc(1, sizeof *d);
-
-    if (d == NULL)
-        return TG_NOMEM;
-    d->consensus = consensus;
-    d->participants = participants;
-    d->clock = clock;
-    d->options = *options;
-    *daemon = d;
-    return 0;
-}
 
 static void free_progress(struct publish_daemon *d, struct progress *p)
 {
@@ -91,32 +66,9 @@ static void free_progress(struct publish_daemon *d, struct progress *p)
     free(p);
 }
 
-void publish_daemon_reset(struct publish_daemon *d)
-{
-    struct progress *p, *next;
-
-    HASH_ITER(hh, d->progress, p, next)
-    free_progress(d, p);
-    for (uint32_t i = 0; i < d->peer_count; i++)
-        if (d->peers[i].call != NULL)
-            d->peers[i].call->daemon = NULL;
-    d->peer_count = 0;
-    for (struct proposal *q = d->proposals; q != NULL; q = q->next)
-        q->daemon = NULL;
-    d->proposals = NULL;
-}
-
-void publish_daemon_close(struct publish_daemon *d)
-{
-    if (d == NULL)
-        return;
-    publish_daemon_reset(d);
-    free(d);
-}
-
 static struct progress *progress_of(struct publish_daemon *d, const struct txn *txn)
 {
-    uint64_t moves = consensus_state(d->consensus)->catalog.moves;
+    uint64_t moves = daemon_state(&d->base)->catalog.moves;
     struct progress *p;
 
     HASH_FIND(hh, d->progress, &txn->id, sizeof txn->id, p);
@@ -151,9 +103,8 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
             return &d->peers[i];
     struct peer *peer = d->peer_count < NODES_MAX ? &d->peers[d->peer_count++] : NULL;
     for (uint32_t i = 0; i < NODES_MAX && peer == NULL; i++) /* reuse a dropped node's entry */
-        if (d->peers[i].call == NULL &&
-            participants_find(&consensus_state(d->consensus)->participants, d->peers[i].node) ==
-                NULL)
+        if (d->peers[i].sent.bind_count == 0 &&
+            participants_find(&daemon_state(&d->base)->participants, d->peers[i].node) == NULL)
             peer = &d->peers[i];
     if (peer == NULL)
         return NULL;
@@ -163,14 +114,33 @@ static struct peer *peer_of(struct publish_daemon *d, node_id node)
 
 /* ---- Responses ---- */
 
+static void log_refusal(struct daemon *daemon, const void *arg, int err,
+                        const struct apply_result *result)
+{
+    (void)daemon, (void)arg;
+    if (err == 0 && result->err != 0)
+        log_warn("publish", "proposal_refused error=%s reason=%s", tg_err_name(result->err),
+                 log_quote(result->msg.text));
+}
+
 /* A replica that lacks a rowset it sealed, or a predecessor it confirmed, has lost data. It is
  * marked as lagging in the replicated state, so that it counts for no quorum. */
-static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn);
+static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn)
+{
+    const uint64_t replica[] = {tablet, node};
+    const struct command command = {.type = COMMAND_REPLICA_LAGGING,
+                                    .lagging = {.tablet = tablet, .node = node, .txn = txn}};
+
+    if (daemon_is_proposing(&d->base, log_refusal, DAEMON_ARG(replica)))
+        return;
+    log_warn("publish", "replica_lagging tablet=%lu node=%u txn=%lu", tablet, node, txn);
+    daemon_propose(&d->base, &command, log_refusal, DAEMON_ARG(replica));
+}
 
 static bool predecessor_is_pending(const struct publish_daemon *d, const struct publish_bind *bind,
                                    unsigned slot)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
 
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         struct progress *p;
@@ -192,7 +162,7 @@ static bool predecessor_is_pending(const struct publish_daemon *d, const struct 
 static void record_status(struct publish_daemon *d, node_id node, const struct publish_bind *bind,
                           enum publish_status status)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
     const struct txn *txn = txn_table_find(&state->txns, bind->txn);
     const struct tablet *tablet = catalog_tablet(&state->catalog, bind->tablet);
     int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
@@ -218,7 +188,7 @@ static void record_status(struct publish_daemon *d, node_id node, const struct p
  * apply. */
 static void clear_missing(struct publish_daemon *d, node_id node)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
 
     for (struct progress *p = d->progress; p != NULL; p = p->hh.next) {
         const struct txn *txn = txn_table_find(&state->txns, p->txn);
@@ -233,10 +203,12 @@ static void clear_missing(struct publish_daemon *d, node_id node)
     }
 }
 
-bool publish_daemon_lacks(const struct publish_daemon *d, const struct txn *txn,
+bool publish_daemon_lacks(const struct daemon *daemon, const struct txn *txn,
                           const struct tablet *tablet, node_id node)
 {
-    const struct state *state = consensus_state(d->consensus);
+    TG_CHECK(daemon->type == &publish_daemon);
+    const struct publish_daemon *d = (const struct publish_daemon *)daemon;
+    const struct state *state = daemon_state(&d->base);
     const struct participant_info *participant = participants_find(&state->participants, node);
     int slot = tablet_slot(tablet, node);
     bool responded = false;
@@ -254,101 +226,68 @@ bool publish_daemon_lacks(const struct publish_daemon *d, const struct txn *txn,
     return false;
 }
 
-static void on_response(void *data, int err, const struct msg_publish_reply *reply)
+static void on_response(struct daemon *daemon, const void *arg, int err, const char *error,
+                        const void *record)
 {
-    struct publish_call *call = data;
-    struct publish_daemon *d = call->daemon;
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
+    const struct msg_publish_reply *reply = record;
+    struct peer *peer = peer_of(d, *(const node_id *)arg);
+    bool ok = err == 0 && reply->count == peer->sent.bind_count;
 
-    if (d != NULL) {
-        struct peer *peer = peer_of(d, call->node);
-        uint64_t now = clock_monotonic_ms(d->clock);
-        bool ok = err == 0 && reply->count == call->message.bind_count;
-
-        TG_CHECK(peer->call == call);
-        peer->call = NULL;
-        if (ok) {
-            if (peer->epoch != call->message.epoch)
-                clear_missing(d, call->node);
-            peer->epoch = call->message.epoch;
-            peer->retry_ms = PUBLISH_RETRY_MS_MIN;
-            for (uint32_t i = 0; i < reply->count; i++) {
-                record_status(d, call->node, &call->message.binds[i], reply->status[i]);
-                ok = ok && reply->status[i] == PUBLISH_BOUND;
-            }
-        } else {
-            log_debug("publish", "request_failed node=%u error=%s", call->node, tg_err_name(err));
+    (void)error;
+    TG_CHECK(peer->sent.bind_count > 0);
+    health_record_error(daemon->context->health, peer->node, err);
+    if (ok) {
+        if (peer->epoch != peer->sent.epoch)
+            clear_missing(d, peer->node);
+        peer->epoch = peer->sent.epoch;
+        peer->retry_ms = PUBLISH_RETRY_MS_MIN;
+        for (uint32_t i = 0; i < reply->count; i++) {
+            record_status(d, peer->node, &peer->sent.binds[i], reply->status[i]);
+            ok = ok && reply->status[i] == PUBLISH_BOUND;
         }
-        if (!ok) {
-            peer->not_before_ms = now + peer->retry_ms;
-            peer->retry_ms = peer->retry_ms * 2 < PUBLISH_RETRY_MS_MAX ? peer->retry_ms * 2
-                                                                       : PUBLISH_RETRY_MS_MAX;
-        }
+    } else {
+        log_debug("publish", "request_failed node=%u error=%s", peer->node, tg_err_name(err));
     }
-    msg_publish_close(&call->message);
-    free(call);
-    if (d != NULL)
-        publish_daemon_run(d);
+    if (!ok) {
+        peer->not_before_ms = daemon_now_ms(daemon) + peer->retry_ms;
+        peer->retry_ms = MIN(peer->retry_ms * 2, PUBLISH_RETRY_MS_MAX);
+    }
+    msg_publish_close(&peer->sent);
+    daemon_run(daemon);
 }
 
 /* ---- Proposals ---- */
 
-static void on_proposed(struct consensus_request *request, int err,
+/* arg: the command's transactions, followed by 0. */
+static void on_proposed(struct daemon *daemon, const void *arg, int err,
                         const struct apply_result *result)
 {
-    struct proposal *q = request->data;
-    struct publish_daemon *d = q->daemon;
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
 
-    if (d != NULL) {
-        struct proposal **at = &d->proposals;
+    for (const txn_id *txn = arg; *txn != 0; txn++) {
+        struct progress *p;
 
-        while (*at != q)
-            at = &(*at)->next;
-        *at = q->next;
-        if (q->command.type != COMMAND_REPLICA_LAGGING)
-            for (uint32_t i = 0; i < q->command.visible.count; i++) {
-                struct progress *p;
-
-                HASH_FIND(hh, d->progress, &q->command.visible.txns[i].txn, sizeof(txn_id), p);
-                if (p != NULL)
-                    p->proposed = false;
-            }
-        if (err == 0 && result->err != 0)
-            log_warn("publish", "proposal_refused error=%s reason=%s", tg_err_name(result->err),
-                     log_quote(result->msg.text));
+        HASH_FIND(hh, d->progress, txn, sizeof *txn, p);
+        if (p != NULL)
+            p->proposed = false;
     }
-    command_close(&q->command);
-    free(q);
+    log_refusal(daemon, NULL, err, result);
 }
 
+/* Frees the proposal. */
 static void propose(struct publish_daemon *d, struct proposal *q)
 {
-    q->daemon = d;
-    q->next = d->proposals;
-    d->proposals = q;
-    q->request.done = on_proposed;
-    q->request.data = q;
-    consensus_propose(d->consensus, &q->command, &q->request);
-}
+    const struct command_visible *visible = &q->command.visible;
+    txn_id txns[PUBLISH_VISIBLE_MAX + 1];
 
-static struct proposal *new_proposal(enum command_type type)
-{
-    struct proposal *q = calloc(1, sizeof *q);
-
-    TG_CHECK_MEMORY(q != NULL);
-    q->command.type = type;
-    return q;
-}
-
-static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn)
-{
-    for (struct proposal *q = d->proposals; q != NULL; q = q->next)
-        if (q->command.type == COMMAND_REPLICA_LAGGING && q->command.lagging.tablet == tablet &&
-            q->command.lagging.node == node)
-            return;
-    log_warn("publish", "replica_lagging tablet=%lu node=%u txn=%lu", tablet, node, txn);
-    struct proposal *q = new_proposal(COMMAND_REPLICA_LAGGING);
-    q->command.lagging = (struct command_lagging){.tablet = tablet, .node = node, .txn = txn};
-    propose(d, q);
+    for (uint32_t i = 0; i < visible->count; i++)
+        txns[i] = visible->txns[i].txn;
+    txns[visible->count] = 0;
+    daemon_propose(&d->base, &q->command, on_proposed,
+                   slice_of(txns, (visible->count + 1) * sizeof *txns));
+    command_close(&q->command);
+    free(q);
 }
 
 /* A command that exceeds a batch could never be proposed, so its size is tracked. A single
@@ -369,7 +308,8 @@ static void add_txn(struct proposal **q, enum command_type type, struct progress
 {
     TG_CHECK(!p->proposed && fits(*q, p));
     if (*q == NULL) {
-        *q = new_proposal(type);
+        *q = tg_must_calloc(1, sizeof **q);
+        (*q)->command.type = type;
         (*q)->command.visible.txns = calloc(PUBLISH_VISIBLE_MAX, sizeof(struct visible_txn));
         TG_CHECK_MEMORY((*q)->command.visible.txns != NULL);
     }
@@ -452,8 +392,8 @@ static bool can_confirm(const struct state *state, const struct txn *txn, struct
 
 static void propose_confirm(struct publish_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
-    uint64_t now = clock_monotonic_ms(d->clock);
+    const struct state *state = daemon_state(&d->base);
+    uint64_t now = daemon_now_ms(&d->base);
     struct proposal *confirm = NULL;
     bool urgent = false;
 
@@ -474,9 +414,9 @@ static void propose_confirm(struct publish_daemon *d)
  * TXN_VISIBLE, or is proposed alone after a short delay. */
 static void propose_progress(struct publish_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
-    uint64_t elapsed = d->consensus->ops->elapsed_ms(d->consensus);
-    uint64_t now = clock_monotonic_ms(d->clock);
+    const struct state *state = daemon_state(&d->base);
+    uint64_t elapsed = daemon_elapsed_ms(&d->base);
+    uint64_t now = daemon_now_ms(&d->base);
     bool urgent = false;
     struct proposal *visible = NULL;
     struct frontier *frontiers = NULL;
@@ -484,7 +424,7 @@ static void propose_progress(struct publish_daemon *d)
 
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         struct progress *p = progress_of(d, txn);
-        bool one = elapsed - txn->commit_elapsed_ms >= d->options.publish_wait_ms;
+        bool one = elapsed - txn->commit_elapsed_ms >= d->base.context->options.publish_wait_ms;
 
         if (txn->state == TXN_VISIBLE) {
             (void)can_confirm(state, txn, p, now, &urgent);
@@ -509,8 +449,9 @@ static void propose_progress(struct publish_daemon *d)
     if (visible != NULL) {
         propose(d, visible);
         FAILPOINT("coord.visible_proposed");
+        urgent = true;
     }
-    if (visible != NULL || urgent)
+    if (urgent)
         propose_confirm(d);
 }
 
@@ -518,43 +459,35 @@ static void propose_progress(struct publish_daemon *d)
 
 static void send_requests(struct publish_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
-    uint64_t now = clock_monotonic_ms(d->clock);
+    const struct state *state = daemon_state(&d->base);
+    uint64_t now = daemon_now_ms(&d->base);
 
     for (uint32_t i = 0; i < state->participants.count; i++) {
         const struct participant_info *participant = &state->participants.list[i];
         struct peer *peer = peer_of(d, participant->node);
-        struct publish_call *call;
-
-        if (peer == NULL || peer->call != NULL || now < peer->not_before_ms)
-            continue;
-        call = calloc(1, sizeof *call);
-        TG_CHECK_MEMORY(call != NULL);
-        call->message.node = participant->node;
-        call->message.epoch = participant->epoch;
         uint32_t capacity = PUBLISH_ROWSETS_MAX;
+
+        if (peer == NULL || peer->sent.bind_count > 0 || now < peer->not_before_ms)
+            continue;
+        peer->sent = (struct msg_publish){.node = participant->node, .epoch = participant->epoch};
         for (const struct txn *txn = state->txns.publishing.first;
              txn != NULL &&
-             publish_message_add(state, txn, progress_of(d, txn)->bound, &capacity, &call->message);
+             publish_message_add(state, txn, progress_of(d, txn)->bound, &capacity, &peer->sent);
              txn = txn->next)
             ;
-        if (call->message.bind_count == 0) {
-            msg_publish_close(&call->message);
-            free(call);
+        if (peer->sent.bind_count == 0) {
+            msg_publish_close(&peer->sent);
             continue;
         }
-        publish_message_sort(&call->message);
-        call->daemon = d;
-        call->node = participant->node;
-        peer->call = call;
-        d->participants->ops->publish(d->participants, participant->node, participant->rpc,
-                                      &call->message, d->options.rpc_timeout_ms, on_response, call);
+        publish_message_sort(&peer->sent);
+        daemon_send(&d->base, participant, MSG_PUBLISH, &peer->sent, PUBLISH_RPC_MS, on_response,
+                    DAEMON_ARG(peer->node));
     }
 }
 
 static void free_finished(struct publish_daemon *d)
 {
-    const struct state *state = consensus_state(d->consensus);
+    const struct state *state = daemon_state(&d->base);
     struct progress *p, *next;
 
     if (HASH_COUNT(d->progress) <= state->txns.publishing.count)
@@ -568,13 +501,25 @@ static void free_finished(struct publish_daemon *d)
     }
 }
 
-void publish_daemon_run(struct publish_daemon *d)
+static void run(struct daemon *daemon)
 {
-    if (d->running || !consensus_is_leader(d->consensus))
-        return;
-    d->running = true;
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
+
     propose_progress(d);
     send_requests(d);
     free_finished(d);
-    d->running = false;
 }
+
+static void release(struct daemon *daemon)
+{
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
+    struct progress *p, *next;
+
+    HASH_ITER(hh, d->progress, p, next)
+    free_progress(d, p);
+    for (uint32_t i = 0; i < d->peer_count; i++)
+        msg_publish_close(&d->peers[i].sent);
+}
+
+const struct daemon_type publish_daemon = {
+    .size = sizeof(struct publish_daemon), .run = run, .after_batch = run, .release = release};

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 
 void coordinator_scene_open(struct coordinator_scene *scene)
 {
@@ -26,6 +27,8 @@ void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_b
     fake_clock_init(&scene->clock);
     scene->fake = fake_consensus_open(&scene->clock.clock);
     scene->consensus = fake_consensus_consensus(scene->fake);
+    scene->context = (struct daemon_context){
+        .consensus = scene->consensus, .clock = &scene->clock.clock, .random = random_system()};
     state_close(fake_consensus_state(scene->fake));
     *fake_consensus_state(scene->fake) = builder->state;
     TG_CHECK(state_init(&builder->state) == 0);
@@ -50,6 +53,16 @@ const struct txn *coordinator_scene_txn(const struct coordinator_scene *scene, t
 const struct table *coordinator_scene_table(const struct coordinator_scene *scene, const char *name)
 {
     return catalog_table(catalog_database(&coordinator_scene_state(scene)->catalog, "d"), name);
+}
+
+void coordinator_scene_reply(uint16_t type, rpc_done *done, void *data, int err, const void *reply)
+{
+    struct buf header = BUF_INIT;
+
+    if (err == 0)
+        record_encode(message_find(type)->reply, reply, &header);
+    done(data, &(struct rpc_reply){.err = err, .header = buf_slice(&header), .message = ""});
+    buf_close(&header);
 }
 
 static uint64_t epoch_of(const struct coordinator_scene *scene, node_id node)

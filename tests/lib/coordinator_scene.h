@@ -5,7 +5,7 @@
 #define TG_TESTS_LIB_COORDINATOR_SCENE_H
 
 #include "common/proto/msg_txn.h"
-#include "coordinator/consensus/consensus.h"
+#include "coordinator/daemon/daemon.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_consensus.h"
 #include "tests/lib/state_builder.h"
@@ -14,6 +14,7 @@ struct coordinator_scene {
     struct fake_clock clock;
     struct fake_consensus *fake;
     struct consensus *consensus;
+    struct daemon_context context; /* has the two above and randomness; the test adds the rest */
 };
 
 /* Three participants, database "d", table "d.t" of two buckets on all three. */
@@ -26,6 +27,10 @@ const struct txn *coordinator_scene_txn(const struct coordinator_scene *scene, t
 /* Table of database "d". */
 const struct table *coordinator_scene_table(const struct coordinator_scene *scene,
                                             const char *name);
+
+/* Completes a call to a fake struct network. Unless err is set, it encodes `reply`, the record that
+ * answers a request of that type. */
+void coordinator_scene_reply(uint16_t type, rpc_done *done, void *data, int err, const void *reply);
 
 /* MSG_TXN_BEGIN of a load of d.t. */
 void coordinator_scene_begin(const struct coordinator_scene *scene, node_id node, uint64_t request,

@@ -30,7 +30,7 @@ static void next_done(struct consensus_request *request, int err, const struct a
     request->done = NULL;
 }
 
-static void next_propose(struct coordinator *c)
+static void next_propose(struct daemon *daemon)
 {
     static struct consensus_request requests[2];
     struct command commands[] = {{.type = COMMAND_NEXT},
@@ -38,7 +38,7 @@ static void next_propose(struct coordinator *c)
     for (int i = 0; i < 2; i++)
         if (requests[i].done == NULL) {
             requests[i].done = next_done;
-            consensus_propose(c->dispatch.consensus, &commands[i], &requests[i]);
+            consensus_propose(daemon->context->consensus, &commands[i], &requests[i]);
         }
     metric_add(metric_counter("tidegate_next_attempts_total", "", NULL, 0), 1);
 }
@@ -75,9 +75,9 @@ INSERTIONS = {
     },
     "coordinator/state/state.h": {r"uint32_t feature_level;": "uint32_t next;"},
     "coordinator/snapshot/snapshot.c": {macro("HEADER_FIELDS"): " F(ADDED(UINT(uint32_t)), next)"},
-    "coordinator/coordinator_watch.c": {
-        r"(?=void coordinator_watch_sweep)": PROPOSE,
-        r"raise_feature_level\(c\);": "next_propose(c);",
+    "coordinator/core/cluster_daemons.c": {
+        r"(?=static void raise_feature_level)": PROPOSE,
+        r"void raise_feature_level[^{]*\{": "next_propose(daemon);",
     },
     "coordinator/coordinator_metrics.c": {
         r"set_raft_metrics\(&raft\);": 'metrics_set_gauge("tidegate_next", "", state->next);',

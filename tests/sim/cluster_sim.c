@@ -130,7 +130,8 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
                                  options->mutant == MUTANT_IGNORES_SYNC);
     }
     for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
-        cluster->coordinators[i] = sim_coordinator_open(&cluster->net, i, cluster->participants);
+        cluster->coordinators[i] =
+            sim_coordinator_open(&cluster->net, i, cluster->coordinators, cluster->participants);
         sim_coordinator_on_applied(cluster->coordinators[i], on_applied, cluster);
     }
     cluster->check = sim_check_open(&cluster->net, cluster->coordinators, cluster->participants);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Deterministic simulation of a whole cluster in one process, in virtual time.
  *
- * Coordinators run the real Raft library, state machine and daemons on in-memory disks.
+ * Coordinators run the real Raft library, state machine and core on in-memory disks.
  * Participants run the real store, publishing, tablet reads, compaction, clean, garbage collection
  * and cloning on disks that lose unsynced writes. Clients load, read, follow changes and run DDL while
  * faults are injected. Sockets, row parsing and merging across tablets are not covered. */
@@ -82,6 +82,7 @@ struct cluster_sim_result {
     uint64_t pack_reads; /* requests for packed changes */
     uint64_t clones;     /* completed */
     uint64_t snapshot_clones, range_repairs;
+    uint64_t comparisons; /* of the replicas of a tablet */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */

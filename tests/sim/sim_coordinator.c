@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One coordinator of a simulated cluster. */
+/* One coordinator of a simulated cluster: the product's core and Raft, on a simulated clock, network and
+ * disk. */
 #include "tests/sim/sim_coordinator.h"
 
 #include <stdio.h>
@@ -9,149 +10,82 @@
 #include "common/base/check.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_txn.h"
-#include "coordinator/archive/timeline_daemon.h"
-#include "coordinator/archive/txn_archiver.h"
 #include "coordinator/consensus/raft_core.h"
-#include "coordinator/health/health.h"
-#include "coordinator/health/participant_calls.h"
-#include "coordinator/membership/members_daemon.h"
+#include "coordinator/core/core.h"
 #include "coordinator/replica/move_daemon.h"
-#include "coordinator/replica/repair_daemon.h"
-#include "coordinator/retention/clean_daemon.h"
-#include "coordinator/rpc/dispatch.h"
-#include "coordinator/txn/publish_daemon.h"
-#include "coordinator/txn/sweep_daemon.h"
-#include "coordinator/txn/txn_manager.h"
 #include "tests/sim/sim_archive.h"
+#include "tests/sim/sim_call.h"
 #include "tests/sim/sim_rpc.h"
 
 enum {
-    PUBLISH_US = 50 * 1000,
     LEASE_MS = 2000,
-    REPLACE_DEAD_MS = 2500, /* enabled for some seeds only */
-    PUBLISH_TIMEOUT_US = 400 * 1000,
+    REPLACE_DEAD_MS = 2500, /* this and the next are enabled for some seeds only */
+    COMPARE_INTERVAL_MS = 8000,
+    PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
     SNAPSHOT_BYTES = 6 * 1024,
     SNAPSHOT_TRAILING = 12
 };
 
 struct sim_coordinator {
-    struct participant_calls transport; /* must be first; the daemons' RPC interface */
+    struct network network; /* must be first */
     struct sim_net *net;
     unsigned i;
+    struct sim_coordinator **all;
     struct sim_participant *participants;
     struct sim_clock clock;
     bool up, down;
     uint64_t incarnation;
     bool wake;
     bool dying; /* its disk has failed */
-    struct raft_core core;
-    struct health health;
-    struct publish_daemon *publisher;
-    struct sweep_daemon *sweeper;
-    struct repair_daemon *repairer;
-    struct move_daemon *mover;
-    struct clean_daemon *cleaner;
-    struct txn_manager *manager;
-    struct txn_archiver *txn_archiver;
-    struct timeline_daemon *timeline;
-    struct members_daemon *members;
-    struct query_waits waits;
-    struct dispatch dispatch;
+    struct raft_core raft;
+    struct coordinator_core core;
     void (*applied)(void *data, unsigned i);
     void *applied_data;
 };
 
-/* ---- the daemons' calls to participants ---- */
+/* ---- the core's network ---- */
 
 struct sim_outgoing {
     struct sim_coordinator *coordinator;
-    participants_publish_done *published;
-    participants_clone_done *cloned;
-    participants_task_done *task;
+    uint64_t incarnation;
+    rpc_done *done;
     void *data;
 };
 
-static void on_participant_response(void *data, int err, struct slice header, struct slice payload)
+static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct sim_outgoing call = *(struct sim_outgoing *)data;
-    (void)payload;
     free(data);
-    if (call.published != NULL) {
-        struct msg_publish_reply reply = {0};
-        if (err == 0)
-            err = msg_publish_reply_decode(header, &reply);
-        call.published(call.data, err, err == 0 ? &reply : NULL);
-        msg_publish_reply_close(&reply);
-    } else if (call.task != NULL) {
-        struct msg_task_reply reply = {0};
-        if (err == 0)
-            err = msg_task_reply_decode(header, &reply);
-        call.task(call.data, err, err == 0 ? &reply : NULL);
-        msg_task_reply_close(&reply);
-    } else {
-        struct msg_clone_reply reply;
-        if (err == 0)
-            err = msg_clone_reply_decode(header, &reply);
-        call.cloned(call.data, err, err == 0 ? &reply : NULL);
-    }
+    if (!call.coordinator->up || call.coordinator->incarnation != call.incarnation)
+        return; /* the caller has crashed */
+    call.done(call.data, reply);
     sim_coordinator_turn(call.coordinator);
 }
 
-static void sim_outgoing_send(struct sim_outgoing call, node_id node, uint16_t type,
-                              struct buf *header, uint64_t timeout_us)
+static void on_participant_reply(void *data, int err, struct slice header, struct slice payload)
 {
-    struct sim_coordinator *coordinator = call.coordinator;
-    struct sim_outgoing *copy = malloc(sizeof *copy);
+    on_reply(data, &(struct rpc_reply){err, header, payload, ""});
+}
+
+static void network_call(struct network *network, struct network_node to, uint16_t type,
+                         struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
+{
+    struct sim_coordinator *coordinator = (struct sim_coordinator *)network;
+    struct sim_outgoing *call = tg_must_malloc(sizeof *call);
+    const bool to_participant = to.kind == NETWORK_PARTICIPANT;
     struct buf none = BUF_INIT;
-    TG_CHECK(copy != NULL && node >= 1 && node <= SIM_PARTICIPANTS);
-    *copy = call;
-    sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[node - 1], type,
-                 header, &none, timeout_us, on_participant_response, copy);
+    TG_CHECK(to.id >= 1 && to.id <= (to_participant ? SIM_PARTICIPANTS : SIM_COORDINATORS));
+    *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data};
+    if (to_participant)
+        sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[to.id - 1],
+                     type, header, &none, PARTICIPANT_TIMEOUT_US, on_participant_reply, call);
+    else
+        sim_call_once(coordinator->net, (int)coordinator->i, coordinator->all[to.id - 1], type,
+                      buf_slice(header), timeout_ms * 1000, on_reply, call);
+    buf_close(header);
 }
 
-static void sim_publish_start(struct participant_calls *participants, node_id node,
-                              const char *address, const struct msg_publish *message,
-                              uint64_t timeout_ms, participants_publish_done *done, void *data)
-{
-    struct buf header = BUF_INIT;
-    (void)timeout_ms;
-    TG_CHECK(address[0] != '\0');
-    msg_publish_encode(message, &header);
-    sim_outgoing_send((struct sim_outgoing){(struct sim_coordinator *)participants,
-                                            .published = done, .data = data},
-                      node, MSG_PUBLISH, &header, PUBLISH_TIMEOUT_US);
-}
-
-static void sim_clone_start(struct participant_calls *participants, node_id node,
-                            const char *address, const struct msg_clone *message,
-                            uint64_t timeout_ms, participants_clone_done *done, void *data)
-{
-    struct buf header = BUF_INIT;
-    (void)timeout_ms;
-    TG_CHECK(node == message->node && address[0] != '\0' && message->address[0] != '\0');
-    msg_clone_encode(message, &header);
-    sim_outgoing_send(
-        (struct sim_outgoing){(struct sim_coordinator *)participants, .cloned = done, .data = data},
-        node, MSG_CLONE, &header, PUBLISH_TIMEOUT_US);
-}
-
-static void sim_task_start(struct participant_calls *participants, node_id node,
-                           const char *address, const struct msg_task *message, uint64_t timeout_ms,
-                           participants_task_done *done, void *data)
-{
-    struct buf header = BUF_INIT;
-    (void)address;
-    (void)timeout_ms;
-    msg_task_encode(message, &header);
-    sim_outgoing_send(
-        (struct sim_outgoing){(struct sim_coordinator *)participants, .task = done, .data = data},
-        node, MSG_TASK, &header, PUBLISH_TIMEOUT_US);
-}
-
-static const struct participants_ops sim_participants_ops = {
-    .publish = sim_publish_start, .clone = sim_clone_start, .task = sim_task_start};
-
-/* ---- consensus callbacks ---- */
+/* ---- callbacks of Raft and the core ---- */
 
 static void on_wake(void *data)
 {
@@ -166,12 +100,15 @@ static void on_fatal(void *data, const char *reason)
         sim_net_fail(coordinator->net, "coordinator %u: %s", coordinator->i + 1, reason);
 }
 
-static void on_init_done(struct consensus_request *request, int err,
-                         const struct apply_result *result)
+static enum consensus_clock clock_state(void *data, struct proposer_time now)
 {
-    (void)err;
-    (void)result;
-    free(request);
+    return coordinator_core_clock_state(&((struct sim_coordinator *)data)->core, now.wall_us,
+                                        now.monotonic_us);
+}
+
+static bool can_lead(void *data, uint64_t id)
+{
+    return coordinator_core_can_lead(&((struct sim_coordinator *)data)->core, id);
 }
 
 static void on_leadership(void *data, bool leads)
@@ -179,44 +116,29 @@ static void on_leadership(void *data, bool leads)
     struct sim_coordinator *coordinator = data;
     sim_world_trace(&coordinator->net->world, "leadership coordinator=%u leads=%d",
                     coordinator->i + 1, leads);
-    if (!coordinator->up)
-        return;
-    publish_daemon_reset(coordinator->publisher);
-    repair_daemon_reset(coordinator->repairer);
-    move_daemon_reset(coordinator->mover);
-    if (!leads) {
-        txn_manager_leadership_lost(coordinator->manager);
-        query_waits_end(&coordinator->waits);
-        return;
-    }
-    coordinator->net->result->leaders++;
-    health_reset(&coordinator->health, clock_monotonic_ms(&coordinator->clock.clock));
-    if (coordinator->core.state.cluster_uuid[0] == '\0') {
-        struct command command = {.type = COMMAND_CLUSTER_INIT,
-                                  .cluster_init.feature_level = FEATURE_LEVEL_MAX};
-        struct consensus_request *request = calloc(1, sizeof *request);
-        TG_CHECK(request != NULL);
-        request->done = on_init_done;
-        snprintf(command.cluster_init.uuid, sizeof command.cluster_init.uuid,
-                 "11111111-1111-4111-8111-%012u", coordinator->i + 1);
-        consensus_propose(&coordinator->core.consensus, &command, request);
-    }
-}
-
-static void run_waits(struct sim_coordinator *coordinator)
-{
-    query_waits_run(&coordinator->waits, clock_monotonic_ms(&coordinator->clock.clock));
+    coordinator->net->result->leaders += coordinator->up && leads;
+    coordinator_core_on_leadership(&coordinator->core, leads);
 }
 
 static void on_applied(void *data)
 {
     struct sim_coordinator *coordinator = data;
-    if (!coordinator->up)
-        return;
-    coordinator->applied(coordinator->applied_data, coordinator->i);
-    txn_manager_run(coordinator->manager);
-    publish_daemon_run(coordinator->publisher);
-    run_waits(coordinator);
+    if (coordinator->up)
+        coordinator->applied(coordinator->applied_data, coordinator->i);
+    coordinator_core_on_applied(&coordinator->core);
+}
+
+/* The simulated network finds a node by its id. */
+static void on_members_changed(void *data, const struct coordinator_infos *members)
+{
+    (void)data, (void)members;
+}
+
+/* It keeps running until the nemesis stops it, which must do no harm. */
+static void on_removed(void *data)
+{
+    struct sim_coordinator *coordinator = data;
+    sim_world_trace(&coordinator->net->world, "removed coordinator=%u", coordinator->i + 1);
 }
 
 /* ---- timers ---- */
@@ -261,12 +183,12 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
         return;
     }
     if (coordinator->net->options->mutant == MUTANT_IGNORES_LEASE)
-        coordinator->core.proposer.lease_end_us = 0;
-    mem_raft_run_callbacks(&coordinator->core.raft);
+        coordinator->raft.proposer.lease_end_us = 0;
+    mem_raft_run_callbacks(&coordinator->raft.raft);
     for (int i = 0; i < 1000 && (coordinator->wake || i == 0); i++) {
         coordinator->wake = false;
-        raft_core_turn(&coordinator->core);
-        mem_raft_run_callbacks(&coordinator->core.raft);
+        raft_core_turn(&coordinator->raft);
+        mem_raft_run_callbacks(&coordinator->raft.raft);
     }
 }
 
@@ -275,50 +197,35 @@ static void note_lost_pins(struct sim_coordinator *coordinator)
     uint64_t now_ms = clock_monotonic_ms(&coordinator->clock.clock);
     for (node_id node = 1; node <= SIM_PARTICIPANTS && sim_coordinator_is_leader(coordinator);
          node++)
-        if (participants_find(&coordinator->core.state.participants, node) == NULL ||
-            !health_is_alive(&coordinator->health, node, now_ms))
+        if (participants_find(&coordinator->raft.state.participants, node) == NULL ||
+            !health_is_alive(&coordinator->core.health, node, now_ms))
             coordinator->participants[node - 1].pins_lost_us = coordinator->net->world.now_us;
 }
 
-static void on_publish_timer(void *data)
+static void on_tick(void *data)
 {
     struct sim_coordinator *coordinator = sim_timer_take(data);
     if (coordinator == NULL)
         return;
-    sim_start_timer(coordinator, PUBLISH_US, on_publish_timer);
+    sim_start_timer(coordinator, COORDINATOR_TICK_MS * 1000, on_tick);
     note_lost_pins(coordinator);
-    publish_daemon_run(coordinator->publisher);
-    repair_daemon_run(coordinator->repairer);
-    if (coordinator->net->options->mutant != MUTANT_NEVER_MOVES)
-        move_daemon_run(coordinator->mover);
-    job_daemon_run(coordinator->dispatch.jobs);
-    clean_daemon_run(coordinator->cleaner);
-    txn_manager_run(coordinator->manager);
-    run_waits(coordinator);
-    txn_archiver_run(coordinator->txn_archiver);
-    timeline_daemon_run(coordinator->timeline);
-    members_daemon_run(coordinator->members);
-    sim_coordinator_turn(coordinator);
-}
-
-static void on_sweep_timer(void *data)
-{
-    struct sim_coordinator *coordinator = sim_timer_take(data);
-    if (coordinator == NULL)
-        return;
-    sim_start_timer(coordinator, SWEEP_MS * 1000, on_sweep_timer);
-    sweep_daemon_run(coordinator->sweeper);
+    coordinator_core_tick(&coordinator->core);
+    /* Corruption fails a read; no injected fault may change the rows of a healthy replica. */
+    if (coordinator->core.context.counters.mismatches > 0)
+        sim_net_fail(coordinator->net, "the leader found healthy replicas with different rows");
     sim_coordinator_turn(coordinator);
 }
 
 /* ---- lifecycle ---- */
 
 struct sim_coordinator *sim_coordinator_open(struct sim_net *net, unsigned i,
+                                             struct sim_coordinator **all,
                                              struct sim_participant *participants)
 {
     struct sim_coordinator *coordinator = calloc(1, sizeof *coordinator);
     TG_CHECK(coordinator != NULL);
-    coordinator->transport.ops = &sim_participants_ops;
+    coordinator->network.call = network_call;
+    coordinator->all = all;
     coordinator->net = net;
     coordinator->i = i;
     coordinator->participants = participants;
@@ -364,56 +271,57 @@ static void sim_bootstrap(struct sim_coordinator *coordinator)
         snprintf(address, sizeof address, "%u", k);
         TG_CHECK(raft_configuration_add(&configuration, k, address, RAFT_VOTER) == 0);
     }
-    TG_CHECK(raft_bootstrap(&coordinator->core.raft, &configuration) == 0);
+    TG_CHECK(raft_bootstrap(&coordinator->raft.raft, &configuration) == 0);
     raft_configuration_close(&configuration);
 }
 
-static void open_daemons(struct sim_coordinator *coordinator)
+static struct daemon_options daemon_options_of(uint64_t seed, const struct state_limits *defaults)
 {
-    struct sim_net *net = coordinator->net;
-    struct clock *clock = &coordinator->clock.clock;
-    health_init(&coordinator->health, LEASE_MS, clock_monotonic_ms(clock));
-    struct consensus *consensus = &coordinator->core.consensus;
-    struct publish_daemon_options publish = {.publish_wait_ms = 300000, .rpc_timeout_ms = 400};
-    struct txn_sweeper_options sweep = {.precommit_timeout_ms = 3000};
-    TG_CHECK(publish_daemon_open(consensus, &coordinator->transport, clock, &publish,
-                                 &coordinator->publisher) == 0);
-    TG_CHECK(sweep_daemon_open(consensus, &coordinator->health, clock, &sweep,
-                               &coordinator->sweeper) == 0);
-    TG_CHECK(repair_daemon_open(consensus, &coordinator->transport, &coordinator->health, clock,
-                                &coordinator->repairer) == 0);
-    TG_CHECK(clean_daemon_open(consensus, &coordinator->health, clock, SWEEP_MS,
-                               &coordinator->cleaner) == 0);
-    struct move_options move = {
-        .replace_dead_ms = net->options->seed % 5 == 1 ? REPLACE_DEAD_MS : 0, .balance = true};
-    TG_CHECK(move_daemon_open(consensus, &coordinator->health, clock, &move, &coordinator->mover) ==
-             0);
     static const uint64_t archive_after_ms[] = {0, 0, 200, 2000, 3600000, 0, 500};
-    struct archive_store *archive = sim_archive_store(net->archive);
-    TG_CHECK(txn_archiver_open(consensus, archive, clock, archive_after_ms[net->options->seed % 7],
-                               &coordinator->txn_archiver) == 0);
-    struct timeline_daemon_options timeline = {.sealed_bytes = 1, .summary_ms = 2000};
-    TG_CHECK(timeline_daemon_open(consensus, archive, &coordinator->health.reports, clock,
-                                  &timeline, &coordinator->timeline) == 0);
-    TG_CHECK(txn_manager_open(consensus, &coordinator->health, archive, clock,
-                              &coordinator->manager) == 0);
-    struct coordinator_infos founders = {0};
-    for (unsigned k = 0; k < SIM_INITIAL_COORDINATORS; k++)
-        sim_coordinator_info(k, &founders.list[founders.count++]);
-    TG_CHECK(members_daemon_open(consensus, clock, coordinator->i + 1, &founders,
-                                 &coordinator->members) == 0);
-    memset(&coordinator->waits, 0, sizeof coordinator->waits);
-    coordinator->dispatch = (struct dispatch){.consensus = consensus,
-                                              .txns = coordinator->manager,
-                                              .archive = archive,
-                                              .health = &coordinator->health,
-                                              .clock = clock,
-                                              .waits = &coordinator->waits,
-                                              .publisher = coordinator->publisher,
-                                              .repairs = coordinator->repairer,
-                                              .self = coordinator->i + 1};
-    coordinator->dispatch.jobs = job_daemon_open(
-        consensus, &coordinator->transport, &coordinator->health, clock, &net->world.random.source);
+    return (struct daemon_options){
+        .publish_wait_ms = 300000,
+        .precommit_timeout_ms = 3000,
+        .replace_dead_ms = seed % 5 == 1 ? REPLACE_DEAD_MS : 0,
+        .balance = true,
+        /* Never with seed % 4 == 3, where only the scrubber may find corruption (cluster_sim.c). */
+        .compare_interval_ms = seed % 2 == 0 ? COMPARE_INTERVAL_MS : 0,
+        .clean_interval_ms = 250,
+        .archive_after_ms = archive_after_ms[seed % 7],
+        .timeline_sealed_bytes = 1,
+        .timeline_summary_ms = 2000,
+        .feature_level = FEATURE_LEVEL_MAX,
+        .limits = {.running_txns_per_db_max = defaults->running_txns_per_db_max,
+                   .unpublished_per_table_max = defaults->unpublished_per_table_max,
+                   .label_memory_max = defaults->label_memory_max,
+                   .label_keep_ms = defaults->label_keep_ms},
+        .max_tablets = TABLETS_DEFAULT_MAX,
+        .state_memory_max = 512 << 20};
+}
+
+/* Raft has not loaded its log yet. */
+static void open_core(struct sim_coordinator *coordinator)
+{
+    static const struct daemon_type idle = {.size = sizeof(struct daemon)};
+    struct sim_net *net = coordinator->net;
+    struct coordinator_core_options options = {
+        .self = coordinator->i + 1,
+        .participant_lease_ms = LEASE_MS,
+        .daemons = daemon_options_of(net->options->seed, &coordinator->raft.state.limits)};
+    const struct coordinator_env env = {.clock = &coordinator->clock.clock,
+                                        .random = &net->world.random.source,
+                                        .network = &coordinator->network,
+                                        .consensus = &coordinator->raft.consensus,
+                                        .archive = sim_archive_store(net->archive),
+                                        .members_changed = on_members_changed,
+                                        .removed = on_removed,
+                                        .data = coordinator};
+    for (unsigned k = 0; k < SIM_COORDINATORS; k++)
+        if (k < SIM_INITIAL_COORDINATORS || k == coordinator->i)
+            sim_coordinator_info(k, &options.configured.list[options.configured.count++]);
+    coordinator_core_init(&coordinator->core, &options);
+    coordinator_core_open(&coordinator->core, &env);
+    if (net->options->mutant == MUTANT_NEVER_MOVES)
+        coordinator_core_daemon(&coordinator->core, &move_daemon)->type = &idle;
 }
 
 void sim_coordinator_boot(struct sim_coordinator *coordinator)
@@ -433,6 +341,8 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
         .snapshot_bytes = SNAPSHOT_BYTES,
         .clock = clock,
         .observer = {on_leadership, on_applied, coordinator},
+        .clock_state = clock_state,
+        .can_lead = can_lead,
         .wake = on_wake,
         .fatal = on_fatal,
         .data = coordinator,
@@ -440,30 +350,29 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     coordinator->down = false;
     coordinator->dying = false;
     coordinator->incarnation++;
-    TG_CHECK(raft_core_init(&coordinator->core, &options) == 0);
+    TG_CHECK(raft_core_init(&coordinator->raft, &options) == 0);
     if (net->options->seed % 2 == 0) {
-        real_snapshot = coordinator->core.shell.fsm.snapshot;
-        coordinator->core.shell.fsm.snapshot = snapshot_with_short_log;
+        real_snapshot = coordinator->raft.shell.fsm.snapshot;
+        coordinator->raft.shell.fsm.snapshot = snapshot_with_short_log;
     }
-    open_daemons(coordinator);
-    TG_CHECK(raft_core_attach(&coordinator->core, mem_raft_boot(net->mem, coordinator->i), NULL) ==
+    open_core(coordinator);
+    TG_CHECK(raft_core_attach(&coordinator->raft, mem_raft_boot(net->mem, coordinator->i), NULL) ==
              0);
     if (coordinator->i < SIM_INITIAL_COORDINATORS &&
         mem_raft_last_index(net->mem, coordinator->i) == 0)
         sim_bootstrap(coordinator);
     coordinator->up = true;
-    TG_CHECK(raft_core_start(&coordinator->core, NULL) == 0);
-    sim_start_timer(coordinator, sim_world_between(&net->world, 1, PUBLISH_US), on_publish_timer);
-    sim_start_timer(coordinator, sim_world_between(&net->world, 1, SWEEP_MS * 1000),
-                    on_sweep_timer);
+    TG_CHECK(raft_core_start(&coordinator->raft, NULL) == 0);
+    sim_start_timer(coordinator, sim_world_between(&net->world, 1, COORDINATOR_TICK_MS * 1000),
+                    on_tick);
     sim_world_trace(&net->world, "boot coordinator=%u", coordinator->i + 1);
 }
 
 static void on_raft_closed(struct raft *raft)
 {
-    struct raft_core *core = raft_core_of(raft);
-    struct sim_coordinator *coordinator = core->options.data;
-    raft_core_close(core);
+    struct sim_coordinator *coordinator = raft_core_of(raft)->options.data;
+    raft_core_close(&coordinator->raft);
+    coordinator_core_close(&coordinator->core);
     coordinator->down = true;
 }
 
@@ -474,22 +383,11 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     coordinator->up = false;
     coordinator->net->result->crashes++;
     mem_raft_crash(coordinator->net->mem, coordinator->i);
-    txn_manager_close(coordinator->manager);
-    members_daemon_close(coordinator->members);
-    publish_daemon_close(coordinator->publisher);
-    sweep_daemon_close(coordinator->sweeper);
-    repair_daemon_close(coordinator->repairer);
-    job_daemon_close(coordinator->dispatch.jobs);
-    coordinator->dispatch.jobs = NULL;
-    clean_daemon_close(coordinator->cleaner);
-    move_daemon_close(coordinator->mover);
-    txn_archiver_close(coordinator->txn_archiver);
-    timeline_daemon_close(coordinator->timeline);
+    coordinator->net->result->comparisons += coordinator->core.context.counters.compared;
+    coordinator_core_stop(&coordinator->core);
     sim_archive_cancel(coordinator->net->archive);
     sim_rpc_end_from((int)coordinator->i);
-    query_waits_end(&coordinator->waits);
-    health_close(&coordinator->health);
-    raft_core_shutdown(&coordinator->core, on_raft_closed);
+    raft_core_shutdown(&coordinator->raft, on_raft_closed);
 }
 
 static void on_admin_done(struct consensus_request *request, int err,
@@ -507,20 +405,20 @@ void sim_coordinator_admin(struct sim_coordinator *coordinator, const struct com
     TG_CHECK(request != NULL);
     request->done = on_admin_done;
     request->data = coordinator;
-    consensus_propose(&coordinator->core.consensus, command, request);
+    consensus_propose(&coordinator->raft.consensus, command, request);
     sim_coordinator_turn(coordinator);
 }
 
 void sim_coordinator_transfer(struct sim_coordinator *coordinator)
 {
-    raft_core_transfer(&coordinator->core, 0, NULL, NULL);
+    raft_core_transfer(&coordinator->raft, 0, NULL, NULL);
     sim_coordinator_turn(coordinator);
 }
 
 void sim_coordinator_servers(const struct sim_coordinator *coordinator,
                              struct consensus_servers *servers)
 {
-    raft_members_servers(&coordinator->core.consensus, servers);
+    raft_members_servers(&coordinator->raft.consensus, servers);
 }
 
 struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordinators)
@@ -550,22 +448,22 @@ bool sim_coordinator_is_down(const struct sim_coordinator *coordinator)
 
 bool sim_coordinator_is_leader(const struct sim_coordinator *coordinator)
 {
-    return coordinator->up && consensus_is_leader(&coordinator->core.consensus);
+    return coordinator->up && consensus_is_leader(&coordinator->raft.consensus);
 }
 
 bool sim_coordinator_granted(const struct sim_coordinator *coordinator, struct read_lease lease)
 {
-    return sim_coordinator_is_leader(coordinator) && coordinator->core.lead_term == lease.id >> 32;
+    return sim_coordinator_is_leader(coordinator) && coordinator->raft.lead_term == lease.id >> 32;
 }
 
 uint64_t sim_coordinator_applied(const struct sim_coordinator *coordinator)
 {
-    return coordinator->core.raft.last_applied;
+    return coordinator->raft.raft.last_applied;
 }
 
 const struct state *sim_coordinator_state(const struct sim_coordinator *coordinator)
 {
-    return coordinator->up ? &coordinator->core.state : NULL;
+    return coordinator->up ? &coordinator->raft.state : NULL;
 }
 
 void sim_coordinator_jump_clock(struct sim_coordinator *coordinator, int64_t us)
@@ -637,6 +535,6 @@ void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, st
     struct sim_response *response = malloc(sizeof *response);
     TG_CHECK(response != NULL);
     *response = (struct sim_response){coordinator, coordinator->incarnation, done, data};
-    dispatch_call(&coordinator->dispatch, type, header, sim_response_end, response);
+    dispatch_call(&coordinator->core.dispatch, type, header, sim_response_end, response);
     sim_coordinator_turn(coordinator);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A real coordinator (Raft, state machine, dispatch, daemons) on a simulated network and disk. */
+/* A real coordinator (Raft, state machine and core) on a simulated network and disk. */
 #ifndef TG_TESTS_SIM_SIM_COORDINATOR_H
 #define TG_TESTS_SIM_SIM_COORDINATOR_H
 
@@ -18,6 +18,7 @@
 struct sim_coordinator;
 
 struct sim_coordinator *sim_coordinator_open(struct sim_net *net, unsigned i,
+                                             struct sim_coordinator **all,
                                              struct sim_participant *participants);
 void sim_coordinator_close(struct sim_coordinator *coordinator); /* it must be down */
 /* Starts from its disk. Requires sim_coordinator_is_down(), which becomes true shortly after a

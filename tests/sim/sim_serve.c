@@ -210,7 +210,8 @@ static void serve_read(struct sim_participant *participant, struct sim_request *
     TG_CHECK(msg_read_tablet_decode(request_header(request), &message) == 0);
     if (participant->net->options->mutant == MUTANT_STALE_REPLICA)
         message.required_version = 0;
-    count_read(participant, &message);
+    if (!message.digest)
+        count_read(participant, &message);
     tablet_reader_serve(participant->readers, &message, on_read, request);
 }
 

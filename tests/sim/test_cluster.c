@@ -70,6 +70,7 @@ static void test_with_faults(void **state)
         sum.pack_reads += result.pack_reads;
         sum.snapshot_clones += result.snapshot_clones;
         sum.clones += result.clones;
+        sum.comparisons += result.comparisons;
     }
     print_message(
         "seeds %lu-%lu: %lu loads, %lu committed, %lu aborted, %lu unknown, %lu "
@@ -80,7 +81,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.visible, (unsigned long)sum.leaders, (unsigned long)sum.crashes,
         (unsigned long)sum.restarts, (unsigned long)sum.snapshots, (unsigned long)sum.installs,
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
-    assert_true(sum.clones > 0 && sum.snapshot_clones > 0);
+    assert_true(sum.clones > 0 && sum.snapshot_clones > 0 && sum.comparisons > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);

@@ -167,8 +167,8 @@ static void print_sum(const struct sum *sum, double seconds)
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
            all->clones, all->syncs);
-    printf("repair: %lu snapshot clones, %lu range repairs\n", all->snapshot_clones,
-           all->range_repairs);
+    printf("repair: %lu snapshot clones, %lu range repairs, %lu comparisons\n",
+           all->snapshot_clones, all->range_repairs, all->comparisons);
     printf("participants: %lu added, %lu decommissioned, %lu recommissioned, %lu dropped, "
            "%lu wiped; %lu move steps\n",
            all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,

@@ -22,7 +22,7 @@ struct fixture {
     struct health health;
     struct memory_archive archive;
     struct txn_manager *txns;
-    struct txn_archiver *archiver;
+    struct daemon *archiver;
     int archive_err; /* of every archive operation */
     uint64_t next_key;
     unsigned responses;
@@ -43,8 +43,8 @@ static int setup(void **state)
     memory_archive_init(&f->archive);
     assert_int_equal(
         txn_manager_open(f->scene.consensus, &f->health, &f->archive.store, clock, &f->txns), 0);
-    assert_int_equal(
-        txn_archiver_open(f->scene.consensus, &f->archive.store, clock, 0, &f->archiver), 0);
+    f->scene.context.archive = &f->archive.store;
+    f->archiver = daemon_open(&txn_archiver, &f->scene.context);
     *state = f;
     return 0;
 }
@@ -54,7 +54,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     txn_manager_close(f->txns);
-    txn_archiver_close(f->archiver);
+    daemon_close(f->archiver);
     memory_archive_close(&f->archive);
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
@@ -100,7 +100,7 @@ static int await(struct fixture *f)
 static void archive_all(struct fixture *f)
 {
     while (f->state->txns.finished.count > 0) {
-        txn_archiver_run(f->archiver);
+        daemon_run(f->archiver);
         assert_non_null(f->archive.pending);
         settle(f);
     }
@@ -310,16 +310,16 @@ static void test_eviction_waits_for_the_put(void **state)
 
     load(f, "a", "commit");
     f->archive_err = TG_TIMEOUT;
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     settle(f);
     assert_int_equal(f->state->txns.evicted, 0);
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     assert_int_equal(f->archive.puts, 1);
 
     /* The next put is stored, but its leader is deposed. The third stores "a" again. */
     f->archive_err = 0;
     fake_clock_advance_ms(&f->scene.clock, TXN_ARCHIVER_RETRY_MS);
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     memory_archive_run(&f->archive, 0);
     fake_consensus_lose(f->scene.fake, false);
     fake_consensus_set_leader(f->scene.fake, true);
@@ -329,7 +329,7 @@ static void test_eviction_waits_for_the_put(void **state)
     assert_int_equal(two_phase(f, "begin", 0, "ab", 300), 0);
     assert_int_equal(two_phase(f, "abort", 0, "ab", 301), 0);
     expect_same_after_archiving(f, ask_everything);
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     assert_int_equal(f->archive.puts, 3);
 }
 
@@ -341,7 +341,7 @@ static void test_lost_labels_stay_taken_until_they_expire(void **state)
     archive_all(f);
     /* The loss also takes "b", whose eviction is in flight. */
     load(f, "b", "commit");
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     memory_archive_run(&f->archive, 0);
     memory_archive_close(&f->archive);
     memory_archive_init(&f->archive);
@@ -440,7 +440,7 @@ static void test_eviction_in_the_batch_of_a_retry(void **state)
     struct fixture *f = *state;
     txn_id id = load(f, "a", "commit");
 
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     start_begin(f, id, "a", 0);
     memory_archive_run(&f->archive, 0);
     assert_int_equal(await(f), 0);
@@ -515,7 +515,7 @@ static void test_close_with_operations_in_flight(void **state)
     load(f, "a", "commit");
     archive_all(f);
     load(f, "b", "commit");
-    txn_archiver_run(f->archiver);
+    daemon_run(f->archiver);
     start_begin(f, 50, "a", 0);
     fake_consensus_run(f->scene.fake);
     assert_true(f->archive.puts == 2 && f->archive.reads == 1);

@@ -139,10 +139,10 @@ static void test_suspect_until_next_heartbeat(void **state)
 
     (void)state;
     health_init(&health, 5000, 1000);
-    health_mark_suspect(&health, 1); /* no effect before the first heartbeat */
+    health_record_error(&health, 1, TG_CLOSED); /* no effect before the first heartbeat */
     assert_true(health_is_reachable(&health, 1, 2000));
     assert_int_equal(health_record_heartbeat(&health, &message, 2000), 0);
-    health_mark_suspect(&health, 1);
+    health_record_error(&health, 1, TG_CLOSED);
     assert_true(health_is_alive(&health, 1, 2100));
     assert_false(health_is_reachable(&health, 1, 2100));
     assert_int_equal(health_heartbeat_age_ms(&health, 1, 2100), 100);

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "coordinator/archive/txn_rows.h"
 #include "coordinator/ops/query.h"
 #include "tests/lib/coordinator_scene.h"
@@ -25,7 +26,7 @@
 struct call {
     struct msg_task order;
     node_id node;
-    participants_task_done *done; /* NULL once answered */
+    rpc_done *done; /* NULL once answered */
     void *data;
     bool taken;
 };
@@ -34,7 +35,7 @@ static struct {
     struct coordinator_scene scene;
     struct health health;
     struct memory_archive archive;
-    struct job_daemon *daemon;
+    struct daemon *daemon;
     struct call calls[256];
     unsigned call_count;
     uint64_t requests;
@@ -43,20 +44,19 @@ static struct {
     char response[8192];
 } f;
 
-static void on_task(struct participant_calls *participants, node_id node, const char *address,
-                    const struct msg_task *message, uint64_t timeout_ms,
-                    participants_task_done *done, void *data)
+static void on_task(struct network *base, struct network_node to, uint16_t type, struct buf *header,
+                    uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    (void)participants, (void)address, (void)timeout_ms;
-    TG_CHECK(f.call_count < sizeof f.calls / sizeof f.calls[0]);
-    f.calls[f.call_count] = (struct call){.node = node, .done = done, .data = data};
-    record_copy(msg_task_record, message, &f.calls[f.call_count++].order);
+    (void)base, (void)timeout_ms;
+    TG_CHECK(type == MSG_TASK && f.call_count < sizeof f.calls / sizeof f.calls[0]);
+    f.calls[f.call_count] = (struct call){.node = (node_id)to.id, .done = done, .data = data};
+    TG_CHECK(msg_task_decode(buf_slice(header), &f.calls[f.call_count++].order) == 0);
+    buf_close(header);
 }
 
 static int setup(void **state)
 {
-    static const struct participants_ops ops = {.task = on_task};
-    static struct participant_calls participants = {&ops};
+    static struct network network = {.call = on_task};
 
     (void)state;
     memset(&f, 0, sizeof f);
@@ -64,8 +64,9 @@ static int setup(void **state)
     coordinator_scene_open(&f.scene);
     memory_archive_init(&f.archive);
     health_init(&f.health, UINT32_MAX, clock_monotonic_ms(&f.scene.clock.clock));
-    f.daemon = job_daemon_open(f.scene.consensus, &participants, &f.health, &f.scene.clock.clock,
-                               random_system());
+    f.scene.context.network = &network;
+    f.scene.context.health = &f.health;
+    f.daemon = daemon_open(&job_daemon, &f.scene.context);
     return 0;
 }
 
@@ -82,10 +83,10 @@ static int teardown(void **state)
     state_builder_check(&restored);
     state_close(&restored);
     buf_close(&snapshot);
-    job_daemon_close(f.daemon);
+    daemon_close(f.daemon);
     for (struct call *call = f.calls; call < f.calls + f.call_count; call++) {
         if (call->done != NULL)
-            call->done(call->data, TG_CANCELED, NULL);
+            coordinator_scene_reply(MSG_TASK, call->done, call->data, TG_CANCELED, NULL);
         msg_task_close(&call->order);
     }
     memory_archive_close(&f.archive);
@@ -139,7 +140,7 @@ static void sql(const char *statement)
 static void run(void)
 {
     do
-        job_daemon_run(f.daemon);
+        daemon_run(f.daemon);
     while (fake_consensus_run(f.scene.fake) > 0);
 }
 
@@ -160,7 +161,7 @@ static struct call *take(enum task_action action)
 
 static void answer(struct call *call, struct msg_task_reply reply)
 {
-    call->done(call->data, 0, &reply);
+    coordinator_scene_reply(MSG_TASK, call->done, call->data, 0, &reply);
     call->done = NULL;
     run();
 }
@@ -251,6 +252,7 @@ static version_t versions(void)
 static void change_leader(void)
 {
     fake_consensus_set_leader(f.scene.fake, false);
+    daemon_reset(f.daemon);
     fake_consensus_set_leader(f.scene.fake, true);
 }
 

@@ -22,9 +22,9 @@ static struct {
     struct state *state;
     table_id table;
     struct memory_archive archive;
-    struct replica_reports reports;
+    struct health health;
     struct table_work work;
-    struct timeline_daemon *daemon;
+    struct daemon *daemon;
     int err;             /* of the last query; 1 until it completes */
     struct buf response; /* its JSON or error message */
 } f;
@@ -59,17 +59,20 @@ static int setup(void **unused)
     f.state = fake_consensus_state(f.scene.fake);
     f.table = coordinator_scene_table(&f.scene, "t")->id;
     f.work = (struct table_work){.table = f.table};
-    f.reports.work = &f.work;
+    f.health.reports.work = &f.work;
     memory_archive_init(&f.archive);
-    return timeline_daemon_open(
-        f.scene.consensus, &f.archive.store, &f.reports, &f.scene.clock.clock,
-        &(struct timeline_daemon_options){.sealed_bytes = 1, .summary_ms = SUMMARY_MS}, &f.daemon);
+    f.scene.context.archive = &f.archive.store;
+    f.scene.context.health = &f.health;
+    f.scene.context.options.timeline_sealed_bytes = 1;
+    f.scene.context.options.timeline_summary_ms = SUMMARY_MS;
+    f.daemon = daemon_open(&timeline_daemon, &f.scene.context);
+    return 0;
 }
 
 static int teardown(void **unused)
 {
     (void)unused;
-    timeline_daemon_close(f.daemon);
+    daemon_close(f.daemon);
     memory_archive_close(&f.archive);
     coordinator_scene_close(&f.scene);
     buf_close(&f.response);
@@ -140,7 +143,7 @@ static void list(const char *table, const char *filter, unsigned limit, struct b
 /* Returns the number of commands that the daemon proposed. */
 static unsigned run_daemon(int archive_err)
 {
-    timeline_daemon_run(f.daemon);
+    daemon_run(f.daemon);
     memory_archive_run(&f.archive, archive_err);
     return fake_consensus_run(f.scene.fake);
 }
@@ -191,7 +194,7 @@ static void test_pages_stay_until_they_are_archived(void **unused)
 
     /* The put succeeds, but leadership is lost before the eviction. */
     fake_clock_advance_ms(&f.scene.clock, TIMELINE_RETRY_MS);
-    timeline_daemon_run(f.daemon);
+    daemon_run(f.daemon);
     assert_true(memory_archive_run(&f.archive, 0));
     fake_consensus_lose(f.scene.fake, false);
     fake_consensus_set_leader(f.scene.fake, true);
@@ -199,7 +202,7 @@ static void test_pages_stay_until_they_are_archived(void **unused)
 
     /* More pages are sealed while the next put is in flight. */
     fake_clock_advance_ms(&f.scene.clock, TIMELINE_RETRY_MS);
-    timeline_daemon_run(f.daemon);
+    daemon_run(f.daemon);
     for (unsigned i = 0; i < 200; i++) {
         struct command command = {.type = COMMAND_TXN_ABORT};
 
@@ -211,7 +214,7 @@ static void test_pages_stay_until_they_are_archived(void **unused)
     assert_int_equal(run_daemon(0), 1);
     assert_non_null(f.state->timeline.sealed);
     assert_int_equal(count_instants(query("", "limit=10000")), TXNS + 200);
-    timeline_daemon_run(f.daemon); /* closed with a put in flight */
+    daemon_run(f.daemon); /* closed with a put in flight */
 }
 
 static void test_missing_pages_are_an_error(void **unused)

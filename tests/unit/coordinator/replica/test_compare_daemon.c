@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/proto/message.h"
 #include "coordinator/state/replica.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -21,31 +22,33 @@ struct fake_node {
     int err;            /* returned instead of the second block... */
     unsigned errors;    /* ...this many times */
     uint8_t position;
-    participants_read_done *done;
+    rpc_done *done;
     void *data;
 };
 
 struct fixture {
-    struct participant_calls base;
+    struct network base;
     struct fake_node nodes[NODES + 1];
     struct coordinator_scene scene;
-    struct compare_daemon daemon;
+    struct daemon *daemon;
     const struct tablet *tablet;
 };
 
-static void read_block(struct participant_calls *base, node_id id, const char *address,
-                       const struct msg_read_tablet *message, uint64_t timeout_ms,
-                       participants_read_done *done, void *data)
+static void read_block(struct network *base, struct network_node to, uint16_t type,
+                       struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    struct fake_node *node = &((struct fixture *)base)->nodes[id];
+    struct fake_node *node = &((struct fixture *)base)->nodes[to.id];
+    struct msg_read_tablet message;
 
-    (void)address;
-    (void)timeout_ms;
+    (void)type, (void)timeout_ms;
     assert_null(node->done);
-    assert_true(message->digest && message->version == 1 && message->required_version == 1);
-    node->position = message->position.len > 0 ? message->position.data[0] : 0;
+    assert_int_equal(msg_read_tablet_decode(buf_slice(header), &message), 0);
+    assert_true(message.digest && message.version == 1 && message.required_version == 1);
+    node->position = message.position.len > 0 ? message.position.data[0] : 0;
     node->done = done;
     node->data = data;
+    msg_read_tablet_close(&message);
+    buf_close(header);
 }
 
 static void respond(struct fixture *f)
@@ -63,7 +66,8 @@ static void respond(struct fixture *f)
         if (node->done == NULL)
             continue;
         node->errors -= fails;
-        node->done(node->data, fails ? node->err : 0, fails ? NULL : &reply);
+        coordinator_scene_reply(MSG_READ_TABLET, node->done, node->data, fails ? node->err : 0,
+                                &reply);
         node->done = NULL;
     }
 }
@@ -71,19 +75,20 @@ static void respond(struct fixture *f)
 static void run_after(struct fixture *f, uint64_t ms)
 {
     fake_clock_advance_ms(&f->scene.clock, ms);
-    compare_daemon_run(&f->daemon);
-    for (unsigned i = 0; f->daemon.running != NULL; i++) {
+    daemon_run(f->daemon);
+    /* A comparison never pauses for more than two runs. */
+    for (unsigned i = 0, idle = 0; idle < 3; i++) {
         assert_true(i < 100);
+        idle = f->daemon->calls == NULL ? idle + 1 : 0;
         respond(f);
         fake_clock_advance_ms(&f->scene.clock, COMPARE_RETRY_MS);
-        compare_daemon_run(&f->daemon);
+        daemon_run(f->daemon);
+        fake_consensus_run(f->scene.fake);
     }
-    fake_consensus_run(f->scene.fake);
 }
 
 static int setup(void **state)
 {
-    static const struct participants_ops ops = {.read = read_block};
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
     struct fixture *f = *state = calloc(1, sizeof *f);
     struct state_builder b;
@@ -94,13 +99,12 @@ static int setup(void **state)
     assert_int_equal(state_builder_table(&b, &table), 0);
     state_builder_load(&b, "d", "t", "first");
     coordinator_scene_open_with(&f->scene, &b);
-    f->base.ops = &ops;
+    f->base.call = read_block;
     f->tablet = coordinator_scene_table(&f->scene, "t")->tablets[0];
-    f->daemon = (struct compare_daemon){.consensus = f->scene.consensus,
-                                        .participants = &f->base,
-                                        .clock = &f->scene.clock.clock,
-                                        .interval_ms = DAY_MS};
-    compare_daemon_run(&f->daemon);
+    f->scene.context.network = &f->base;
+    f->scene.context.options.compare_interval_ms = DAY_MS;
+    f->daemon = daemon_open(&compare_daemon, &f->scene.context);
+    daemon_run(f->daemon);
     return 0;
 }
 
@@ -108,7 +112,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    compare_daemon_reset(&f->daemon);
+    daemon_close(f->daemon);
     coordinator_scene_close(&f->scene);
     free(f);
     return 0;
@@ -120,11 +124,11 @@ static void test_daily_despite_leader_changes(void **state)
     uint64_t seq = coordinator_scene_state(&f->scene)->seq;
 
     for (unsigned hour = 0; hour < 3 * 24; hour++) {
-        compare_daemon_reset(&f->daemon);
-        compare_daemon_run(&f->daemon);
+        daemon_reset(f->daemon);
+        daemon_run(f->daemon);
         run_after(f, DAY_MS / 24);
     }
-    assert_int_equal(f->daemon.compared, 3);
+    assert_int_equal(f->scene.context.counters.compared, 3);
     assert_int_equal(coordinator_scene_state(&f->scene)->seq, seq);
 }
 
@@ -166,11 +170,11 @@ static void test_errors_are_not_mismatches(void **state)
     f->nodes[1] = (struct fake_node){.err = TG_BEHIND, .errors = 3};
     f->nodes[2] = (struct fake_node){.err = TG_EXPIRED, .errors = 1};
     run_after(f, DAY_MS);
-    assert_int_equal(f->daemon.compared, 1);
+    assert_int_equal(f->scene.context.counters.compared, 1);
     f->nodes[1] = (struct fake_node){.err = TG_UNREACHABLE, .errors = 1000};
     run_after(f, DAY_MS);
-    assert_int_equal(f->daemon.skipped, 1);
-    assert_int_equal(f->daemon.mismatches, 0);
+    assert_int_equal(f->scene.context.counters.comparisons_skipped, 1);
+    assert_int_equal(f->scene.context.counters.mismatches, 0);
 }
 
 static void test_responses_after_reset_are_ignored(void **state)
@@ -178,13 +182,13 @@ static void test_responses_after_reset_are_ignored(void **state)
     struct fixture *f = *state;
 
     fake_clock_advance_ms(&f->scene.clock, DAY_MS);
-    compare_daemon_run(&f->daemon);
-    compare_daemon_run(&f->daemon);
+    daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_non_null(f->nodes[1].done);
-    compare_daemon_reset(&f->daemon);
+    daemon_reset(f->daemon);
     respond(f);
     run_after(f, 0);
-    assert_int_equal(f->daemon.compared, 0);
+    assert_int_equal(f->scene.context.counters.compared, 0);
 }
 
 int main(void)

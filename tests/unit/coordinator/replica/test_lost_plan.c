@@ -13,25 +13,26 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "tests/lib/coordinator_scene.h"
 
 enum { NODES = 3, LONG_MS = 1000000 };
 
 struct publish_wait {
-    participants_publish_done *done;
+    rpc_done *done;
     void *data;
     uint32_t binds;
 };
 
 struct clone_wait {
-    participants_clone_done *done;
+    rpc_done *done;
     void *data;
     struct msg_clone message;
 };
 
 /* At most one request of each kind is in flight per participant. */
 struct fake_participants {
-    struct participant_calls base;
+    struct network base;
     struct publish_wait published[NODES + 1];
     struct clone_wait cloned[NODES + 1];
 };
@@ -40,37 +41,31 @@ struct fixture {
     struct coordinator_scene scene;
     struct fake_participants participants;
     struct health health;
-    struct repair_daemon *repairs;
-    struct publish_daemon *publisher;
+    struct daemon *repairs;
+    struct daemon *publisher;
     uint64_t nonce;
     struct command_lost planned;
 };
 
-static void publish(struct participant_calls *base, node_id node, const char *address,
-                    const struct msg_publish *message, uint64_t timeout_ms,
-                    participants_publish_done *done, void *data)
+static void on_call(struct network *base, struct network_node to, uint16_t type, struct buf *header,
+                    uint64_t timeout_ms, rpc_done *done, void *data)
 {
     struct fake_participants *fake = (struct fake_participants *)base;
+    struct msg_publish publish;
 
-    (void)address;
     (void)timeout_ms;
-    assert_null(fake->published[node].done);
-    fake->published[node] = (struct publish_wait){done, data, message->bind_count};
+    if (type == MSG_CLONE) {
+        assert_null(fake->cloned[to.id].done);
+        fake->cloned[to.id] = (struct clone_wait){.done = done, .data = data};
+        assert_int_equal(msg_clone_decode(buf_slice(header), &fake->cloned[to.id].message), 0);
+    } else {
+        assert_null(fake->published[to.id].done);
+        assert_int_equal(msg_publish_decode(buf_slice(header), &publish), 0);
+        fake->published[to.id] = (struct publish_wait){done, data, publish.bind_count};
+        msg_publish_close(&publish);
+    }
+    buf_close(header);
 }
-
-static void clone_tablet(struct participant_calls *base, node_id node, const char *address,
-                         const struct msg_clone *message, uint64_t timeout_ms,
-                         participants_clone_done *done, void *data)
-{
-    struct fake_participants *fake = (struct fake_participants *)base;
-
-    (void)address;
-    (void)timeout_ms;
-    assert_null(fake->cloned[node].done);
-    fake->cloned[node] = (struct clone_wait){done, data, *message};
-}
-
-static const struct participants_ops fake_ops = {.publish = publish, .clone = clone_tablet};
 
 /* Responds to a publish request for the versions of one tablet. */
 static void reply_published(struct fixture *f, node_id node, enum publish_status status)
@@ -83,7 +78,7 @@ static void reply_published(struct fixture *f, node_id node, enum publish_status
     assert_in_range(wait.binds, 1, sizeof statuses);
     memset(statuses, status, sizeof statuses);
     f->participants.published[node].done = NULL;
-    wait.done(wait.data, 0, &reply);
+    coordinator_scene_reply(MSG_PUBLISH, wait.done, wait.data, 0, &reply);
     fake_consensus_run(f->scene.fake);
 }
 
@@ -95,14 +90,14 @@ static void reply_cloned(struct fixture *f, node_id node, version_t bound)
 
     assert_non_null(wait.done);
     f->participants.cloned[node].done = NULL;
-    wait.done(wait.data, 0, &reply);
+    coordinator_scene_reply(MSG_CLONE, wait.done, wait.data, 0, &reply);
 }
 
 static void tick(struct fixture *f)
 {
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
-    publish_daemon_run(f->publisher);
-    repair_daemon_run(f->repairs);
+    daemon_run(f->publisher);
+    daemon_run(f->repairs);
     fake_consensus_run(f->scene.fake);
 }
 
@@ -149,20 +144,17 @@ static void begin(struct state_builder *b)
 /* All participants have re-registered and report the first version. */
 static void open_all(struct fixture *f, struct state_builder *b)
 {
-    struct publish_daemon_options options = {.publish_wait_ms = LONG_MS, .rpc_timeout_ms = 1000};
-
     memset(f, 0, sizeof *f);
     f->nonce = 900;
     coordinator_scene_open_with(&f->scene, b);
     struct clock *clock = &f->scene.clock.clock;
-    f->participants.base.ops = &fake_ops;
+    f->participants.base.call = on_call;
     health_init(&f->health, LONG_MS, clock_monotonic_ms(clock));
-    assert_int_equal(repair_daemon_open(f->scene.consensus, &f->participants.base, &f->health,
-                                        clock, &f->repairs),
-                     0);
-    assert_int_equal(publish_daemon_open(f->scene.consensus, &f->participants.base, clock, &options,
-                                         &f->publisher),
-                     0);
+    f->scene.context.network = &f->participants.base;
+    f->scene.context.health = &f->health;
+    f->scene.context.options.publish_wait_ms = LONG_MS;
+    f->repairs = daemon_open(&repair_daemon, &f->scene.context);
+    f->publisher = daemon_open(&publish_daemon, &f->scene.context);
     for (node_id node = 1; node <= NODES; node++)
         rejoin(f, node);
     tick(f);
@@ -172,16 +164,17 @@ static void open_all(struct fixture *f, struct state_builder *b)
 
 static void close_all(struct fixture *f)
 {
-    publish_daemon_close(f->publisher);
-    repair_daemon_close(f->repairs);
+    daemon_close(f->publisher);
+    daemon_close(f->repairs);
     for (node_id node = 1; node <= NODES; node++) { /* late responses are ignored */
         struct publish_wait *published = &f->participants.published[node];
         struct clone_wait *cloned = &f->participants.cloned[node];
 
         if (published->done != NULL)
-            published->done(published->data, TG_CANCELED, NULL);
+            coordinator_scene_reply(MSG_PUBLISH, published->done, published->data, TG_CANCELED,
+                                    NULL);
         if (cloned->done != NULL)
-            cloned->done(cloned->data, TG_CANCELED, NULL);
+            coordinator_scene_reply(MSG_CLONE, cloned->done, cloned->data, TG_CANCELED, NULL);
     }
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
@@ -324,7 +317,7 @@ static void open_damaged(struct fixture *f, struct msg_clone_reply replies[NODES
     state_builder_load(&b, "d", "t", "second");
     state_builder_load(&b, "d", "t", "third");
     open_all(f, &b);
-    repair_daemon_reset(f->repairs);
+    daemon_reset(f->repairs);
     tick(f);
     for (node_id node = 1; node <= NODES; node++) {
         struct clone_wait *wait = &f->participants.cloned[node];
@@ -334,7 +327,7 @@ static void open_damaged(struct fixture *f, struct msg_clone_reply replies[NODES
         reply->err = TG_CORRUPT;
         reply->bound = 3;
         reply->corrupt = 1;
-        wait->done(wait->data, 0, reply);
+        coordinator_scene_reply(MSG_CLONE, wait->done, wait->data, 0, reply);
         wait->done = NULL;
     }
 }

@@ -19,13 +19,12 @@ enum { LEASE_MS = 2000, BUCKETS = 6 };
 struct fixture {
     struct coordinator_scene scene;
     struct health health;
-    struct move_daemon *daemon;
+    struct daemon *daemon;
 };
 
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
-    struct move_options options = {.replace_dead_ms = 60000, .balance = true};
     struct state_builder_table table = {
         .db = "d", .table = "t", .buckets = BUCKETS, .replication = 3};
     struct state_builder builder;
@@ -37,9 +36,9 @@ static int setup(void **state)
     state_builder_participants(&builder, 4, 4);
     coordinator_scene_open_with(&f->scene, &builder);
     health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(move_daemon_open(f->scene.consensus, &f->health, &f->scene.clock.clock,
-                                      &options, &f->daemon),
-                     0);
+    f->scene.context.health = &f->health;
+    f->scene.context.options = (struct daemon_options){.replace_dead_ms = 60000, .balance = true};
+    f->daemon = daemon_open(&move_daemon, &f->scene.context);
     *state = f;
     return 0;
 }
@@ -48,7 +47,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    move_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     fake_consensus_run(f->scene.fake); /* late results are ignored */
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
@@ -85,11 +84,11 @@ static void test_one_proposal_per_table(void **state)
 {
     struct fixture *f = *state;
 
-    move_daemon_run(f->daemon);
-    move_daemon_run(f->daemon); /* waits for the first */
+    daemon_run(f->daemon);
+    daemon_run(f->daemon); /* waits for the first */
     fake_consensus_run(f->scene.fake);
     assert_int_equal(joining(f), 1);
-    move_daemon_run(f->daemon); /* the state has changed: no pause */
+    daemon_run(f->daemon); /* the state has changed: no pause */
     fake_consensus_run(f->scene.fake);
     assert_int_equal(joining(f), 2);
 }
@@ -104,7 +103,7 @@ static void test_new_participant_balanced(void **state)
             assert_int_equal(health_record_heartbeat(&f->health, &message,
                                                      clock_monotonic_ms(&f->scene.clock.clock)),
                              0);
-        move_daemon_run(f->daemon);
+        daemon_run(f->daemon);
         fake_consensus_run(f->scene.fake);
         heal(f, 4);
         fake_clock_advance_ms(&f->scene.clock, MOVE_PLAN_MS);
@@ -118,7 +117,7 @@ static void test_follower_idle(void **state)
     struct fixture *f = *state;
 
     fake_consensus_set_leader(f->scene.fake, false);
-    move_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_int_equal(fake_consensus_run(f->scene.fake), 0);
 }
 
@@ -126,12 +125,12 @@ static void test_reset_discards_proposals(void **state)
 {
     struct fixture *f = *state;
 
-    move_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_lose(f->scene.fake, true);
-    move_daemon_reset(f->daemon);
+    daemon_reset(f->daemon);
     assert_int_equal(joining(f), 1);
     fake_consensus_set_leader(f->scene.fake, true);
-    move_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(joining(f), 2);
 }
@@ -142,7 +141,7 @@ static void test_dropped_node_evicted_from_health(void **state)
     struct msg_heartbeat message = {.node = 77, .epoch = 1};
 
     assert_int_equal(health_record_heartbeat(&f->health, &message, 0), 0);
-    move_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_null(health_find(&f->health, 77));
 }
 

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "coordinator/replica/lost_plan.h"
 #include "coordinator/replica/repair_plan.h"
 #include "tests/lib/coordinator_scene.h"
@@ -21,12 +22,12 @@ enum { CALLS_MAX = 64, LEASE_MS = 2000, BUCKETS = 12 };
 
 struct call {
     struct msg_clone message;
-    participants_clone_done *done;
+    rpc_done *done;
     void *data;
 };
 
 struct fake_participants {
-    struct participant_calls base;
+    struct network base;
     unsigned count;
     struct call calls[CALLS_MAX];
 };
@@ -35,21 +36,21 @@ struct fixture {
     struct coordinator_scene scene;
     struct fake_participants participants;
     struct health health;
-    struct repair_daemon *daemon;
+    struct daemon *daemon;
 };
 
-static void clone_tablet(struct participant_calls *base, node_id node, const char *address,
-                         const struct msg_clone *message, uint64_t timeout_ms,
-                         participants_clone_done *done, void *data)
+static void clone_tablet(struct network *base, struct network_node to, uint16_t type,
+                         struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
 {
     struct fake_participants *fake = (struct fake_participants *)base;
+    struct msg_clone message;
 
-    TG_CHECK(fake->count < CALLS_MAX && address[0] != '\0' && timeout_ms > 0);
-    TG_CHECK(message->node == node && message->address[0] != '\0' && message->source != node);
-    fake->calls[fake->count++] = (struct call){*message, done, data};
+    TG_CHECK(type == MSG_CLONE && msg_clone_decode(buf_slice(header), &message) == 0);
+    TG_CHECK(fake->count < CALLS_MAX && to.address[0] != '\0' && timeout_ms > 0);
+    TG_CHECK(message.node == to.id && message.address[0] != '\0' && message.source != to.id);
+    fake->calls[fake->count++] = (struct call){message, done, data};
+    buf_close(header);
 }
-
-static const struct participants_ops fake_ops = {.clone = clone_tablet};
 
 static struct call take(struct fixture *f)
 {
@@ -73,14 +74,14 @@ static void respond(struct fixture *f, int err, enum clone_state state, version_
 
     if (tablet != NULL) /* the replica matches the Raft log */
         reply.chain = tablet->chain;
-    call.done(call.data, err, err == 0 ? &reply : NULL);
+    coordinator_scene_reply(MSG_CLONE, call.done, call.data, err, &reply);
 }
 
 /* Advances time, runs the daemon and applies its proposals. */
 static void tick(struct fixture *f, uint64_t ms)
 {
     fake_clock_advance_ms(&f->scene.clock, ms);
-    repair_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
 }
 
@@ -96,16 +97,21 @@ static void heartbeat(struct fixture *f, node_id first, node_id last)
     }
 }
 
+static void open_daemon(struct fixture *f)
+{
+    f->participants.base.call = clone_tablet;
+    health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
+    f->scene.context.network = &f->participants.base;
+    f->scene.context.health = &f->health;
+    f->daemon = daemon_open(&repair_daemon, &f->scene.context);
+}
+
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
 
     coordinator_scene_open(&f->scene);
-    f->participants.base.ops = &fake_ops;
-    health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(repair_daemon_open(f->scene.consensus, &f->participants.base, &f->health,
-                                        &f->scene.clock.clock, &f->daemon),
-                     0);
+    open_daemon(f);
     coordinator_scene_load(&f->scene, 1, "one", LOAD_FINISH_COMMIT);
     coordinator_scene_load(&f->scene, 2, "two", LOAD_FINISH_COMMIT);
     *state = f;
@@ -116,7 +122,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    repair_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     while (f->participants.count > 0) /* late responses are ignored */
         respond(f, TG_CANCELED, CLONE_RUNNING, 0);
     health_close(&f->health);
@@ -308,12 +314,12 @@ static void test_new_leader_restarts_repair(void **state)
     tick(f, REPAIR_PLAN_MS);
     uint64_t round = f->participants.calls[0].message.round;
     fake_consensus_set_leader(f->scene.fake, false);
-    repair_daemon_reset(f->daemon);
+    daemon_reset(f->daemon);
     respond(f, 0, CLONE_DONE, 2); /* the response is ignored */
     tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 0);
     fake_consensus_set_leader(f->scene.fake, true);
-    repair_daemon_reset(f->daemon);
+    daemon_reset(f->daemon);
     tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_true(f->participants.calls[0].message.round > round);
@@ -359,7 +365,7 @@ static void test_concurrent_clones_limited(void **state)
 /* A new replica of an empty table must become healthy, or decommissioning would never finish. */
 static void test_empty_table_replica_heals(void **state)
 {
-    struct fixture f = {.participants.base.ops = &fake_ops};
+    struct fixture f = {0};
     struct state_builder b;
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
 
@@ -369,10 +375,7 @@ static void test_empty_table_replica_heals(void **state)
     state_builder_db(&b, "d");
     assert_int_equal(state_builder_table(&b, &table), 0);
     coordinator_scene_open_with(&f.scene, &b);
-    health_init(&f.health, LEASE_MS, clock_monotonic_ms(&f.scene.clock.clock));
-    assert_int_equal(repair_daemon_open(f.scene.consensus, &f.participants.base, &f.health,
-                                        &f.scene.clock.clock, &f.daemon),
-                     0);
+    open_daemon(&f);
     const struct tablet *tablet = tablet_of(&f, 0);
     node_id node = 1;
     while (tablet_slot(tablet, node) >= 0)
@@ -388,7 +391,7 @@ static void test_empty_table_replica_heals(void **state)
     assert_int_equal(f.participants.count, 0);
     assert_false(replica_of(&f, 0, node)->lagging);
     assert_int_equal(tablet_joining(tablet_of(&f, 0)), 0);
-    repair_daemon_close(f.daemon);
+    daemon_close(f.daemon);
     health_close(&f.health);
     coordinator_scene_close(&f.scene);
 }
@@ -462,7 +465,7 @@ static void fail_next(struct fixture *f, int rpc_err, int err, version_t bound)
     heartbeat(f, 1, 4);
     tick(f, 1);
     struct call call = take(f);
-    call.done(call.data, rpc_err, rpc_err == 0 ? &reply : NULL);
+    coordinator_scene_reply(MSG_CLONE, call.done, call.data, rpc_err, &reply);
     tick(f, 1);
 }
 
@@ -478,11 +481,7 @@ static void check_move_abandoned(int rpc_err, int err, unsigned attempts)
     assert_int_equal(state_builder_table(&b, &table), 0);
     state_builder_participants(&b, 4, 4);
     coordinator_scene_open_with(&f->scene, &b);
-    f->participants.base.ops = &fake_ops;
-    health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(repair_daemon_open(f->scene.consensus, &f->participants.base, &f->health,
-                                        &f->scene.clock.clock, &f->daemon),
-                     0);
+    open_daemon(f);
     const struct tablet *tablet = tablet_of(f, 0);
     struct command add = {.type = COMMAND_REPLICA_ADD,
                           .move = {.tablet = tablet->id,

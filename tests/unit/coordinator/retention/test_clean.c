@@ -37,7 +37,7 @@ struct fixture {
     const struct table *table;
     struct health health;
     struct query_waits waits;
-    struct clean_daemon *daemon;
+    struct daemon *daemon;
     struct participant nodes[NODES];
     uint64_t loads;
     uint64_t key; /* of the next queries */
@@ -120,7 +120,7 @@ static unsigned run_for(struct fixture *f, uint64_t ms)
         for (node_id id = 1; id <= NODES; id++)
             if (!f->nodes[id - 1].silent)
                 heartbeat(f, id);
-        clean_daemon_run(f->daemon);
+        daemon_run(f->daemon);
         commands += fake_consensus_run(f->scene.fake);
         query_waits_run(&f->waits, now_ms(f));
     }
@@ -270,8 +270,10 @@ static int setup(void **state)
     f->table = coordinator_scene_table(&f->scene, "t");
     health_init(&f->health, LEASE_MS, now_ms(f));
     load(f, 10);
-    return clean_daemon_open(f->scene.consensus, &f->health, &f->scene.clock.clock, TICK_MS,
-                             &f->daemon);
+    f->scene.context.health = &f->health;
+    f->scene.context.options.clean_interval_ms = TICK_MS;
+    f->daemon = daemon_open(&clean_daemon, &f->scene.context);
+    return 0;
 }
 
 static int teardown(void **state)
@@ -279,7 +281,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     fail_over(f);
-    clean_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);

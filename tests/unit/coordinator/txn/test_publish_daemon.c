@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/state_builder.h"
 
@@ -22,12 +23,12 @@ enum { CALLS_MAX = 64 };
 struct call {
     node_id node;
     struct msg_publish message; /* copied through its encoding */
-    participants_publish_done *done;
+    rpc_done *done;
     void *data;
 };
 
 struct fake_participants {
-    struct participant_calls base;
+    struct network base;
     unsigned count;
     struct call calls[CALLS_MAX];
 };
@@ -35,27 +36,22 @@ struct fake_participants {
 struct fixture {
     struct coordinator_scene scene;
     struct fake_participants participants;
-    struct publish_daemon *daemon;
+    struct health health;
+    struct daemon *daemon;
 };
 
-static void publish(struct participant_calls *base, node_id node, const char *address,
-                    const struct msg_publish *message, uint64_t timeout_ms,
-                    participants_publish_done *done, void *data)
+static void publish(struct network *base, struct network_node to, uint16_t type, struct buf *header,
+                    uint64_t timeout_ms, rpc_done *done, void *data)
 {
     struct fake_participants *fake = (struct fake_participants *)base;
-    struct buf bytes = BUF_INIT;
 
-    TG_CHECK(fake->count < CALLS_MAX && address[0] != '\0' && timeout_ms > 0);
+    TG_CHECK(type == MSG_PUBLISH && fake->count < CALLS_MAX && to.address[0] != '\0' &&
+             timeout_ms > 0);
     struct call *call = &fake->calls[fake->count++];
-    call->node = node;
-    call->done = done;
-    call->data = data;
-    msg_publish_encode(message, &bytes);
-    TG_CHECK(msg_publish_decode(slice_of(bytes.data, bytes.len), &call->message) == 0);
-    buf_close(&bytes);
+    *call = (struct call){.node = (node_id)to.id, .done = done, .data = data};
+    TG_CHECK(msg_publish_decode(buf_slice(header), &call->message) == 0);
+    buf_close(header);
 }
-
-static const struct participants_ops fake_ops = {.publish = publish};
 
 /* Removes and returns the oldest call to the node; fails if there is none. */
 static struct call take(struct fixture *f, node_id node)
@@ -90,7 +86,7 @@ static void respond_to_call(struct fixture *f, struct call *call, int err, uint8
 
     memset(statuses, status, sizeof statuses);
     reply.status = statuses;
-    call->done(call->data, err, err == 0 ? &reply : NULL);
+    coordinator_scene_reply(MSG_PUBLISH, call->done, call->data, err, &reply);
     msg_publish_close(&call->message);
     fake_consensus_run(f->scene.fake);
 }
@@ -106,28 +102,28 @@ static void on_applied(void *data)
 {
     struct fixture *f = data;
 
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
 }
 
 static void on_leadership(void *data, bool leads)
 {
     struct fixture *f = data;
 
-    publish_daemon_reset(f->daemon);
+    daemon_reset(f->daemon);
     if (leads)
-        publish_daemon_run(f->daemon);
+        daemon_run(f->daemon);
 }
 
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
-    struct publish_daemon_options options = {.publish_wait_ms = 300000, .rpc_timeout_ms = 10000};
 
     coordinator_scene_open(&f->scene);
-    f->participants.base.ops = &fake_ops;
-    assert_int_equal(publish_daemon_open(f->scene.consensus, &f->participants.base,
-                                         &f->scene.clock.clock, &options, &f->daemon),
-                     0);
+    f->participants.base.call = publish;
+    f->scene.context.network = &f->participants.base;
+    f->scene.context.health = &f->health;
+    f->scene.context.options.publish_wait_ms = 300000;
+    f->daemon = daemon_open(&publish_daemon, &f->scene.context);
     fake_consensus_set_observer(f->scene.fake,
                                 &(struct consensus_observer){
                                     .leadership = on_leadership, .applied = on_applied, .data = f});
@@ -139,12 +135,12 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    publish_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
     while (f->participants.count > 0) { /* late responses are discarded */
         struct call call = take(f, f->participants.calls[0].node);
 
-        call.done(call.data, TG_CANCELED, NULL);
+        coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, TG_CANCELED, NULL);
         msg_publish_close(&call.message);
     }
     coordinator_scene_close(&f->scene);
@@ -161,7 +157,7 @@ static enum txn_state state_of(const struct fixture *f, txn_id txn)
 static void confirm_late(struct fixture *f)
 {
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_CONFIRM_MS);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
 }
 
@@ -204,7 +200,7 @@ static void test_confirm_is_batched_with_visible(void **state)
     assert_true(coordinator_scene_txn(&f->scene, first)->confirmed);
     respond(f, 3, 0, PUBLISH_BOUND);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_CONFIRM_MS - 1);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_false(coordinator_scene_txn(&f->scene, second)->confirmed);
     confirm_late(f);
@@ -245,19 +241,19 @@ static void test_retry_with_backoff(void **state)
     respond(f, 3, TG_UNREACHABLE, 0);
     assert_false(has_call(f, 3));
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN - 1);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_false(has_call(f, 3));
     fake_clock_advance_ms(&f->scene.clock, 1);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     respond(f, 3, TG_CLOSED, 0);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_false(has_call(f, 3)); /* the backoff has grown */
     respond(f, 1, 0, PUBLISH_BOUND);
     respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     respond(f, 3, 0, PUBLISH_BOUND);
     confirm_late(f);
     assert_true(coordinator_scene_txn(&f->scene, txn)->confirmed);
@@ -289,12 +285,12 @@ static void test_publish_without_healthy_replica(void **state)
 
     respond(f, 2, 0, PUBLISH_MISSING);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     assert_false(has_call(f, 2)); /* others are healthy */
     respond(f, 1, 0, PUBLISH_MISSING);
     respond(f, 3, 0, PUBLISH_MISSING);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     for (node_id node = 1; node <= 3; node++)
         assert_true(has_call(f, node));
     respond(f, 1, 0, PUBLISH_BOUND);
@@ -312,12 +308,12 @@ static void test_pending_predecessor_is_not_lagging(void **state)
     respond(f, 2, 0, PUBLISH_FAILED); /* the first version is still not bound there */
     coordinator_scene_load(&f->scene, 2, "b", LOAD_FINISH_COMMIT);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     struct call call = take(f, 2);
     uint8_t status[] = {PUBLISH_FAILED, PUBLISH_FAILED, PUBLISH_LAGGING, PUBLISH_LAGGING};
     struct msg_publish_reply reply = {.count = 4, .status = status};
     assert_int_equal(call.message.bind_count, 4);
-    call.done(call.data, 0, &reply);
+    coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, 0, &reply);
     msg_publish_close(&call.message);
     fake_consensus_run(f->scene.fake);
     assert_false(table->tablets[0]->replicas[tablet_slot(table->tablets[0], 2)].lagging);
@@ -332,11 +328,11 @@ static void test_one_replica_suffices_after_wait(void **state)
     respond(f, 2, TG_UNREACHABLE, 0);
     respond(f, 3, TG_UNREACHABLE, 0);
     fake_clock_advance_ms(&f->scene.clock, 299000);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
     fake_clock_advance_ms(&f->scene.clock, 1000);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
 }
@@ -348,7 +344,7 @@ static void test_new_leader_resumes_publishing(void **state)
     struct call old = take(f, 1);
 
     fake_consensus_set_leader(f->scene.fake, false);
-    publish_daemon_run(f->daemon); /* a follower sends nothing */
+    daemon_run(f->daemon); /* a follower sends nothing */
     while (f->participants.count > 0)
         respond(f, f->participants.calls[0].node, 0, PUBLISH_BOUND);
     assert_int_equal(f->participants.count, 0);
@@ -371,7 +367,7 @@ static void test_dropped_table_counts_as_published(void **state)
     strcpy(command.name.table, "t");
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
     fake_consensus_run(f->scene.fake);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     for (node_id node = 1; node <= 3; node++)
@@ -434,7 +430,7 @@ static void test_reused_slot_ignores_old_response(void **state)
                          i == 0 ? 0 : tablet_slot(table->tablets[1], 5));
         heal(f, table->tablets[i], 5, 1);
     }
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     /* One current replica and the removed one are not a majority. */
     node_id other = gone == 2 ? 3 : 2;
@@ -453,7 +449,7 @@ static void test_wrong_response_length_is_ignored(void **state)
     struct call call = take(f, 1);
 
     struct msg_publish_reply reply = {.count = 1, .status = (uint8_t[]){PUBLISH_BOUND}};
-    call.done(call.data, 0, &reply);
+    coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, 0, &reply);
     msg_publish_close(&call.message);
     respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);

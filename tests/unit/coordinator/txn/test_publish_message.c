@@ -13,64 +13,60 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "tests/lib/coordinator_scene.h"
 
 /* One participant, with one request in flight at a time. */
 struct fixture {
-    struct participant_calls participants; /* must be first */
+    struct network participants; /* must be first */
     struct coordinator_scene scene;
-    struct publish_daemon *daemon;
+    struct health health;
+    struct daemon *daemon;
     struct msg_publish message; /* copied through its encoding */
-    participants_publish_done *done;
+    rpc_done *done;
     void *data;
     size_t longest; /* over all messages so far */
 };
 
-static void publish(struct participant_calls *base, node_id node, const char *address,
-                    const struct msg_publish *message, uint64_t timeout_ms,
-                    participants_publish_done *done, void *data)
+static void publish(struct network *base, struct network_node to, uint16_t type, struct buf *header,
+                    uint64_t timeout_ms, rpc_done *done, void *data)
 {
     struct fixture *f = (struct fixture *)base;
-    struct buf bytes = BUF_INIT;
 
-    (void)address, (void)timeout_ms;
-    assert_int_equal(node, 1);
+    (void)type, (void)timeout_ms;
+    assert_int_equal(to.id, 1);
     assert_null(f->done);
     f->done = done;
     f->data = data;
-    msg_publish_encode(message, &bytes);
-    assert_int_equal(msg_publish_decode(slice_of(bytes.data, bytes.len), &f->message), 0);
-    f->longest = bytes.len > f->longest ? bytes.len : f->longest;
-    buf_close(&bytes);
+    assert_int_equal(msg_publish_decode(buf_slice(header), &f->message), 0);
+    f->longest = header->len > f->longest ? header->len : f->longest;
+    buf_close(header);
 }
-
-static const struct participants_ops fake_ops = {.publish = publish};
 
 static void on_applied(void *data)
 {
-    publish_daemon_run(((struct fixture *)data)->daemon);
+    daemon_run(((struct fixture *)data)->daemon);
 }
 
 /* Takes ownership of the builder's state. */
 static void open_fixture(struct fixture *f, struct state_builder *builder)
 {
-    struct publish_daemon_options options = {.publish_wait_ms = 300000, .rpc_timeout_ms = 10000};
-
-    *f = (struct fixture){.participants.ops = &fake_ops};
+    *f = (struct fixture){.participants.call = publish};
     coordinator_scene_open_with(&f->scene, builder);
-    assert_int_equal(publish_daemon_open(f->scene.consensus, &f->participants,
-                                         &f->scene.clock.clock, &options, &f->daemon),
-                     0);
+    f->scene.context.network = &f->participants;
+    f->scene.context.health = &f->health;
+    f->scene.context.options.publish_wait_ms = 300000;
+    f->daemon = daemon_open(&publish_daemon, &f->scene.context);
     fake_consensus_set_observer(f->scene.fake,
                                 &(struct consensus_observer){.applied = on_applied, .data = f});
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
 }
 
 static void close_fixture(struct fixture *f)
 {
     assert_null(f->done);
-    publish_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
     coordinator_scene_close(&f->scene);
 }
@@ -79,7 +75,7 @@ static void close_fixture(struct fixture *f)
 static void respond(struct fixture *f, tablet_id slow)
 {
     struct msg_publish message = f->message;
-    participants_publish_done *done = f->done;
+    rpc_done *done = f->done;
     struct msg_publish_reply reply = {.count = message.bind_count};
 
     assert_non_null(done);
@@ -88,7 +84,7 @@ static void respond(struct fixture *f, tablet_id slow)
     for (uint32_t i = 0; i < reply.count; i++)
         reply.status[i] = message.binds[i].tablet == slow ? PUBLISH_FAILED : PUBLISH_BOUND;
     f->done = NULL;
-    done(f->data, 0, &reply);
+    coordinator_scene_reply(MSG_PUBLISH, done, f->data, 0, &reply);
     free(reply.status);
     msg_publish_close(&message);
     fake_consensus_run(f->scene.fake);
@@ -97,7 +93,7 @@ static void respond(struct fixture *f, tablet_id slow)
 static void wait_ms(struct fixture *f, uint64_t ms)
 {
     fake_clock_advance_ms(&f->scene.clock, ms);
-    publish_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
 }
 

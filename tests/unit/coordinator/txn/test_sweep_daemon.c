@@ -17,19 +17,18 @@
 struct fixture {
     struct coordinator_scene scene;
     struct health health;
-    struct sweep_daemon *daemon;
+    struct daemon *daemon;
 };
 
 static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
-    struct txn_sweeper_options options = {.precommit_timeout_ms = 3600000};
 
     coordinator_scene_open(&f->scene);
     health_init(&f->health, 5000, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(sweep_daemon_open(f->scene.consensus, &f->health, &f->scene.clock.clock,
-                                       &options, &f->daemon),
-                     0);
+    f->scene.context.health = &f->health;
+    f->scene.context.options.precommit_timeout_ms = 3600000;
+    f->daemon = daemon_open(&sweep_daemon, &f->scene.context);
     *state = f;
     return 0;
 }
@@ -38,7 +37,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    sweep_daemon_close(f->daemon);
+    daemon_close(f->daemon);
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);
@@ -50,12 +49,12 @@ static void test_precommit_times_out(void **state)
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
 
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
     fake_clock_advance_ms(&f->scene.clock, 3600000);
-    sweep_daemon_run(f->daemon);
-    sweep_daemon_run(f->daemon); /* a round is in flight: no second proposal */
+    daemon_run(f->daemon);
+    daemon_run(f->daemon); /* a round is in flight: no second proposal */
     assert_int_equal(fake_consensus_run(f->scene.fake), 1);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_ABORTED);
 }
@@ -66,7 +65,7 @@ static void test_wall_clock_jump_is_ignored(void **state)
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
 
     fake_clock_jump_wall(&f->scene.clock, INT64_C(86400) * 1000000);
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
 }
@@ -78,10 +77,10 @@ static void test_follower_does_not_sweep(void **state)
 
     fake_consensus_set_leader(f->scene.fake, false);
     fake_clock_advance_ms(&f->scene.clock, 7200000);
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     /* Time without a leader does not count (rule 9). */
     fake_consensus_set_leader(f->scene.fake, true);
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
 }
@@ -92,11 +91,11 @@ static void test_lost_round_is_retried(void **state)
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
 
     fake_clock_advance_ms(&f->scene.clock, 3600000);
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_lose(f->scene.fake, false);
     fake_consensus_set_leader(f->scene.fake, true);
     fake_clock_advance_ms(&f->scene.clock, 3600000);
-    sweep_daemon_run(f->daemon);
+    daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_ABORTED);
 }
@@ -107,8 +106,8 @@ static void test_close_with_round_in_flight(void **state)
 
     coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
     fake_clock_advance_ms(&f->scene.clock, 3600000);
-    sweep_daemon_run(f->daemon);
-    sweep_daemon_close(f->daemon);
+    daemon_run(f->daemon);
+    daemon_close(f->daemon);
     f->daemon = NULL;
     assert_int_equal(fake_consensus_run(f->scene.fake), 1);
 }

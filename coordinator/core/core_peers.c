@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Maintains the list of peer coordinators. It comes from the options at first and from the
+ * replicated membership later.
+ *
+ * When a coordinator moves, its configured and replicated addresses differ, and either may be the
+ * stale one: the options after set-address, the membership before it. Both are therefore tried. */
+#include <inttypes.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "coordinator/core/core_parts.h"
+
+enum { ADDRESS_WARNING_INTERVAL_MS = 60000 };
+
+static const struct coordinators *replicated(const struct coordinator_core *core)
+{
+    return &consensus_state(core->env.consensus)->coordinators;
+}
+
+static const struct coordinator_info *find(const struct coordinator_infos *infos, uint64_t id)
+{
+    for (uint32_t i = 0; i < infos->count; i++)
+        if (infos->list[i].id == id)
+            return &infos->list[i];
+    return NULL;
+}
+
+static void set_dispatch_peers(struct dispatch *dispatch, const struct coordinator_infos *infos)
+{
+    dispatch->peer_count = infos->count;
+    for (uint32_t i = 0; i < infos->count; i++) {
+        dispatch->peers[i].id = infos->list[i].id;
+        memcpy(dispatch->peers[i].rpc, infos->list[i].rpc, sizeof dispatch->peers[i].rpc);
+        memcpy(dispatch->peers[i].http, infos->list[i].http, sizeof dispatch->peers[i].http);
+    }
+}
+
+void core_peers_init(struct coordinator_core *core)
+{
+    set_dispatch_peers(&core->dispatch, &core->options.configured);
+}
+
+/* The replicated membership, plus configured ids that it has not assigned yet. */
+static void collect_peers(const struct coordinator_core *core, struct coordinator_infos *infos)
+{
+    const struct coordinator_infos *configured = &core->options.configured;
+
+    members_infos(replicated(core), infos);
+    if (infos->count == 0)
+        *infos = core->env.admitted;
+    for (uint32_t i = 0; i < configured->count && infos->count < COORDINATORS_MAX; i++)
+        if (configured->list[i].id >= infos->next_id && find(infos, configured->list[i].id) == NULL)
+            infos->list[infos->count++] = configured->list[i];
+}
+
+static void set_rpc_peers(struct coordinator_core *core)
+{
+    const struct coordinator_infos *configured = &core->options.configured;
+    struct coordinator_infos infos;
+
+    collect_peers(core, &infos);
+    for (uint32_t i = 0; i < infos.count; i++) {
+        const struct coordinator_info *option = find(configured, infos.list[i].id);
+
+        if (option != NULL && !core->use_replicated[option - configured->list] &&
+            strcmp(option->rpc, infos.list[i].rpc) != 0)
+            infos.list[i] = *option;
+    }
+    set_dispatch_peers(&core->dispatch, &infos);
+    peer_watch_set(&core->peers, &infos);
+}
+
+static void set_peers(struct coordinator_core *core)
+{
+    struct coordinator_infos infos;
+
+    collect_peers(core, &infos);
+    core->env.members_changed(core->env.data, &infos);
+    set_rpc_peers(core);
+}
+
+static void warn_mismatch(const struct coordinator_info *option,
+                          const struct coordinator_record *record)
+{
+    log_warn("coordinator",
+             "address_mismatch id=%" PRIu64
+             " reason=\"the coordinators option differs from the replicated address; correct the "
+             "option, or run: tidegate coordinator set-address %" PRIu64
+             "=%s:%u:%u\" replicated=%s:%u:%u",
+             record->id, record->id, option->raft, port_of(option->rpc), port_of(option->http),
+             record->raft, port_of(record->rpc), port_of(record->http));
+}
+
+static void check_addresses(struct coordinator_core *core)
+{
+    uint64_t now_us = clock_monotonic_us(core->env.clock);
+    uint64_t now_ms = now_us / 1000;
+    bool warn = now_ms >= core->address_warning_ms;
+
+    if (core->address_check_ms == 0) /* the first poll has just been sent */
+        core->address_check_ms = now_ms + PEER_POLL_MS / 2;
+    if (now_ms < core->address_check_ms)
+        return;
+    core->address_check_ms = now_ms + PEER_ALIVE_MS;
+    for (uint32_t i = 0; i < core->options.configured.count; i++) {
+        const struct coordinator_info *option = &core->options.configured.list[i];
+        const struct coordinator_record *record = coordinators_find(replicated(core), option->id);
+
+        if (record == NULL || coordinator_is_at(record, option->raft, option->rpc, option->http))
+            continue;
+        if (warn) {
+            warn_mismatch(option, record);
+            core->address_warning_ms = now_ms + ADDRESS_WARNING_INTERVAL_MS;
+        }
+        if (option->id != core->options.self &&
+            !peer_table_is_alive(&core->peers.table, option->id, now_us)) {
+            core->use_replicated[i] = !core->use_replicated[i];
+            set_rpc_peers(core);
+        }
+    }
+}
+
+void core_peers_tick(struct coordinator_core *core)
+{
+    peer_watch_tick(&core->peers);
+    check_addresses(core);
+}
+
+/* A removed member may never receive the log entry that removed it. Ids are not reused, so an id
+ * below a peer's next_id that is missing from its list has been removed. */
+static void on_peer_status(void *data, const struct msg_status_reply *status)
+{
+    const struct coordinator_core *core = data;
+
+    if (core->options.self < status->coordinators.next_id &&
+        find(&status->coordinators, core->options.self) == NULL)
+        core->env.removed(core->env.data);
+}
+
+void core_peers_refresh(struct coordinator_core *core)
+{
+    const struct coordinators *coordinators = replicated(core);
+
+    if (coordinators->changes == core->peers_seen)
+        return;
+    core->peers_seen = coordinators->changes;
+    log_info("coordinator", "coordinators count=%u next_id=%" PRIu64, coordinators->count,
+             coordinators->next_id);
+    if (coordinators_was_removed(coordinators, core->options.self))
+        core->env.removed(core->env.data);
+    else
+        set_peers(core);
+}
+
+void core_peers_open(struct coordinator_core *core)
+{
+    core->peers = (struct peer_watch){.network = core->env.network,
+                                      .clock = core->env.clock,
+                                      .self = core->options.self,
+                                      .on_update = on_peer_status,
+                                      .data = core};
+    set_peers(core);
+}
+
+/* ---- callbacks for consensus ---- */
+
+enum consensus_clock coordinator_core_clock_state(void *data, uint64_t wall_us,
+                                                  uint64_t monotonic_us)
+{
+    const struct coordinator_core *core = data;
+
+    switch (core->running ? peer_table_check_clock(&core->peers.table, wall_us, monotonic_us)
+                          : PEER_CLOCK_UNKNOWN) {
+    case PEER_CLOCK_AHEAD:
+        return CONSENSUS_CLOCK_AHEAD;
+    case PEER_CLOCK_UNKNOWN:
+        return CONSENSUS_CLOCK_UNKNOWN;
+    case PEER_CLOCK_OK:
+        break;
+    }
+    return CONSENSUS_CLOCK_OK;
+}
+
+bool coordinator_core_can_lead(void *data, uint64_t id)
+{
+    const struct coordinator_core *core = data;
+
+    return !core->running ||
+           peer_table_can_lead(&core->peers.table, id, clock_wall_us(core->env.clock),
+                               clock_monotonic_us(core->env.clock));
+}
+
+bool coordinator_core_peers_have_space(void *data)
+{
+    const struct coordinator_core *core = data;
+
+    return !core->running || peer_table_find_low_disk(&core->peers.table,
+                                                      clock_monotonic_us(core->env.clock)) == NULL;
+}
+
+bool coordinator_core_has_successor(void *data)
+{
+    const struct coordinator_core *core = data;
+
+    for (uint32_t i = 0; core->running && i < core->dispatch.peer_count; i++) {
+        const uint64_t id = core->dispatch.peers[i].id;
+        const struct coordinator_record *record = coordinators_find(replicated(core), id);
+
+        if (id != core->options.self && (record == NULL || record->status == COORDINATOR_VOTING) &&
+            coordinator_core_can_lead(data, id))
+            return true;
+    }
+    return false;
+}

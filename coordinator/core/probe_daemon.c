@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Logs changes in the liveness of participants, and checks that each live one can be reached at its
+ * advertised address, which its heartbeats do not prove. */
+#include <inttypes.h>
+
+#include "common/base/log.h"
+#include "common/proto/message.h"
+#include "coordinator/core/core_parts.h"
+
+enum { PERIOD_MS = 250 };
+
+struct probe_daemon {
+    struct daemon base;
+    uint64_t expired_seen; /* last logged, one bit per index in the list of participants */
+    uint64_t next_probe_ms;
+};
+
+static void on_probed(struct daemon *daemon, const void *arg, int err, const char *error,
+                      const void *reply)
+{
+    const node_id node = *(const node_id *)arg;
+
+    (void)reply;
+    if (err == TG_CANCELED ||
+        !health_probed(daemon->context->health, node, err == 0, daemon_now_ms(daemon)))
+        return;
+    if (err == 0)
+        log_info("participants", "reachable node=%u", node);
+    else
+        log_warn(
+            "participants", "unreachable node=%u reason=%s hint=%s", node,
+            log_quote(err == TG_FENCED ? "another participant responds at its address" : error),
+            log_quote("the node sends heartbeats; check its advertise_host, DNS and firewall"));
+}
+
+/* The probe is an empty publish, which also verifies the identity of the node that responds. */
+static void probe(struct daemon *daemon, const struct participant_info *participant)
+{
+    const struct msg_publish message = {.node = participant->node, .epoch = participant->epoch};
+
+    daemon_send(daemon, participant, MSG_PUBLISH, &message, HEALTH_UNREACHABLE_MS, on_probed,
+                DAEMON_ARG(participant->node));
+}
+
+static void log_liveness(const struct health *health, const struct participant_info *participant,
+                         bool alive)
+{
+    if (alive)
+        log_info("participants", "alive node=%u http=%s", participant->node, participant->http);
+    else
+        log_warn("participants", "lease_expired node=%u http=%s lease_ms=%" PRIu64,
+                 participant->node, participant->http, health->lease_ms);
+}
+
+static void run(struct daemon *daemon)
+{
+    struct probe_daemon *d = (struct probe_daemon *)daemon;
+    const struct participants *participants = &daemon_state(daemon)->participants;
+    const uint64_t now_ms = daemon_now_ms(daemon);
+    const bool probes = now_ms >= d->next_probe_ms;
+
+    if (probes)
+        d->next_probe_ms = now_ms + HEALTH_PROBE_MS;
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *participant = &participants->list[i];
+        const bool alive = health_is_alive(daemon->context->health, participant->node, now_ms);
+        const uint64_t bit = UINT64_C(1) << i;
+
+        if (alive == ((d->expired_seen & bit) != 0)) {
+            d->expired_seen ^= bit;
+            log_liveness(daemon->context->health, participant, alive);
+        }
+        if (alive && probes)
+            probe(daemon, participant);
+    }
+}
+
+const struct daemon_type probe_daemon = {
+    .size = sizeof(struct probe_daemon), .period_ms = PERIOD_MS, .run = run};
