@@ -72,9 +72,9 @@ tidegate_module(coordinator/txn        USES coordinator/archive)
 tidegate_module(coordinator/replica    USES coordinator/txn)
 tidegate_module(coordinator/retention  USES coordinator/daemon common/operation)
 tidegate_module(coordinator/job        USES coordinator/daemon)
-tidegate_module(coordinator/ops        USES coordinator/parser coordinator/archive
+tidegate_module(coordinator/ops        USES coordinator/parser coordinator/replica
                                        coordinator/retention coordinator/job)
-tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/ops)
+tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/ops)
 tidegate_module(coordinator/core       USES coordinator/rpc)
 tidegate_module(coordinator/statement  USES coordinator/rpc common/select)
 tidegate_module(coordinator/console    USES common/http)

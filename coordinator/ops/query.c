@@ -2,10 +2,8 @@
 /* Routes a MSG_QUERY by its kind, and a statement by its leading keywords. */
 #include "coordinator/ops/query.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/http/http_query.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/parser/op_statement.h"
@@ -61,7 +59,7 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
     command.finish.expect_seq = txn->state_seq;
     memcpy(command.finish.reason, "user cancel", sizeof "user cancel");
     call->request.done = cancel_applied;
-    query_propose(call, &command);
+    query_submit(call, &command);
 }
 
 /* ---- Routing ---- */
@@ -162,21 +160,16 @@ static int start(struct query_call *call, const struct msg_query *message, struc
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data)
 {
-    struct query_call *call = tg_must_calloc(1, sizeof *call);
+    struct query_call *call = query_open(context, done, data);
     struct tg_errmsg msg = {{0}};
 
-    call->context = *context;
     memcpy(call->db, message->db, sizeof call->db);
     memcpy(call->table, message->table, sizeof call->table);
     memcpy(call->label, message->label, sizeof call->label);
     memcpy(call->user, message->user, sizeof call->user);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
-    call->request.data = call;
     call->wants_result = message->wants_result;
-    call->done = done;
-    call->data = data;
-    call->started_ms = query_now_ms(call);
     const int err = buf_cstr(&call->text) != NULL ? start(call, message, &msg) : TG_NOMEM;
     if (err != 0)
         query_fail(call, err, msg.text);

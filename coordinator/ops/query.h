@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
+#include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
 #include "coordinator/archive/archive_store.h"
 #include "coordinator/consensus/consensus.h"
@@ -34,6 +35,7 @@ struct query_context {
     struct query_growth *growth;   /* may be NULL */
     uint64_t self;                 /* this coordinator's id */
     uint16_t mysql_port;
+    const struct daemon *repairs, *publisher; /* if NULL, query_declare_lost fails */
     const struct peer_table *peers; /* may be NULL */
     struct daemon *const *jobs;     /* may be NULL, and *jobs becomes NULL at shutdown */
 };
@@ -46,8 +48,11 @@ typedef void query_done(void *data, int err, const char *error, struct slice hea
 /* Copies the message and the context. What the context points to must outlive the query. */
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data);
-
-/* The "state" that the HTTP API reports for a participant; participant is NULL once it is dropped. */
-const char *query_node_state(const struct participant_info *participant, uint64_t replicas);
+/* The same for two requests that have messages and replies of their own, which 0.1.0 coordinators send
+ * and expect. */
+void query_node_admin(const struct query_context *context, const struct msg_node_admin *message,
+                      query_done *done, void *data);
+void query_declare_lost(const struct query_context *context, const struct msg_declare_lost *message,
+                        query_done *done, void *data);
 
 #endif

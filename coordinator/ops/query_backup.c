@@ -278,10 +278,9 @@ int op_import_labels(struct query_call *call, struct tg_errmsg *msg)
         .labels.list = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label))};
 
     memcpy(command.labels.db, call->db, sizeof call->db);
-    call->request.done = query_applied;
     const bool is_valid = parse_labels(&call->text, &command.labels);
     if (is_valid)
-        query_propose(call, &command);
+        query_propose(call, &command, NULL);
     command_close(&command);
     return is_valid ? 0
                     : tg_fail(msg, TG_INVALID,

@@ -8,6 +8,18 @@
 #include "common/base/check.h"
 #include "coordinator/state/txn_access.h"
 
+struct query_call *query_open(const struct query_context *context, query_done *done, void *data)
+{
+    struct query_call *call = tg_must_calloc(1, sizeof *call);
+
+    call->context = *context;
+    call->request.data = call;
+    call->done = done;
+    call->data = data;
+    call->started_ms = query_now_ms(call);
+    return call;
+}
+
 uint64_t query_now_ms(const struct query_call *call)
 {
     return clock_monotonic_ms(call->context.clock);
@@ -33,7 +45,7 @@ void query_end_growth(struct query_call *call)
     call->is_growing = false;
 }
 
-void query_propose(struct query_call *call, struct command *command)
+void query_submit(struct query_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
     consensus_propose(call->context.consensus, command, &call->request);
@@ -62,6 +74,7 @@ static void query_free(struct query_call *call)
         ddl_close(&call->ddl);
     query_end_growth(call);
     record_close(load_job_record, &call->draft.job);
+    msg_declare_lost_reply_close(&call->lost);
     buf_close(&call->draft.response);
     buf_close(&call->text);
     free(call);
@@ -73,23 +86,29 @@ void query_fail(struct query_call *call, int err, const char *error)
     query_free(call);
 }
 
+void query_respond_record(struct query_call *call, record_type *type, const void *reply)
+{
+    struct buf header = BUF_INIT;
+
+    record_encode(type, reply, &header);
+    TG_CHECK_MEMORY(header.err == 0);
+    call->done(call->data, 0, "", buf_slice(&header));
+    buf_close(&header);
+    query_free(call);
+}
+
 /* Takes ownership of data. */
 static void respond(struct query_call *call, struct buf *data, bool is_result)
 {
     struct msg_query_reply reply = {.data = *data, .is_result = is_result};
-    struct buf header = BUF_INIT;
     struct tg_errmsg msg;
 
     buf_init(data);
-    if (query_check_size(&reply.data, &msg) != 0) {
+    TG_CHECK_MEMORY(reply.data.err == 0);
+    if (query_check_size(&reply.data, &msg) != 0)
         query_fail(call, TG_TOO_LARGE, msg.text);
-    } else {
-        msg_query_reply_encode(&reply, &header);
-        TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
-        call->done(call->data, 0, "", buf_slice(&header));
-        query_free(call);
-    }
-    buf_close(&header);
+    else
+        query_respond_record(call, msg_query_reply_record, &reply);
     msg_query_reply_close(&reply);
 }
 

@@ -37,8 +37,9 @@ struct query_call {
     bool has_one_row;       /* HTTP gets that instead of the operation's list */
     struct ddl ddl;
     bool has_ddl;
-    query_step *after_barrier;
-    query_work *work; /* this and the next two: see query_offload */
+    query_step *after_barrier, *after_apply;
+    const struct apply_result *applied; /* during after_apply */
+    query_work *work;                   /* this and the next two: see query_offload */
     query_step *after_work;
     struct tg_errmsg work_msg;
     /* Copies from the state for the worker, and what it makes of them. All owned. */
@@ -48,6 +49,9 @@ struct query_call {
         struct load_job job;
         struct buf response;
     } draft;
+    struct msg_node_admin node_admin;
+    struct msg_declare_lost_reply lost; /* owned */
+    uint32_t lost_proposed;
     bool is_growing;    /* counted in context.growth */
     query_lister *list; /* at most one of these two is set */
     query_printer *print;
@@ -75,8 +79,10 @@ static inline const struct op_value *query_arg(const struct query_call *call, co
 }
 uint64_t query_now_ms(const struct query_call *call);
 
+struct query_call *query_open(const struct query_context *context, query_done *done, void *data);
 /* Each of these completes the call and frees it. */
 void query_fail(struct query_call *call, int err, const char *error);
+void query_respond_record(struct query_call *call, record_type *type, const void *reply);
 void query_respond(struct query_call *call, struct buf *json); /* takes ownership of json */
 void query_respond_result(struct query_call *call, struct result *result); /* the same */
 /* Responds with the output of call->list or call->print, or with a result without columns. */
@@ -101,7 +107,13 @@ txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
-/* The completion of a proposal. Calls query_finish once the version that it made, if any, is visible. */
+/* Proposes the command on behalf of the call's user, and fails the call unless it is applied
+ * successfully. Then runs the step, which finds the outcome in call->applied. Without a step, calls
+ * query_finish once the version that the command made, if any, is visible. */
+void query_propose(struct query_call *call, struct command *command, query_step *step);
+/* For a handler that reacts to errors: call->request.done gets the outcome, and may pass it on to
+ * query_applied. */
+void query_submit(struct query_call *call, struct command *command);
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
 
 void query_set_time_zone(struct query_call *call);
@@ -111,8 +123,6 @@ int query_record_time_zone(struct query_call *call, struct tg_errmsg *msg);
 /* Counts the call in context.growth until it is applied. Returns 0 or TG_BUSY. */
 int query_begin_growth(struct query_call *call, struct tg_errmsg *msg);
 void query_end_growth(struct query_call *call);
-/* Proposes the command on behalf of the call's user. call->request.done gets the result. */
-void query_propose(struct query_call *call, struct command *command);
 
 /* users_check() for the call's user. The routes check their own needs before they send a query. */
 int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,

@@ -126,7 +126,7 @@ static int propose_job(struct query_call *call, struct tg_errmsg *msg)
                                            .label_free_until = call->label_free_until}};
 
     (void)msg;
-    query_propose(call, &command);
+    query_submit(call, &command);
     return 0;
 }
 
@@ -137,7 +137,7 @@ static int propose_control(struct query_call *call, struct tg_errmsg *msg)
     int err = build_control(call, &command.job_control, msg);
 
     if (err == 0)
-        query_propose(call, &command);
+        query_submit(call, &command);
     return err;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists of nodes: /api/nodes, SHOW BACKENDS and SHOW FRONTENDS. */
+/* /api/nodes and its actions, SHOW BACKENDS and SHOW FRONTENDS. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -52,7 +52,8 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
     }
 }
 
-const char *query_node_state(const struct participant_info *participant, uint64_t replicas)
+/* participant is NULL once it is dropped. */
+static const char *state_name(const struct participant_info *participant, uint64_t replicas)
 {
     if (participant == NULL)
         return "dropped";
@@ -77,7 +78,7 @@ static void print_node(const struct query_call *call, const struct participant_i
     json_member_uint(
         out, "silent_ms",
         health_heartbeat_age_ms(call->context.health, participant->node, query_now_ms(call)));
-    json_member_str(out, "state", query_node_state(participant, node_counts->replicas));
+    json_member_str(out, "state", state_name(participant, node_counts->replicas));
     json_member_uint(out, "tablets", node_counts->replicas);
     json_member_uint(out, "behind", node_counts->lagging);
     json_member_uint(out, "joining", node_counts->joining);
@@ -123,6 +124,91 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
     json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
     json_writer_object_end(out);
     return 0;
+}
+
+/* ---- Decommission, recommission and drop ---- */
+
+static bool is_alive(const struct query_call *call, node_id node)
+{
+    return health_is_alive(call->context.health, node, query_now_ms(call));
+}
+
+/* The remaining live participants must be able to hold every table's replicas. */
+static int check_decommission(const struct query_call *call, node_id node, struct tg_errmsg *msg)
+{
+    const struct participants *participants = &query_state(call)->participants;
+    uint32_t active = participants_active(participants, node);
+    uint32_t alive = 0;
+
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *other = &participants->list[i];
+        alive += other->node != node && !other->draining && is_alive(call, other->node);
+    }
+    int err = move_check_drain(query_state(call), node, active, msg);
+    if (err == 0 && move_check_drain(query_state(call), node, alive, NULL) != 0)
+        err = tg_fail(msg, TG_REFUSED,
+                      "cannot decommission participant %u: only %u of the %u participants that "
+                      "would remain are alive, too few for a table's replication_num",
+                      node, alive, active);
+    return err;
+}
+
+/* A live node must be drained first; a dead node's replicas are rebuilt from the others. */
+static int check_drop(const struct query_call *call, node_id node, struct tg_errmsg *msg)
+{
+    uint32_t replicas = move_replica_count(query_state(call), node);
+
+    if (replicas > 0 && is_alive(call, node))
+        return tg_fail(msg, TG_REFUSED,
+                       "participant %u is alive and has %u replicas; decommission it, or stop it "
+                       "and wait for its lease to expire",
+                       node, replicas);
+    return move_check_drop(query_state(call), node, msg);
+}
+
+static int respond_with_state(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    struct msg_node_admin_reply reply = {.node = call->node_admin.node};
+
+    (void)msg;
+    snprintf(reply.state, sizeof reply.state, "%s",
+             state_name(participants_find(&state->participants, reply.node),
+                        move_replica_count(state, reply.node)));
+    query_respond_record(call, msg_node_admin_reply_record, &reply);
+    return 0;
+}
+
+static int change_node(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct msg_node_admin *message = &call->node_admin;
+    const struct participant_info *participant =
+        participants_find(&query_state(call)->participants, message->node);
+    int err = 0;
+
+    if (participant == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "there is no participant %u", message->node);
+    struct command command = {.type = message->action == NODE_DROP ? COMMAND_NODE_DROP
+                                                                   : COMMAND_NODE_DRAIN,
+                              .node = {.node = participant->node,
+                                       .epoch = participant->epoch,
+                                       .drain = message->action == NODE_DECOMMISSION}};
+    if (message->action == NODE_DROP)
+        err = check_drop(call, participant->node, msg);
+    else if (message->action == NODE_DECOMMISSION && !participant->draining)
+        err = check_decommission(call, participant->node, msg);
+    if (err == 0)
+        query_propose(call, &command, respond_with_state);
+    return err;
+}
+
+void query_node_admin(const struct query_context *context, const struct msg_node_admin *message,
+                      query_done *done, void *data)
+{
+    struct query_call *call = query_open(context, done, data);
+
+    call->node_admin = *message;
+    query_after_barrier(call, change_node);
 }
 
 /* ---- SHOW BACKENDS and SHOW FRONTENDS, with Doris's names for the columns ---- */

@@ -39,7 +39,6 @@ int op_restore(struct query_call *call, struct tg_errmsg *msg)
     memcpy(command.restore.db, call->db, sizeof call->db);
     memcpy(command.restore.table, call->table, sizeof call->table);
     call->list = list_restore;
-    call->request.done = query_applied;
-    query_propose(call, &command);
+    query_propose(call, &command, NULL);
     return 0;
 }

@@ -113,8 +113,7 @@ static int keep(struct query_call *call, struct command *command, const struct o
     command->keep.version = version != NULL ? version->number : 0;
     memcpy(command->keep.name, query_arg(call, "name")->text, NAME_BYTES);
     call->list = list;
-    call->request.done = query_applied;
-    query_propose(call, command);
+    query_propose(call, command, NULL);
     return 0;
 }
 
@@ -245,17 +244,12 @@ static bool reports_are_stale(const struct query_call *call)
     return false;
 }
 
-static void on_requested(struct consensus_request *request, int err,
-                         const struct apply_result *result)
+static int on_requested(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
-
-    if (err != 0 || result->err != 0) {
-        query_applied(request, err, result);
-        return;
-    }
-    call->waits_for = result->time_us;
+    (void)msg;
+    call->waits_for = call->applied->time_us;
     query_wait(call, action_is_pending, query_arg(call, "wait_ms")->number);
+    return 0;
 }
 
 static int request_action(struct query_call *call, struct command_action_request action,
@@ -268,9 +262,8 @@ static int request_action(struct query_call *call, struct command_action_request
     action.table = call->draft.table;
     action.key = call->key;
     call->list = list;
-    call->request.done = on_requested;
-    query_propose(call,
-                  &(struct command){.type = COMMAND_ACTION_REQUEST, .action_request = action});
+    query_propose(call, &(struct command){.type = COMMAND_ACTION_REQUEST, .action_request = action},
+                  on_requested);
     return 0;
 }
 

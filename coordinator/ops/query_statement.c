@@ -130,9 +130,8 @@ static int propose(struct query_call *call, struct command *command, struct tg_e
                        command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
     int err = grows ? query_begin_growth(call, msg) : 0;
 
-    call->request.done = query_applied;
     if (err == 0)
-        query_propose(call, command);
+        query_propose(call, command, NULL);
     return err;
 }
 

@@ -22,17 +22,13 @@ static bool is_propagating(const struct query_call *call)
     return false;
 }
 
-static void on_set(struct consensus_request *request, int err, const struct apply_result *result)
+static int on_set(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
-
-    if (err != 0 || result->err != 0) {
-        query_applied(request, err, result);
-        return;
-    }
+    (void)msg;
     log_info("sql", "time_zone_set zone=%s by=%s", call->ddl.time_zone, call->user);
     call->waits_for = query_state(call)->timestamp_us;
     query_wait(call, is_propagating, FOLLOWERS_WAIT_MS);
+    return 0;
 }
 
 void query_set_time_zone(struct query_call *call)
@@ -40,8 +36,7 @@ void query_set_time_zone(struct query_call *call)
     struct command command = {.type = COMMAND_SET_TIME_ZONE, .time_zone.key = call->key};
 
     memcpy(command.time_zone.name, call->ddl.time_zone, sizeof command.time_zone.name);
-    call->request.done = on_set;
-    query_propose(call, &command);
+    query_propose(call, &command, on_set);
 }
 
 /* If only one of the TTL and the dynamic partitions names a zone, it is that of both. */

@@ -106,25 +106,21 @@ static void log_change(const struct user_change *change, const char *by)
                  log_quote(grant_describe(grant->privileges, grant->db, grant->table, text)));
 }
 
-static void on_changed(struct consensus_request *request, int err,
-                       const struct apply_result *result)
+static int on_changed(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct query_call *call = request->data;
-
-    if (err != 0 || result->err != 0) {
-        query_applied(request, err, result);
-        return;
-    }
+    (void)msg;
     log_change(&call->ddl.user, call->user);
-    call->waits_for = result->time_us;
+    call->waits_for = call->applied->time_us;
     query_wait(call, is_propagating, USERS_LEASE_MS);
+    return 0;
 }
 
 void query_change_user(struct query_call *call)
 {
-    call->request.done = on_changed;
-    query_propose(call, &(struct command){.type = COMMAND_USER_CHANGE,
-                                          .user_change = {call->key, call->ddl.user}});
+    query_propose(
+        call,
+        &(struct command){.type = COMMAND_USER_CHANGE, .user_change = {call->key, call->ddl.user}},
+        on_changed);
 }
 
 /* ---- SHOW GRANTS, in Doris's notation ---- */

@@ -50,6 +50,7 @@ static bool is_publishing(const struct query_call *call)
     return txn != NULL && txn->state == TXN_COMMITTED;
 }
 
+/* txn may be 0. */
 static void wait_visible(struct query_call *call, txn_id txn)
 {
     call->waits_for = txn;
@@ -59,8 +60,10 @@ static void wait_visible(struct query_call *call, txn_id txn)
 void query_applied(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct query_call *call = request->data;
+    struct tg_errmsg msg = {{0}};
 
     query_end_growth(call);
+    call->applied = result;
     if (err == TG_TOO_LARGE)
         query_fail(call, err,
                    "the definitions do not fit in one log entry; "
@@ -69,8 +72,15 @@ void query_applied(struct consensus_request *request, int err, const struct appl
         query_fail(call, err, "");
     else if (result->err != 0)
         query_fail(call, result->err, result->msg.text);
-    else if (result->txn != 0)
+    else if (call->after_apply == NULL)
         wait_visible(call, result->txn);
-    else
-        query_finish(call);
+    else if ((err = call->after_apply(call, &msg)) != 0)
+        query_fail(call, err, msg.text);
+}
+
+void query_propose(struct query_call *call, struct command *command, query_step *step)
+{
+    call->after_apply = step;
+    call->request.done = query_applied;
+    query_submit(call, command);
 }

@@ -15,6 +15,44 @@ const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, 
     return NULL;
 }
 
+void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends_reply *backends)
+{
+    const struct participants *participants = &consensus_state(dispatch->consensus)->participants;
+    bool is_leader = consensus_is_leader(dispatch->consensus);
+    uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
+
+    backends->count = 0;
+    memcpy(backends->time_zone, consensus_state(dispatch->consensus)->time_zone, NAME_BYTES);
+    for (uint32_t i = 0; i < participants->count; i++) {
+        const struct participant_info *participant = &participants->list[i];
+
+        if (participant->draining)
+            continue;
+        struct backend *backend = &backends->list[backends->count++];
+        memcpy(backend->http, participant->http, sizeof backend->http);
+        backend->node = participant->node;
+        memcpy(backend->rpc, participant->rpc, sizeof backend->rpc);
+        memcpy(backend->public_http,
+               participant->public_http[0] != '\0' ? participant->public_http : participant->http,
+               ADDRESS_BYTES);
+        backend->public_https = participant->public_https;
+        memcpy(backend->thrift, participant->thrift, ADDRESS_BYTES);
+        backend->alive =
+            !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
+    }
+}
+
+static void reply_with_backends(struct dispatch_request *request)
+{
+    dispatch_list_backends(request->dispatch, request->reply);
+    dispatch_reply(request);
+}
+
+static void handle_backends(struct dispatch_request *request)
+{
+    dispatch_barrier(request, 0, reply_with_backends);
+}
+
 static void handle_status(struct dispatch_request *request)
 {
     const struct dispatch *dispatch = request->dispatch;
@@ -68,22 +106,44 @@ static void handle_2pc(struct dispatch_request *request)
     dispatch_release(request);
 }
 
+static struct query_context context_of(const struct dispatch *dispatch)
+{
+    return (struct query_context){.consensus = dispatch->consensus,
+                                  .health = dispatch->health,
+                                  .clock = dispatch->clock,
+                                  .archive = dispatch->archive,
+                                  .waits = dispatch->waits,
+                                  .workers = dispatch->workers,
+                                  .growth = dispatch->growth,
+                                  .jobs = &dispatch->jobs,
+                                  .repairs = dispatch->repairs,
+                                  .publisher = dispatch->publisher,
+                                  .peers = dispatch->peer_status,
+                                  .self = dispatch->self,
+                                  .mysql_port = dispatch->mysql_port};
+}
+
 static void handle_query(struct dispatch_request *request)
 {
-    const struct dispatch *dispatch = request->dispatch;
-    struct query_context context = {.consensus = dispatch->consensus,
-                                    .health = dispatch->health,
-                                    .clock = dispatch->clock,
-                                    .archive = dispatch->archive,
-                                    .waits = dispatch->waits,
-                                    .workers = dispatch->workers,
-                                    .growth = dispatch->growth,
-                                    .jobs = &dispatch->jobs,
-                                    .peers = dispatch->peer_status,
-                                    .self = dispatch->self,
-                                    .mysql_port = dispatch->mysql_port};
+    const struct query_context context = context_of(request->dispatch);
 
     query_run(&context, request->message, request->done, request->data);
+    dispatch_release(request);
+}
+
+static void handle_node_admin(struct dispatch_request *request)
+{
+    const struct query_context context = context_of(request->dispatch);
+
+    query_node_admin(&context, request->message, request->done, request->data);
+    dispatch_release(request);
+}
+
+static void handle_declare_lost(struct dispatch_request *request)
+{
+    const struct query_context context = context_of(request->dispatch);
+
+    query_declare_lost(&context, request->message, request->done, request->data);
     dispatch_release(request);
 }
 

@@ -19,7 +19,6 @@ struct dispatch_request {
     void *message;
     void *reply;                       /* initially zeroed */
     const struct apply_result *result; /* valid in the step that follows dispatch_propose */
-    uint32_t progress;                 /* for handlers that propose several commands */
     dispatch_done *done;
     void *data;
 
@@ -44,8 +43,7 @@ void dispatch_propose(struct dispatch_request *request, const struct command *co
 /* Frees the request without responding, after done and data were handed to another module. */
 void dispatch_release(struct dispatch_request *request);
 
-dispatch_step handle_register, handle_heartbeat;                       /* dispatch_register.c */
-dispatch_step handle_read_point, handle_read_database;                 /* dispatch_read.c */
-dispatch_step handle_node_admin, handle_declare_lost, handle_backends; /* dispatch_admin.c */
+dispatch_step handle_register, handle_heartbeat;       /* dispatch_register.c */
+dispatch_step handle_read_point, handle_read_database; /* dispatch_read.c */
 
 #endif
