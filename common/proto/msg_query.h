@@ -22,7 +22,7 @@ enum query_kind {
         22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
     QUERY_TABLES = 26, /* db, table; "" matches all */
     QUERY_UNFINISHED = 27,
-/* db, table; text: the query string of the URL, or the body. New operations start at 28. */
+/* db, table; text: the query string of the URL, or the body. */
 #define OPERATION(name, number, ...) QUERY_##name = number,
 #include "common/proto/operation_list.h"
     QUERY_KIND_END = 128

@@ -5,6 +5,7 @@
  *     OPERATION(NAME, number, handler, members of struct operation...)
  *
  * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
+ * A new one is higher than all here and in msg_query.h.
  * The handler is a query_step in coordinator/ops, which runs on the leader. The other members are
  * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
  * the file, which therefore has no guard. */
@@ -204,5 +205,34 @@ OPERATION(LABELS_LIST, 24, op_list_labels, .need = PRIV_SELECT,
 
 OPERATION(LABELS_IMPORT, 25, op_import_labels, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
+
+/* ---- Statements of Doris, with its names for the columns ---- */
+
+OPERATION(SHOW_BACKENDS, 28, op_show_backends, .need = NEED_LOGIN,
+    .sql = {"SHOW BACKENDS", ""},
+    .columns = {
+        {"BackendId", NULL, RESULT_NUMBER}, {"Host", NULL, RESULT_TEXT},
+        {"HttpPort", NULL, RESULT_NUMBER}, {"BrpcPort", NULL, RESULT_NUMBER},
+        {"ArrowFlightSqlPort", NULL, RESULT_NUMBER}, {"Alive", NULL, RESULT_TEXT},
+        {"SystemDecommissioned", NULL, RESULT_TEXT}, {"TabletNum", NULL, RESULT_NUMBER},
+        {"LaggingTabletNum", NULL, RESULT_NUMBER}, {"AvailBytes", NULL, RESULT_NUMBER},
+        {"TotalBytes", NULL, RESULT_NUMBER}, {"Zone", NULL, RESULT_TEXT}})
+
+OPERATION(SHOW_FRONTENDS, 29, op_show_frontends, .need = NEED_LOGIN,
+    .sql = {"SHOW FRONTENDS", ""},
+    .columns = {
+        {"Name", NULL, RESULT_TEXT}, {"Host", NULL, RESULT_TEXT},
+        {"EditLogPort", NULL, RESULT_NUMBER}, {"HttpPort", NULL, RESULT_NUMBER},
+        {"QueryPort", NULL, RESULT_NUMBER}, {"RpcPort", NULL, RESULT_NUMBER},
+        {"ArrowFlightSqlPort", NULL, RESULT_NUMBER}, {"Role", NULL, RESULT_TEXT},
+        {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT}})
+
+OPERATION(SHOW_PARTITIONS, 30, op_show_partitions, .need = NEED_ANY,
+    .sql = {"SHOW PARTITIONS", "FROM {table}"},
+    .columns = {
+        {"PartitionId", NULL, RESULT_NUMBER}, {"PartitionName", NULL, RESULT_TEXT},
+        {"VisibleVersion", NULL, RESULT_NUMBER}, {"PartitionKey", NULL, RESULT_TEXT},
+        {"Range", NULL, RESULT_TEXT}, {"Buckets", NULL, RESULT_NUMBER},
+        {"RowCount", NULL, RESULT_NUMBER}})
 
 #undef OPERATION

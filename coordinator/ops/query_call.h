@@ -171,15 +171,12 @@ query_lister query_list_grants;
 query_lister query_list_jobs;
 query_lister query_list_create_database;
 query_lister query_list_columns;
-query_lister query_list_backends;
-query_lister query_list_frontends;
 query_lister query_list_variables;
 query_lister query_list_warnings;
 query_lister query_list_information;
 query_lister query_list_databases;
 query_lister query_list_tables;
 query_lister query_list_indexes;
-query_lister query_list_partitions;
 query_lister query_list_create_table;
 query_lister query_list_describe;
 

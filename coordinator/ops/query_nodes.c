@@ -211,7 +211,7 @@ void query_node_admin(const struct query_context *context, const struct msg_node
     query_after_barrier(call, change_node);
 }
 
-/* ---- SHOW BACKENDS and SHOW FRONTENDS, with Doris's names for the columns ---- */
+/* ---- SHOW BACKENDS and SHOW FRONTENDS ---- */
 
 /* An IPv6 host keeps its brackets, because connectors append ":port". */
 static void print_host(const char *address, struct result *out)
@@ -235,22 +235,14 @@ static void print_flag(bool value, struct result *out)
     result_text(out, value ? "true" : "false");
 }
 
-int query_list_backends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+static int list_backends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {
-        {"BackendId", RESULT_NUMBER},          {"Host", RESULT_TEXT},
-        {"HttpPort", RESULT_NUMBER},           {"BrpcPort", RESULT_NUMBER},
-        {"ArrowFlightSqlPort", RESULT_NUMBER}, {"Alive", RESULT_TEXT},
-        {"SystemDecommissioned", RESULT_TEXT}, {"TabletNum", RESULT_NUMBER},
-        {"LaggingTabletNum", RESULT_NUMBER},   {"AvailBytes", RESULT_NUMBER},
-        {"TotalBytes", RESULT_NUMBER},         {"Zone", RESULT_TEXT}};
     const struct state *state = query_state(call);
     struct node_counts by_node[NODES_MAX] = {{0}};
     struct tablet_counts counts = {0};
 
     (void)msg;
     count_replicas(state, by_node, &counts);
-    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < state->participants.count; i++) {
         const struct participant_info *participant = &state->participants.list[i];
         const struct health_node *health = health_find(call->context.health, participant->node);
@@ -272,23 +264,20 @@ int query_list_backends(const struct query_call *call, struct result *out, struc
     return 0;
 }
 
-int query_list_frontends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+int op_show_backends(struct query_call *call, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"Name", RESULT_TEXT},
-                                                   {"Host", RESULT_TEXT},
-                                                   {"EditLogPort", RESULT_NUMBER},
-                                                   {"HttpPort", RESULT_NUMBER},
-                                                   {"QueryPort", RESULT_NUMBER},
-                                                   {"RpcPort", RESULT_NUMBER},
-                                                   {"ArrowFlightSqlPort", RESULT_NUMBER},
-                                                   {"Role", RESULT_TEXT},
-                                                   {"IsMaster", RESULT_TEXT},
-                                                   {"Alive", RESULT_TEXT}};
+    (void)msg;
+    call->list = list_backends;
+    query_finish(call);
+    return 0;
+}
+
+static int list_frontends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
     const struct query_context *context = &call->context;
     const struct coordinators *coordinators = &query_state(call)->coordinators;
 
     (void)msg;
-    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < coordinators->count; i++) {
         const struct coordinator_record *node = &coordinators->list[i];
         const struct peer_status *peer =
@@ -309,5 +298,13 @@ int query_list_frontends(const struct query_call *call, struct result *out, stru
                                                             clock_monotonic_us(context->clock))),
                    out);
     }
+    return 0;
+}
+
+int op_show_frontends(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->list = list_frontends;
+    query_finish(call);
     return 0;
 }

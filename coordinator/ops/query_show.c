@@ -138,15 +138,8 @@ static void print_partition(const struct table *table, const struct partition *p
     result_uint(out, partition->row_estimate);
 }
 
-int query_list_partitions(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+static int list_partitions(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"PartitionId", RESULT_NUMBER},
-                                                   {"PartitionName", RESULT_TEXT},
-                                                   {"VisibleVersion", RESULT_NUMBER},
-                                                   {"PartitionKey", RESULT_TEXT},
-                                                   {"Range", RESULT_TEXT},
-                                                   {"Buckets", RESULT_NUMBER},
-                                                   {"RowCount", RESULT_NUMBER}};
     const struct table *table;
     uint32_t count;
     int err = query_find_table(call, &table, msg);
@@ -154,10 +147,17 @@ int query_list_partitions(const struct query_call *call, struct result *out, str
     if (err != 0)
         return err;
     const struct partition **sorted = table_sorted_partitions(table, &count);
-    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < count; i++)
         print_partition(table, sorted[i], out);
     free(sorted);
+    return 0;
+}
+
+int op_show_partitions(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->list = list_partitions;
+    query_finish(call);
     return 0;
 }
 

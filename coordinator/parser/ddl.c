@@ -280,11 +280,6 @@ static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
     }
     if (sql_lexer_take(lexer, "CREATE"))
         return parse_show_create(lexer, ddl);
-    if (sql_lexer_take(lexer, "PARTITIONS")) {
-        ddl->kind = DDL_SHOW_PARTITIONS;
-        sql_lexer_expect(lexer, "FROM");
-        return parse_table_name(lexer, ddl);
-    }
     if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
         sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
         ddl->kind = DDL_SHOW_INDEX;
@@ -307,11 +302,6 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 {
     sql_lexer_reject(lexer, "SHOW",
                      (const char *const[]){"ALTER TABLE", "STREAM LOAD", "USERS", NULL});
-    if (sql_lexer_is(lexer, "BACKENDS") || sql_lexer_is(lexer, "FRONTENDS")) {
-        ddl->kind = sql_lexer_is(lexer, "BACKENDS") ? DDL_SHOW_BACKENDS : DDL_SHOW_FRONTENDS;
-        sql_lexer_step(lexer);
-        return lexer->err;
-    }
     if (sql_lexer_take(lexer, "LOAD"))
         return ddl_job_parse_show_load(lexer, ddl);
     ddl->full = sql_lexer_take(lexer, "ALL");

@@ -91,7 +91,8 @@ int op_statement_parse(struct slice text, const struct operation *op, char db[NA
     if (err == 0) {
         parse_pattern(&lexer, op->sql.keywords, db, table, args);
         parse_pattern(&lexer, op->sql.operands, db, table, args);
-        sql_lexer_take(&lexer, "TO");
+        if (op->parameters[0].name != NULL)
+            sql_lexer_take(&lexer, "TO");
         /* This is bounded, because no parameter may be repeated. */
         while (lexer.token.kind != SQL_END && !sql_lexer_is(&lexer, ";") && lexer.err == 0)
             parse_option(&lexer, args);
