@@ -36,8 +36,8 @@ struct query_context {
     uint64_t self;                 /* this coordinator's id */
     uint16_t mysql_port;
     const struct daemon *repairs, *publisher; /* if NULL, query_declare_lost fails */
-    const struct peer_table *peers; /* may be NULL */
-    struct daemon *const *jobs;     /* may be NULL, and *jobs becomes NULL at shutdown */
+    const struct peer_table *peers;           /* may be NULL */
+    struct daemon *const *jobs;               /* may be NULL, and *jobs becomes NULL at shutdown */
 };
 
 /* Called exactly once, possibly before query_run returns. On success, header is an encoded

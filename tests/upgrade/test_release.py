@@ -329,14 +329,16 @@ STATEMENTS = """
     SHOW HOLDS FROM t
 """.strip().splitlines()
 ROUTES = [
-    ("GET", "_timeline?action=deltacommit&limit=1"),
-    ("GET", "_savepoint"),
-    ("GET", "_savepoint?name=kept"),
-    ("POST", "_hold?name=h&version=2&ttl=900"),
-    ("DELETE", "_hold?name=h"),
-    ("GET", "_hold"),
-    ("GET", "_hold?name=h"),
-    ("POST", "_clean?keep=0"),
+    ("GET", "d/t/_timeline?action=deltacommit&limit=1"),
+    ("GET", "d/t/_savepoint"),
+    ("GET", "d/t/_savepoint?name=kept"),
+    ("POST", "d/t/_hold?name=h&version=2&ttl=900"),
+    ("DELETE", "d/t/_hold?name=h"),
+    ("GET", "d/t/_hold"),
+    ("GET", "d/t/_hold?name=h"),
+    ("POST", "d/t/_clean?keep=0"),
+    ("POST", "d/t/_declare_lost"),
+    ("POST", "nodes/1/recommission"),
 ]
 
 
@@ -353,7 +355,7 @@ def responses(node):
                 rows.execute(statement)
                 seen.append(repr((rows.description, rows.fetchall(), rows.warning_count)))
     for method, route in ROUTES:
-        seen.append(tide.request(node.http, method, f"/api/d/t/{route}").text())
+        seen.append(tide.request(node.http, method, f"/api/{route}").text())
     seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"]))
     return [
         re.sub(r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+', "", r)
@@ -370,7 +372,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.load_ok("t", b"1\ta\n", {"label": label})
     c.sql("CREATE SAVEPOINT kept ON d.t VERSION 1")
     expected = responses(old)
-    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 2
+    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 3
 
     new.stop()
     new.programs = tide.BIN
