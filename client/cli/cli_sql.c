@@ -82,6 +82,8 @@ static int run_statement(struct shell *shell)
         unsigned long long changed = client_json_uint(data, "changed_values");
 
         printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
+        if (client_json_uint(data, "expired_rows") > 0)
+            fprintf(stderr, "warning: the table's row TTL already hides some of the rows\n");
         if (changed > 0)
             fprintf(stderr, "warning: rounded %llu value%s\n", changed, changed == 1 ? "" : "s");
     } else if (!(shell->script.vertical ? table_print_vertical : table_print)(data, stdout)) {

@@ -42,6 +42,7 @@ struct field_rows {
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
+    uint32_t repeated_count, repeated_field; /* JSON keys that a row had again; the last of them */
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */

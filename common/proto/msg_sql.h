@@ -74,7 +74,8 @@ RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
     F(UINT(txn_id), txn) /* 0 if there was nothing to write */                             \
     F(CHARS(LABEL_BYTES), label)                                                           \
     F(BOOL, visible) /* false if committed but not yet readable */                         \
-    F(ADDED(UINT(uint64_t)), changed_values)
+    F(ADDED(UINT(uint64_t)), changed_values)                                               \
+    F(ADDED(UINT(uint64_t)), expired_rows) /* inserted, but hidden by the row TTL */
 MESSAGE_DECLARE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
 #endif

@@ -91,6 +91,8 @@ static void respond_write(struct api_request *request, const struct msg_sql_repl
                write->affected_rows);
     if (write->txn != 0) {
         buf_printf(&json, ",\"changed_values\":%" PRIu64, write->changed_values);
+        if (write->expired_rows > 0)
+            buf_printf(&json, ",\"expired_rows\":%" PRIu64, write->expired_rows);
         buf_printf(&json, ",\"txn_id\":%" PRIu64 ",\"state\":\"%s\",\"label\":", write->txn,
                    write->visible ? "VISIBLE" : "COMMITTED");
         json_append_cstr(&json, write->label);

@@ -256,10 +256,11 @@ int partitions_check_limits(const struct state *state, const struct table *table
             "wider partitions or fewer buckets, or drop and clean old partitions",
             table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, DEFINITIONS_BYTES_MAX);
     if (HASH_CNT(hh, state->catalog.tablets) + tablets > state_tablets_max(state))
-        return tg_fail(msg, TG_LIMIT,
-                       "too many tablets in the cluster (limit %u) to add %u to table %s; "
-                       "use fewer buckets, drop tables or partitions, or raise max_tablets",
-                       state_tablets_max(state), tablets, table->name);
+        return tg_fail(
+            msg, TG_LIMIT,
+            "too many tablets in the cluster (limit %u) to add %u to table %s; "
+            "use fewer buckets, drop tables, drop and clean partitions, or raise max_tablets",
+            state_tablets_max(state), tablets, table->name);
     return txn_check_state_size(state, msg);
 }
 

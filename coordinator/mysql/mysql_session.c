@@ -109,6 +109,8 @@ static void respond_written(struct mysql_session *s, const struct msg_sql_reply 
                      write->changed_values == 1 ? "" : "s");
             warn(s, slice_str(write->label), remark);
         }
+        if (write->expired_rows > 0)
+            warn(s, slice_str(write->label), "has rows that the table's row TTL already hides");
         if (!write->visible)
             warn(s, slice_str(write->label), "is committed but not visible yet; do not repeat it");
         if (!autocommit(s))

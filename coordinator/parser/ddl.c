@@ -165,7 +165,8 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
         return ddl_alter_parse(lexer, COLUMN_RENAME, ddl);
     sql_lexer_reject(lexer, "ALTER TABLE",
                      (const char *const[]){"REPLACE", "ORDER BY", "ENABLE FEATURE", NULL});
-    sql_lexer_expect(lexer, "SET");
+    if (!sql_lexer_take(lexer, "SET"))
+        return sql_lexer_fail(lexer, "ADD, DROP, MODIFY, RENAME or SET");
     return ddl_table_parse_properties(lexer, ddl);
 }
 

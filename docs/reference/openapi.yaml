@@ -1870,6 +1870,7 @@ components:
         status: {type: object}
         affected_rows: {type: integer, format: int64}
         changed_values: {type: integer, format: int64}
+        expired_rows: {type: integer, format: int64}
         txn_id: {type: integer, format: int64}
         state: {$ref: '#/components/schemas/TransactionState'}
         label: {type: string}

@@ -29,7 +29,8 @@ void conversion_report_add(struct conversion_report *report, const char *column,
 void conversion_report_print(const struct conversion_report *report, bool details,
                              struct json_writer *json)
 {
-    static const char *const changes[] = {"became NULL", "truncated", "rounded"};
+    static const char *const changes[] = {"became NULL", "truncated", "rounded",
+                                          "ignored for a repeated key"};
 
     json_member_uint(json, "NumberChangedValues", report->total);
     if (report->expired_rows > 0)

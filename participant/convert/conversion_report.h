@@ -6,7 +6,12 @@
 #include "common/base/json.h"
 #include "common/types/ids.h"
 
-enum conversion_change { CONVERSION_NULL, CONVERSION_TRUNCATED, CONVERSION_ROUNDED };
+enum conversion_change {
+    CONVERSION_NULL,
+    CONVERSION_TRUNCATED,
+    CONVERSION_ROUNDED,
+    CONVERSION_REPEATED
+};
 enum { CONVERSION_ENTRIES_MAX = 16 };
 
 /* Starts zeroed. */

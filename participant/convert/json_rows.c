@@ -54,6 +54,7 @@ struct json_rows {
     uint32_t bad_count;
     struct field_literal *literals;
     uint32_t literal_count;
+    uint32_t repeated_count, repeated_field; /* see field_rows */
     uint32_t literal_capacity;
     uint32_t *seen; /* per field: the last row_number that set it */
     uint32_t row_number;
@@ -191,6 +192,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
+    rows->repeated_count = 0;
     rows->text.len = rows->text_front;
 }
 
@@ -303,7 +305,7 @@ static inline void put_shared(struct json_rows *r, uint32_t field, struct shared
     r->ends[at] = text.end;
 }
 
-enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT };
+enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT, FAULT_REPEATED };
 
 /* The state of the row being built. */
 struct row_state {
@@ -437,8 +439,17 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
     if (field < 0)
         return;
     row_state->guess = (uint32_t)field + 1;
-    if (r->seen[field] != r->row_number) /* the first of duplicate keys wins */
+    if (r->seen[field] != r->row_number) {
         put_value(r, row_state, (uint32_t)field, kind, text, value);
+    } else if (r->mapping->fields[field].target >= 0 || r->mapping->fields[field].input != NULL) {
+        /* The first of repeated keys wins, but most other readers of JSON take the last. */
+        if (r->options->strict_mode) {
+            note_fault(r, row_state, FAULT_REPEATED, (uint32_t)field);
+        } else {
+            r->repeated_count++;
+            r->repeated_field = (uint32_t)field;
+        }
+    }
 }
 
 /* Records this row's keys for the fast path, unless one is duplicated. */
@@ -548,8 +559,12 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
         return json_rows_reject(r, value, line,
                                 "the row is marked as a delete by __op or " COLUMN_NAME_DELETE_SIGN
                                 ", but that key is not listed in columns or hidden_columns");
-    const struct row_target *target =
-        &r->mapping->targets[r->mapping->fields[row_state->field].target];
+    const struct row_field *field = &r->mapping->fields[row_state->field];
+    if (row_state->fault == FAULT_REPEATED) {
+        snprintf(reason, sizeof reason, "the object has the key `%s` more than once", field->name);
+        return json_rows_reject(r, value, line, reason);
+    }
+    const struct row_target *target = &r->mapping->targets[field->target];
     if (row_state->fault == FAULT_NULL)
         snprintf(reason, sizeof reason, "Json value is null, but the column `%s` is not nullable.",
                  target->name);
@@ -697,6 +712,8 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .bad_count = r->bad_count,
                                .literals = r->literals,
                                .literal_count = r->literal_count,
+                               .repeated_count = r->repeated_count,
+                               .repeated_field = r->repeated_field,
                                .ignored = &r->ignored,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};

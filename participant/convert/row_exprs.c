@@ -13,6 +13,7 @@ struct scope {
     struct row_mapping *mapping;
     struct expr **values; /* of the assignments bound so far */
     uint32_t count;
+    uint32_t mention_step; /* what resolving a name adds to its mentions */
 };
 
 static bool has_names(const struct sql_node *node)
@@ -84,15 +85,29 @@ static int field_of(const struct row_mapping *m, const struct expr *value)
     return -1;
 }
 
+/* The counter of the field or column that `value` is, or NULL. */
+static uint32_t *mentions_of(struct row_mapping *m, const struct expr *value)
+{
+    const int field = field_of(m, value);
+
+    for (uint32_t i = 0; field < 0 && value != NULL && i < m->target_count; i++)
+        if (m->targets[i].input == value)
+            return &m->targets[i].mentions;
+    return field >= 0 ? &m->fields[field].mentions : NULL;
+}
+
+static struct expr *mention(struct scope *s, struct expr *value)
+{
+    uint32_t *mentions = mentions_of(s->mapping, value);
+
+    if (mentions != NULL)
+        *mentions += s->mention_step;
+    return value;
+}
+
 static struct expr *resolve_field(void *ctx, const char *name)
 {
-    struct scope *s = ctx;
-    struct expr *value = find_field(s, name);
-    const int field = field_of(s->mapping, value);
-
-    if (field >= 0)
-        s->mapping->fields[field].mentions++;
-    return value;
+    return mention(ctx, find_field(ctx, name));
 }
 
 /* Conditions see the typed columns first. */
@@ -106,7 +121,43 @@ static struct expr *resolve_column(void *ctx, const char *name)
     struct row_target *target = &s->mapping->targets[index];
     if (target->input == NULL)
         target->input = expr_input(s->mapping->program, target->type);
-    return target->input;
+    return mention(s, target->input);
+}
+
+static bool is_truth_word(const struct sql_node *node)
+{
+    return node->kind == SQL_NODE_STRING &&
+           (strcmp(node->text, "true") == 0 || strcmp(node->text, "false") == 0);
+}
+
+/* A JSON boolean arrives as 1 or 0 if an expression may take it as a number. After `node` is bound, this
+ * takes back the mentions that cannot: `b IS NULL`, and comparisons such as `b = 'true'`. */
+static void discount_words(struct scope *s, const struct sql_node *node,
+                           struct expr *(*resolve)(void *ctx, const char *name))
+{
+    const struct sql_node *column = NULL;
+    uint32_t words = 0;
+
+    for (uint32_t i = 0; i < node->count; i++) {
+        discount_words(s, node->args[i], resolve);
+        words += is_truth_word(node->args[i]);
+        column = node->args[i]->kind == SQL_NODE_COLUMN ? node->args[i] : column;
+    }
+    if (column == NULL || node->kind != SQL_NODE_CALL || words + 1 != node->count ||
+        (words == 0 && strcasecmp(node->text, "isnull") != 0))
+        return;
+    s->mention_step = (uint32_t)-1;
+    resolve(s, column->text);
+    s->mention_step = 1;
+}
+
+static struct expr *bind_condition(struct scope *s, const struct sql_node *root)
+{
+    struct expr *condition = expr_bind_predicate(s->mapping->program, root, resolve_column, s);
+
+    if (condition != NULL)
+        discount_words(s, root, resolve_column);
+    return condition;
 }
 
 static int bind_assignment(struct scope *s, const struct load_assignment *assignment,
@@ -119,6 +170,8 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     struct expr *value = expr_bind_stamp(m->program, assignment->value.root, resolve_field, s,
                                          is_stamp ? &s->options->stamp_zone : NULL);
 
+    if (value != NULL)
+        discount_words(s, assignment->value.root, resolve_field);
     s->values[s->count++] = value;
     if (index < 0 && load_text_is_sign_name(slice_str(name))) {
         if (!m->unique || s->options->delete_rows)
@@ -189,7 +242,7 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
         if ((err = bind_assignment(s, &o->columns.assignments[i], msg)) != 0)
             return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);
     if (o->where.root != NULL)
-        m->where = expr_bind_predicate(m->program, o->where.root, resolve_column, s);
+        m->where = bind_condition(s, o->where.root);
     if ((err = check_condition(s, msg)) != 0)
         return load_text_failed(msg, err, "where", NULL);
     if (o->delete_when.root == NULL)
@@ -198,7 +251,7 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
     if (row_target_is_loaded(sign)) {
         err = tg_fail(msg, TG_INVALID, "the load also has a delete sign; use only one of them");
     } else {
-        sign->expr = expr_bind_predicate(m->program, o->delete_when.root, resolve_column, s);
+        sign->expr = bind_condition(s, o->delete_when.root);
         sign->nullable = true; /* an unknown condition does not delete */
         err = check_condition(s, msg);
     }
@@ -212,7 +265,7 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
 
     if (count == 0 && options->where.root == NULL && options->delete_when.root == NULL)
         return 0;
-    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
+    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0, 1};
     mapping->program =
         expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
     if (mapping->by_row)

@@ -294,7 +294,7 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
 /* Stored keys, and conditions such as `delete: flag = 1`, rely on the numbers. */
 static bool takes_words(const struct row_target *target)
 {
-    return type_is_bytes(target->type) && !target->is_unique_key && target->input == NULL &&
+    return type_is_bytes(target->type) && !target->is_unique_key && target->mentions == 0 &&
            type_check_bytes(target->type, "false", strlen("false")) == TYPE_PARSED;
 }
 
@@ -310,7 +310,8 @@ bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t ind
          t < mapping->targets + mapping->target_count; t++)
         copies += t->is_copy && t->copied == index && takes_words(t);
     /* In any other expression a boolean is a number, as in SQL. */
-    return field->mentions == copies && (own != NULL ? takes_words(own) : copies > 0);
+    return field->mentions == copies &&
+           (own != NULL ? takes_words(own) : field->input != NULL && !field->is_sign);
 }
 
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)

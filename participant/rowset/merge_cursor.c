@@ -699,7 +699,8 @@ static int return_sums(struct merge_sum *sum, struct vector *out, struct tg_errm
                        value != TYPE_SUM_OVERFLOW && type_holds_sum(sum->values.type, value)
                            ? "no digit is lost: give the column a wider type with ALTER TABLE ... "
                              "MODIFY COLUMN, and read the new version"
-                           : "there is no wider one: restore the table to an earlier version");
+                           : "there is no wider one: restore the table to an earlier version, and "
+                             "skip the versions in between");
     }
     int err = vector_append_resized(out, &sum->values);
     vector_clear(&sum->values);

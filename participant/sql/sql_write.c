@@ -217,6 +217,7 @@ static void report(struct write *w, const struct load_result *result, struct msg
     case LOAD_SUCCESS:
     case LOAD_PUBLISH_TIMEOUT:
         reply->changed_values = result->conversions.total + w->ctx->rounded_constants;
+        reply->expired_rows = result->conversions.expired_rows;
         reply->affected_rows = result->loaded_rows - w->expired;
         reply->txn = result->txn;
         reply->visible = result->status == LOAD_SUCCESS;

@@ -196,16 +196,29 @@ def test_every_load_counts_changes(c):
 
 
 def test_a_copied_boolean_stays_a_word(c):
-    c.create_table("t", "k INT, v STRING, n INT")
+    table = create(c, "k INT, v STRING, n INT")
     cases = [
         ({"columns": "k,b,v=b"}, ["true", "\\N"]),
         ({"columns": "k,b,n=b"}, ["\\N", "1"]),
         ({"columns": "k,b,v=b,n=v+1"}, ["1", "2"]),
         ({"columns": "k,b,v=b", "where": "v = 1"}, ["1", "\\N"]),
+        ({"columns": "k,b,v=b", "where": "v IS NOT NULL AND b = 'true'"}, ["true", "\\N"]),
+        ({"columns": "k,b,n=if(b IN ('true'), 7, 8)"}, ["\\N", "7"]),
     ]
     for k, (headers, _) in enumerate(cases):
-        c.load_ok("t", b'{"k":%d,"b":true}' % k, {"format": "json", **headers})
-    assert [row[1:] for row in sorted(c.scan("t"))] == [stored for _, stored in cases]
+        c.load_ok(table, b'{"k":%d,"b":true}' % k, {"format": "json", **headers})
+    assert [row[1:] for row in sorted(c.scan(table))] == [stored for _, stored in cases]
+
+
+def test_a_repeated_json_key_is_filtered_or_counted(c):
+    table = create(c, "k INT, v STRING")
+    body, headers = b'{"k":1,"v":"a","v":"b","x":1,"x":2}', {"format": "json"}
+    response = c.load_ok(table, body, {**headers, "report_conversions": "true"})
+    assert [(entry["Column"], entry["Count"]) for entry in response["Conversions"]] == [("v", 1)]
+    assert (
+        "more than once" in c.load(table, body, {**headers, "strict_mode": "true"})["FirstErrorMsg"]
+    )
+    assert c.scan(table) == [["1", "a"]]
 
 
 def test_infinity_in_a_query(c):
