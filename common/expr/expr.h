@@ -90,6 +90,9 @@ struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact);
 struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type);
+/* Whether a cast or an assignment converts `value` itself to this kind of type. */
+bool expr_program_casts(const struct expr_program *p, const struct expr *value,
+                        enum type_kind kind);
 
 struct column_type expr_type(const struct expr *e);
 /* The type of a result that may come from either of two branches. */

@@ -419,3 +419,12 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
     value = as_text_for(p, value, type);
     return expr_call(p, &PARSE_EXACT, type, &value, 1);
 }
+
+bool expr_program_casts(const struct expr_program *p, const struct expr *value, enum type_kind kind)
+{
+    for (const struct expr *e = p->newest; e != NULL; e = e->older)
+        if (e->type.kind == kind && e->count == 1 && e->args[0] == value &&
+            e->function->names == NULL)
+            return true;
+    return false;
+}

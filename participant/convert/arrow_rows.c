@@ -3,10 +3,12 @@
 #include "participant/convert/arrow_rows.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "common/arrow/arrow_reader.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/expr/civil_time.h"
 #include "common/format/body_signature.h"
 
 enum { BATCH_ROWS = 1024, BATCH_FIELDS = 16384, BATCH_BYTES = 1024 * 1024, TEXT_SLACK = 64 };
@@ -130,6 +132,12 @@ static int use_default(struct arrow_rows *a, uint32_t index, const struct arrow_
     return 0;
 }
 
+static bool feeds_date(const struct row_mapping *m, const struct row_field *field)
+{
+    return (field->target >= 0 && m->targets[field->target].type.kind == TYPE_DATE) ||
+           (field->input != NULL && expr_program_casts(m->program, field->input, TYPE_DATE));
+}
+
 static int match_columns(struct arrow_rows *a)
 {
     const struct row_mapping *m = a->mapping;
@@ -170,9 +178,8 @@ static int match_columns(struct arrow_rows *a)
         a->sources[i].as_json = column != NULL && column->value_type.kind == ARROW_BOOL
                                     ? row_mapping_spells_booleans(m, i)
                                     : target >= 0 && type_is_document(m->targets[target].type);
-        a->sources[i].is_instant_for_date = column != NULL && column->value_type.is_utc &&
-                                            target >= 0 &&
-                                            m->targets[target].type.kind == TYPE_DATE;
+        a->sources[i].is_instant_for_date =
+            column != NULL && column->value_type.is_utc && feeds_date(m, &m->fields[i]);
         a->sources[i].checks_time =
             m->fields[i].input != NULL || (target >= 0 && type_is_bytes(m->targets[target].type));
         if (column != NULL)
@@ -186,24 +193,32 @@ static int match_columns(struct arrow_rows *a)
 /* ---- Rows ---- */
 
 /* A DATE takes the day as written, but Arrow has no written day, and prints instants in UTC. Rewrites
- * the one at the end of the text in the load's zone. */
-static void localize_instant(struct arrow_rows *a, size_t begin)
+ * the one at the end of the text in the load's zone. If expressions read it, it also gets its offset,
+ * because a local time may occur twice. */
+static void localize_instant(struct arrow_rows *a, size_t begin, bool with_offset)
 {
-    const struct column_type type = {.kind = TYPE_DATETIME, .scale = DATETIME_SCALE_MAX};
+    const struct column_type type = {.kind = TYPE_DATETIME};
     const struct type_rules rules = {.zone = &a->options->zone};
+    const size_t len = strlen("2000-01-01 00:00:00"); /* the fraction stays as it is */
     char text[TYPE_TEXT_MAX];
-    union type_value local;
-    size_t len = a->text.len - begin;
+    union type_value local, utc;
 
-    /* Rounding nanoseconds could carry into the next day. */
-    if (len > strlen("2000-01-01 00:00:00.000000Z")) {
-        len = strlen("2000-01-01 00:00:00.000000Z");
-        a->text.data[begin + len - 1] = 'Z';
-    }
-    if (type_parse(type, (const char *)a->text.data + begin, len, &rules, &local) != TYPE_PARSED)
+    if (a->text.len - begin <= len)
         return;
-    a->text.len = begin;
-    buf_append(&a->text, text, type_print(type, &local, text));
+    memcpy(text, a->text.data + begin, len);
+    text[len] = 'Z';
+    if (type_parse(type, text, len + 1, &rules, &local) != TYPE_PARSED ||
+        (with_offset && type_parse(type, text, len, NULL, &utc) != TYPE_PARSED))
+        return;
+    type_print(type, &local, text);
+    memcpy(a->text.data + begin, text, len);
+    a->text.len--; /* the Z */
+    if (!with_offset)
+        return;
+    const int64_t offset = (civil_to_us(local.i64) - civil_to_us(utc.i64)) / 1000000;
+    if (offset % 60 == 0) /* local mean times cannot be written */
+        buf_printf(&a->text, "%c%02d:%02d", offset < 0 ? '-' : '+', abs((int)offset) / 3600,
+                   abs((int)offset) / 60 % 60);
 }
 
 /* Fails as arrow_field_print does. */
@@ -218,7 +233,7 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
     else if ((result = arrow_field_print(source->column, a->row, source->as_json, &a->text)) > 0)
         buf_append_str(&a->text, "\\N");
     else if (result == 0 && source->is_instant_for_date)
-        localize_instant(a, begin);
+        localize_instant(a, begin, a->mapping->fields[field].input != NULL);
     else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
         buf_append(&a->literals, &(struct field_literal){row, field}, sizeof(struct field_literal));
     if (result == TG_LIMIT) {

@@ -311,7 +311,8 @@ bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t ind
         copies += t->is_copy && t->copied == index && takes_words(t);
     /* In any other expression a boolean is a number, as in SQL. */
     return field->mentions == copies &&
-           (own != NULL ? takes_words(own) : field->input != NULL && !field->is_sign);
+           (own == NULL || own->type.kind == TYPE_BOOLEAN ? field->input != NULL && !field->is_sign
+                                                          : takes_words(own));
 }
 
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)

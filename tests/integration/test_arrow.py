@@ -227,6 +227,26 @@ def test_an_instant_becomes_the_local_day(c):
     assert response["NumberChangedValues"] == 1
 
 
+def test_a_copied_instant_becomes_the_local_day(c):
+    """The instant is in an hour that occurs twice, and the other columns must still get it."""
+    c.create_table("t", "k INT, at DATETIME(6), d DATE, u BIGINT")
+    second = 1698537600  # 2023-10-29 00:00 UTC
+    cases = [
+        ("Europe/Berlin", 3600 * 10**9 + 1600, "at"),
+        ("-03:30", 0, "at"),
+        ("-03:30", 0, "cast(at as date)"),
+    ]
+    for k, (zone, ns, day) in enumerate(cases):
+        times = pa.array([second * 10**9 + ns], pa.timestamp("ns", "UTC"))
+        headers = {"timezone": zone, "columns": f"k,at,d={day},u=floor(unix_timestamp(at))"}
+        c.load_ok("t", stream({"k": [k], "at": times}), ARROW | headers)
+    assert c.scan("t") == [
+        ["0", "2023-10-29 02:00:00.000002", "2023-10-29", str(second + 3600)],
+        ["1", "2023-10-28 20:30:00.000000", "2023-10-28", str(second)],
+        ["2", "2023-10-28 20:30:00.000000", "2023-10-28", str(second)],
+    ]
+
+
 def test_a_boolean_stays_a_word(c):
     c.create_table("t", "k INT, s STRING, n INT")
     c.load_ok("t", stream({"k": [1], "s": [True], "n": [True]}), ARROW)

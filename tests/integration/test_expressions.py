@@ -209,6 +209,12 @@ def test_a_copied_boolean_stays_a_word(c):
         c.load_ok(table, b'{"k":%d,"b":true}' % k, {"format": "json", **headers})
     assert [row[1:] for row in sorted(c.scan(table))] == [stored for _, stored in cases]
 
+    table = create(c, "k INT, b BOOLEAN, v STRING")
+    c.load_ok(
+        table, b'{"k":1,"b":true}', {"format": "json", "columns": "k,b,v=b", "where": "b = 1"}
+    )
+    assert c.scan(table) == [["1", "1", "true"]]
+
 
 def test_a_repeated_json_key_is_filtered_or_counted(c):
     table = create(c, "k INT, v STRING")
