@@ -59,20 +59,11 @@ static int init_core(struct coordinator *c, struct tg_errmsg *msg)
                                                .participant_lease_ms =
                                                    c->options->participant_lease_ms,
                                                .daemons = daemon_options_of(c->options)};
-    int err = coordinator_options_addresses(c->options, c->addresses, &c->address_count, msg);
+    int err = coordinator_options_addresses(c->options, options.configured.list,
+                                            &options.configured.count, msg);
 
-    for (uint32_t i = 0; err == 0 && i < c->address_count; i++) {
-        const struct coordinator_address *address = &c->addresses[i];
-        struct coordinator_info *info = &options.configured.list[options.configured.count++];
-
-        info->id = address->id;
-        memcpy(info->raft, address->raft, sizeof info->raft);
-        memcpy(info->rpc, address->rpc, sizeof info->rpc);
-        memcpy(info->http, address->http, sizeof info->http);
-        if (address->id == options.self)
-            c->own = address;
-    }
     coordinator_core_init(&c->core, &options);
+    c->own = coordinator_core_configured(&c->core, options.self);
     return err;
 }
 
@@ -100,8 +91,17 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
     return err != 0 ? tg_wrap(msg, err, "rpc port") : 0;
 }
 
+static struct raft_node_server raft_server_of(const struct coordinator_info *info)
+{
+    struct raft_node_server server = {.id = info->id};
+
+    memcpy(server.address, info->raft, sizeof server.address);
+    return server;
+}
+
 static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
 {
+    const struct coordinator_infos *configured = &c->core.options.configured;
     struct consensus_observer observer = {.leadership = coordinator_core_on_leadership,
                                           .applied = coordinator_core_on_applied,
                                           .data = &c->core};
@@ -112,11 +112,9 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.id = c->options->coordinator_id;
     options.dir = c->raft_dir;
     options.listen_address = address_format(listen, c->options->host, port_of(c->own->raft));
-    options.server_count = c->address_count;
-    for (uint32_t i = 0; i < c->address_count; i++) {
-        options.servers[i].id = c->addresses[i].id;
-        memcpy(options.servers[i].address, c->addresses[i].raft, ADDRESS_BYTES);
-    }
+    options.server_count = configured->count;
+    for (uint32_t i = 0; i < configured->count; i++)
+        options.servers[i] = raft_server_of(&configured->list[i]);
     options.bootstrap = c->options->bootstrap;
     options.join = c->joins;
     options.cluster_secret = c->options->cluster_secret;
@@ -140,14 +138,12 @@ static void on_members_changed(void *data, const struct coordinator_infos *membe
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < members->count; i++) {
-        for (uint32_t j = 0; j < c->address_count; j++) {
-            if (c->addresses[j].id != members->list[i].id)
-                continue;
-            servers[count].id = members->list[i].id;
-            memcpy(servers[count++].address, c->addresses[j].raft, ADDRESS_BYTES);
-        }
-        servers[count].id = members->list[i].id;
-        memcpy(servers[count++].address, members->list[i].raft, ADDRESS_BYTES);
+        const struct coordinator_info *option =
+            coordinator_core_configured(&c->core, members->list[i].id);
+
+        if (option != NULL)
+            servers[count++] = raft_server_of(option);
+        servers[count++] = raft_server_of(&members->list[i]);
     }
     raft_node_set_servers(c->raft, servers, count, members->next_id);
 }

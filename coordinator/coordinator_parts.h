@@ -29,9 +29,7 @@ struct tablet_counts {
 
 struct coordinator {
     const struct coordinator_options *options;
-    struct coordinator_address addresses[COORDINATORS_MAX];
-    uint32_t address_count;
-    const struct coordinator_address *own;
+    const struct coordinator_info *own;
     struct connection_limits connections;
     struct memory_budget memory, sql_memory; /* see init_memory */
     struct inbound_memory client_memory;

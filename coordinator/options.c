@@ -151,7 +151,7 @@ static int take_port(char **at, const char *entry, char end, unsigned *port, str
 }
 
 static int fill_address(uint64_t id, const char *host, unsigned raft, unsigned rpc, unsigned http,
-                        struct coordinator_address *out, struct tg_errmsg *msg)
+                        struct coordinator_info *out, struct tg_errmsg *msg)
 {
     if (host_is_wildcard(host))
         return tg_fail(
@@ -167,7 +167,7 @@ static int fill_address(uint64_t id, const char *host, unsigned raft, unsigned r
 }
 
 /* entry: "1=127.0.0.1:9010:9020:8030" or "1=[::1]:9010:9020:8030" */
-static int parse_address(const char *entry, struct coordinator_address *out, struct tg_errmsg *msg)
+static int parse_address(const char *entry, struct coordinator_info *out, struct tg_errmsg *msg)
 {
     char copy[OPTION_LIST_BYTES];
     unsigned ports[3] = {0};
@@ -191,8 +191,8 @@ static int parse_address(const char *entry, struct coordinator_address *out, str
     return err != 0 ? err : fill_address(id, host, ports[0], ports[1], ports[2], out, msg);
 }
 
-static int check_ids(const struct coordinator_options *options,
-                     const struct coordinator_address *list, uint32_t count, struct tg_errmsg *msg)
+static int check_ids(const struct coordinator_options *options, const struct coordinator_info *list,
+                     uint32_t count, struct tg_errmsg *msg)
 {
     bool found = false;
 
@@ -210,7 +210,7 @@ static int check_ids(const struct coordinator_options *options,
 }
 
 int coordinator_options_addresses(const struct coordinator_options *options,
-                                  struct coordinator_address out[COORDINATORS_MAX], uint32_t *count,
+                                  struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg)
 {
     char copy[OPTION_LIST_BYTES];
@@ -240,7 +240,7 @@ int coordinator_options_addresses(const struct coordinator_options *options,
 
 int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg)
 {
-    struct coordinator_address list[COORDINATORS_MAX];
+    struct coordinator_info list[COORDINATORS_MAX];
     uint32_t count;
 
     if (options->data_dir[0] == '\0')

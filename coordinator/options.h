@@ -7,6 +7,7 @@
 
 #include "common/base/config.h"
 #include "common/net/tls.h"
+#include "common/proto/msg_status.h"
 #include "common/types/ids.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
@@ -71,18 +72,10 @@ struct coordinator_options {
 extern const struct config_option coordinator_option_table[];
 extern const size_t coordinator_option_count;
 
-/* One entry of the coordinators option. */
-struct coordinator_address {
-    uint64_t id;
-    char raft[ADDRESS_BYTES]; /* host:port */
-    char rpc[ADDRESS_BYTES];
-    char http[ADDRESS_BYTES];
-};
-
 /* Parses the coordinators option, which must include this node. If it is empty, returns one entry
  * built from host and the port options. Returns TG_INVALID on failure. */
 int coordinator_options_addresses(const struct coordinator_options *options,
-                                  struct coordinator_address out[COORDINATORS_MAX], uint32_t *count,
+                                  struct coordinator_info out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg);
 /* Validates what the option table cannot express, and removes the brackets from IPv6 hosts.
  * Returns TG_INVALID on failure. */

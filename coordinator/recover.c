@@ -10,9 +10,9 @@
 #include "coordinator/consensus/raft_reject.h"
 #include "coordinator/data_dir.h"
 
-static const struct coordinator_address *own_address(const struct coordinator_options *options,
-                                                     const struct coordinator_address *list,
-                                                     uint32_t count)
+static const struct coordinator_info *own_address(const struct coordinator_options *options,
+                                                  const struct coordinator_info *list,
+                                                  uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
         if (list[i].id == options->coordinator_id)
@@ -51,7 +51,7 @@ static int fail(int err, const struct tg_errmsg *msg)
 /* Completes `recover` and runs it with the data directory locked. Returns the exit status. */
 static int run(const struct coordinator_options *options, struct raft_recover *recover)
 {
-    static struct coordinator_address list[COORDINATORS_MAX];
+    static struct coordinator_info list[COORDINATORS_MAX];
     static char raft_dir[DATA_DIR_RAFT_BYTES];
     struct tg_errmsg msg = {{0}};
     uint32_t count;

@@ -75,6 +75,9 @@ void coordinator_core_tick(struct coordinator_core *core);
 void coordinator_core_stop(struct coordinator_core *core);
 void coordinator_core_close(struct coordinator_core *core);
 
+/* The entry of options.configured with that id, or NULL. */
+const struct coordinator_info *coordinator_core_configured(const struct coordinator_core *core,
+                                                           uint64_t id);
 /* The daemon of that type, or NULL unless the core is running. */
 struct daemon *coordinator_core_daemon(const struct coordinator_core *core,
                                        const struct daemon_type *type);

@@ -25,6 +25,12 @@ static const struct coordinator_info *find(const struct coordinator_infos *infos
     return NULL;
 }
 
+const struct coordinator_info *coordinator_core_configured(const struct coordinator_core *core,
+                                                           uint64_t id)
+{
+    return find(&core->options.configured, id);
+}
+
 static void set_dispatch_peers(struct dispatch *dispatch, const struct coordinator_infos *infos)
 {
     dispatch->peer_count = infos->count;

@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_list(const char *text, size_t len)
 {
     static struct coordinator_options options; /* large */
-    struct coordinator_address list[COORDINATORS_MAX];
+    struct coordinator_info list[COORDINATORS_MAX];
     struct tg_errmsg msg = {""};
     char host[HOST_BYTES];
     uint32_t count = 0;

@@ -24,7 +24,7 @@ static void set_defaults(struct coordinator_options *options)
 static void test_defaults(void **state)
 {
     struct coordinator_options options;
-    struct coordinator_address list[COORDINATORS_MAX];
+    struct coordinator_info list[COORDINATORS_MAX];
     struct tg_errmsg msg;
     uint32_t count;
 
@@ -42,7 +42,7 @@ static void test_defaults(void **state)
 static void test_coordinator_list(void **state)
 {
     struct coordinator_options options;
-    struct coordinator_address list[COORDINATORS_MAX];
+    struct coordinator_info list[COORDINATORS_MAX];
     struct tg_errmsg msg;
     uint32_t count;
 
