@@ -17,6 +17,7 @@
 #include "tests/sim/sim_disk_calls.h"
 #include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_labels.h"
+#include "tests/sim/sim_link.h"
 #include "tests/sim/sim_loss.h"
 #include "tests/sim/sim_nemesis.h"
 #include "tests/sim/sim_net.h"
@@ -124,8 +125,8 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     cluster->net.mem = mem_raft_open(&cluster->net.world, SIM_COORDINATORS, &raft);
     mem_raft_set_turn(cluster->net.mem, on_raft_event, cluster);
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
-        sim_participant_init(&cluster->participants[i], &cluster->net, i + 1,
-                             cluster->participants);
+        sim_participant_init(&cluster->participants[i], &cluster->net, i + 1, cluster->participants,
+                             cluster->coordinators);
         sim_disk_set_ignore_sync(cluster->participants[i].disk,
                                  options->mutant == MUTANT_IGNORES_SYNC);
     }
@@ -164,6 +165,7 @@ static void cluster_work(struct cluster *cluster)
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
     if (options->load_jobs)
         sim_jobs_start(&cluster->net, cluster->coordinators, cluster->clients);
+    sim_nodes_start_moves(&cluster->nodes);
     if (options->inject_faults) {
         sim_nemesis_start(&cluster->nemesis);
         sim_nodes_start(&cluster->nodes);
@@ -208,7 +210,7 @@ static void cluster_settle(struct cluster *cluster)
 static bool cluster_has_corruption(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (cluster->participants[i].up && cluster->participants[i].corruption.count > 0)
+        if (cluster->participants[i].up && cluster->participants[i].core.corruption.count > 0)
             return true;
     return false;
 }
@@ -334,6 +336,7 @@ void cluster_sim_run(const struct cluster_sim_options *options, struct cluster_s
     TG_CHECK(cluster != NULL);
     fiber_pthread_use();
     sim_disk_calls_use();
+    sim_link_use();
     cluster_open(cluster, options, result);
     if (!sim_setup_prepare(&cluster->setup)) {
         sim_net_fail(&cluster->net, "the cluster did not start");

@@ -2,9 +2,20 @@
 /* Deterministic simulation of a whole cluster in one process, in virtual time.
  *
  * Coordinators run the real Raft library, state machine and core on in-memory disks.
- * Participants run the real store, publishing, tablet reads, compaction, clean, garbage collection
- * and cloning on disks that lose unsynced writes. Clients load, read, follow changes and run DDL while
- * faults are injected. Sockets, row parsing and merging across tablets are not covered. */
+ * Participants run the real core (participant/core.h) on disks that lose unsynced writes. Clients load,
+ * read, follow changes and run DDL while faults are injected.
+ *
+ * The product has no hooks for this. These files take the place of others when the simulator is linked:
+ *
+ *   fiber_pthread.c   libc: threads, locks and clocks
+ *   sim_disk_calls.c  libc: writes and syncs
+ *   sim_loop.c        common/net/loop.c
+ *   sim_link.c        common/rpc/rpc_link.c
+ *   sim_rpc.c         common/rpc/rpc_server.c
+ *   sim_router.c      participant/ingest/tablet_router.c
+ *
+ * If the linker reports that one of their functions is defined twice, the product has begun to use
+ * another function of the original, which the replacement must then define too. */
 #ifndef TG_TESTS_SIM_CLUSTER_SIM_H
 #define TG_TESTS_SIM_CLUSTER_SIM_H
 
@@ -83,6 +94,7 @@ struct cluster_sim_result {
     uint64_t clones;     /* completed */
     uint64_t snapshot_clones, range_repairs;
     uint64_t comparisons; /* of the replicas of a tablet */
+    uint64_t moved_back;  /* replicas that were live again when the order to delete them arrived */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */

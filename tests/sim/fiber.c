@@ -9,6 +9,7 @@
 #include <ucontext.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 
 #if defined(__SANITIZE_ADDRESS__)
 #include <sanitizer/common_interface_defs.h>
@@ -106,6 +107,7 @@ static void fiber_free(struct fiber *fiber)
 
 static void fiber_to_scheduler(struct fiber *fiber, bool exiting)
 {
+    struct memory_account *account = memory_account_enter(NULL); /* it is per thread, like errno */
     fiber->saved_errno = errno;
     fibers.current = NULL;
 #ifdef FIBER_ASAN
@@ -118,6 +120,7 @@ static void fiber_to_scheduler(struct fiber *fiber, bool exiting)
 #ifdef FIBER_ASAN
     __sanitizer_finish_switch_fiber(fake, &fibers.scheduler_stack, &fibers.scheduler_bytes);
 #endif
+    memory_account_enter(account);
     errno = fiber->saved_errno;
 }
 
@@ -257,6 +260,12 @@ void fiber_wake_one(const void *key)
 {
     struct fiber *fiber = fiber_first_waiter(key);
     if (fiber != NULL)
+        fiber_wake(fiber);
+}
+
+void fiber_wake_if_waiting(struct fiber *fiber, const void *key)
+{
+    if (fiber->key == key)
         fiber_wake(fiber);
 }
 

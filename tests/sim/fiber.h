@@ -46,6 +46,7 @@ bool fiber_wait(const void *key, uint64_t us);
 /* These may also be called from the scheduler. */
 void fiber_wake_one(const void *key);
 void fiber_wake_all(const void *key);
+void fiber_wake_if_waiting(struct fiber *fiber, const void *key);
 /* Waits for the fiber to finish, then frees it. */
 void *fiber_join(struct fiber *fiber);
 /* Terminates the current process. */

@@ -45,7 +45,7 @@ int pthread_detach(pthread_t thread)
     TG_NOT_REACHED();
 }
 
-/* ---- mutexes: the first word is the locked flag ---- */
+/* ---- mutexes: the first word is the locked flag, and the second counts the waiters ---- */
 
 static int *lock_word(pthread_mutex_t *mutex)
 {
@@ -69,7 +69,9 @@ int pthread_mutex_lock(pthread_mutex_t *mutex)
 {
     while (*lock_word(mutex) != 0) {
         TG_CHECK(fiber_current() != NULL);
+        lock_word(mutex)[1]++;
         fiber_wait(mutex, UINT64_MAX);
+        lock_word(mutex)[1]--;
     }
     *lock_word(mutex) = 1;
     return 0;
@@ -86,7 +88,8 @@ int pthread_mutex_trylock(pthread_mutex_t *mutex)
 int pthread_mutex_unlock(pthread_mutex_t *mutex)
 {
     *lock_word(mutex) = 0;
-    fiber_wake_one(mutex);
+    if (lock_word(mutex)[1] != 0)
+        fiber_wake_one(mutex);
     return 0;
 }
 

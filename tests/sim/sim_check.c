@@ -275,7 +275,7 @@ static void check_flushed(struct sim_check *check, const struct check_table *mod
         for (unsigned bucket = 0; bucket < model->tablet_count && check->participants[i].up;
              bucket++) {
             struct tablet_state state;
-            tablet_set_state(check->participants[i].tablets, model->tablets[bucket], &state);
+            tablet_set_state(check->participants[i].core.tablets, model->tablets[bucket], &state);
             if (state.visible > model->count || state.manifest->flushed > model->count)
                 sim_net_fail(check->net,
                              "participant %u may flush tablet %lu up to version %lu and has "
@@ -345,11 +345,11 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
         record_table(check, state, table);
         if (!table->dropped)
             check_redundancy(check, table);
-        if (!table->dropped && index > check->last_index)
+        if (!table->dropped && index > check->net->applied)
             sim_check_record_retention(check, table, sim_check_table(check, table->id));
     }
-    if (index > check->last_index) {
-        check->last_index = index;
+    if (index > check->net->applied) {
+        check->net->applied = index;
         check->read_epoch = state->read_epoch;
     }
 }

@@ -88,7 +88,7 @@ static void trace_lagging(struct sim_check *check, const struct state *state)
                 (unsigned long)tablet->id, replica->node, replica->lagging, replica->catching_up,
                 (unsigned long)replica->first_missing, (unsigned long)replica->last_missing,
                 (unsigned long)replica->written_from,
-                (unsigned long)tablet_set_last(check->participants[replica->node - 1].tablets,
+                (unsigned long)tablet_set_last(check->participants[replica->node - 1].core.tablets,
                                                tablet->id),
                 tablet->touched_count == 0
                     ? 0
@@ -157,7 +157,7 @@ static void check_replicas(struct sim_check *check, const struct table *table)
             struct digest chain;
             if (tablet->replicas[i].node == 0)
                 continue;
-            tablet_set_snapshot(check->participants[tablet->replicas[i].node - 1].tablets,
+            tablet_set_snapshot(check->participants[tablet->replicas[i].node - 1].core.tablets,
                                 tablet->id, &map);
             TG_CHECK(version_map_chain(&map, UINT64_MAX, &chain) == 0);
             version_map_close(&map);
@@ -306,7 +306,7 @@ static bool is_bound(const struct sim_check *check, struct sim_participant *part
     bool found = false;
     if (final_tablet(check, participant->node, tablet) == NULL)
         return false;
-    tablet_set_state(participant->tablets, tablet, &state);
+    tablet_set_state(participant->core.tablets, tablet, &state);
     changelog_open_stored(&cursor, &state, 0, UINT64_MAX);
     while (!found && changelog_next(&cursor))
         for (uint32_t i = 0; i < cursor.entry.rowset_count && !found; i++)
@@ -323,13 +323,13 @@ static void check_packs(struct sim_check *check, struct sim_participant *partici
 {
     struct lmdb_txn txn;
     struct lmdb_cursor cursor;
-    TG_CHECK(lmdb_txn_read(&participant->store->meta, &txn) == 0 &&
-             lmdb_cursor_open(&cursor, &txn, participant->store->db_pack));
+    TG_CHECK(lmdb_txn_read(&participant->core.store->meta, &txn) == 0 &&
+             lmdb_cursor_open(&cursor, &txn, participant->core.store->db_pack));
     while (lmdb_cursor_next(&cursor)) {
         uint64_t key[4]; /* tablet, series, last version, offset */
         struct version_map map;
         TG_CHECK(store_key_parse(cursor.key, 4, key) == 0);
-        tablet_set_snapshot(participant->tablets, key[0], &map);
+        tablet_set_snapshot(participant->core.tablets, key[0], &map);
         if (key[1] != map.checkpoint.series || key[2] <= map.checkpoint.trimmed ||
             key[2] > map.checkpoint.version)
             sim_net_fail(check->net,
@@ -374,7 +374,7 @@ static void check_records(struct sim_check *check, struct sim_participant *parti
 
 static void check_leaks_of(struct sim_check *check, struct sim_participant *participant)
 {
-    struct store *store = participant->store;
+    struct store *store = participant->core.store;
     txn_id staged[4];
     uint32_t count;
     tablet_id tablets[CHECK_TABLES_MAX * SIM_BUCKETS];
@@ -382,7 +382,7 @@ static void check_leaks_of(struct sim_check *check, struct sim_participant *part
     if (count > 0)
         sim_net_fail(check->net, "participant %u still has staged rowsets of transaction %lu",
                      participant->node, (unsigned long)staged[0]);
-    count = tablet_set_list(participant->tablets, 0, tablets, CHECK_TABLES_MAX * SIM_BUCKETS);
+    count = tablet_set_list(participant->core.tablets, 0, tablets, CHECK_TABLES_MAX * SIM_BUCKETS);
     for (uint32_t i = 0; i < count; i++) {
         check_records(check, participant, tablets[i]);
         if (final_tablet(check, participant->node, tablets[i]) == NULL)
@@ -409,7 +409,7 @@ void sim_check_leaks(struct sim_check *check)
 static bool is_listed(struct sim_participant *participant, tablet_id tablet, rowset_id part)
 {
     struct tablet_state state;
-    tablet_set_state(participant->tablets, tablet, &state);
+    tablet_set_state(participant->core.tablets, tablet, &state);
     const struct manifest *manifest = state.manifest;
     bool found = part == 0 && manifest != manifest_empty();
     for (uint32_t i = 0; i < manifest->run_count && !found; i++)
@@ -441,9 +441,9 @@ static bool has_unlisted(struct sim_participant *participant, struct lmdb_env *e
 
 const char *sim_check_runs(struct sim_participant *participant)
 {
-    struct store *store = participant->store;
+    struct store *store = participant->core.store;
     struct compactor_stats stats;
-    compactor_stats(participant->compactor, &stats);
+    compactor_stats(participant->core.compactor, &stats);
     if (stats.tablets > 0)
         return "did not finish compacting";
     if (has_unlisted(participant, &store->meta, store->db_manifest, 1))

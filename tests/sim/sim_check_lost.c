@@ -32,7 +32,7 @@ void sim_check_expect_loss(struct sim_check *check, unsigned wiped, bool forced)
             if (participant == NULL || (wiped >> participant->node & 1) != 0 ||
                 check->survivor_count == CHECK_SURVIVORS_MAX)
                 continue;
-            tablet_set_snapshot(participant->tablets, tablet->id, &map);
+            tablet_set_snapshot(participant->core.tablets, tablet->id, &map);
             check->survivors[check->survivor_count++] = (struct check_survivor){
                 .tablet = tablet->id, .node = participant->node, .last = version_map_last(&map)};
             version_map_close(&map);
@@ -94,7 +94,7 @@ static void check_lost_version(struct sim_check *check, const struct state *stat
         const struct sim_participant *participant = holder(check, &lost->tablet->replicas[i]);
         if (participant == NULL)
             continue;
-        tablet_set_snapshot(participant->tablets, lost->tablet->id, &map);
+        tablet_set_snapshot(participant->core.tablets, lost->tablet->id, &map);
         if (version_map_has(&map, lost->version))
             sim_net_fail(check->net,
                          "version %lu of tablet %lu was declared lost but participant %u has it",

@@ -70,8 +70,8 @@ struct sim_check {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
-    uint64_t *hashes;                /* by log index, 0: not seen */
-    uint64_t last_index, read_epoch; /* the highest applied */
+    uint64_t *hashes;    /* by log index, 0: not seen */
+    uint64_t read_epoch; /* the highest applied */
     uint32_t table_count;
     struct check_table tables[CHECK_TABLES_MAX];
     struct sim_floors floors;   /* acknowledged or read */

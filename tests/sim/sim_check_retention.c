@@ -80,9 +80,10 @@ static const char *check_replica(struct sim_participant *participant,
     const struct retention *issued = &tablet->table->retention.issued;
     const char *problem = NULL;
     struct tablet_state state;
-    if (!participant->compacts || tablet_set_last(participant->tablets, tablet->id) == 0)
+    if (participant->options.compaction_flush_rowsets == 0 ||
+        tablet_set_last(participant->core.tablets, tablet->id) == 0)
         return NULL;
-    tablet_set_state(participant->tablets, tablet->id, &state);
+    tablet_set_state(participant->core.tablets, tablet->id, &state);
     if (state.manifest->retention.seq != issued->seq)
         problem = "a replica did not adopt the last retention record";
     else if (state.map.checkpoint.trimmed < last_change(model, tablet, issued->horizon) &&

@@ -1,30 +1,59 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state machine of a simulated load. */
+/* The transactions of simulated clients. */
 #include "tests/sim/sim_client.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_txn.h"
 #include "tests/sim/sim_call.h"
-#include "tests/sim/sim_content.h"
-#include "tests/sim/sim_load.h"
-#include "tests/sim/sim_rpc.h"
+#include "tests/sim/sim_router.h"
 
 enum {
     SIM_TXN_TIMEOUT_MS = 4000,
-    SIM_WAIT_VISIBLE_MS = 1500,
     SIM_THINK_US_MAX = 500 * 1000,
-    SIM_SPREAD_US_MAX = 4 * 1000,
-    SIM_WRITE_US_MAX = 600 * 1000,
-    SIM_MISSED_PERMILLE = 10,  /* replica writes that are skipped */
+    SIM_SLOW_PERMILLE = 50,    /* bodies that arrive late */
     SIM_REPEAT_PERMILLE = 350, /* another load into the same table */
     SIM_OVERWRITE_PERMILLE = 40,
     SIM_CONDITION_PERMILLE = 100,
     SIM_RETRY_PERMILLE = 600
+};
+
+struct sim_load {
+    struct sim_clients *clients;
+    struct sim_history *history;
+    unsigned ingest; /* participant */
+    uint64_t epoch;
+    unsigned table;   /* being loaded */
+    unsigned repeats; /* earlier loads of the transaction into that table */
+    struct load_intent intent;
+    const struct job_batch *batch; /* NULL unless it is a task */
+    version_t copied;              /* with intent.staged: the latest version when the copy began */
+    uint64_t request_hi, request_lo; /* the client's request key */
+    bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
+    unsigned finishing;              /* commits and aborts in flight */
+    struct sim_load *prev, *next;
+
+    bool running; /* on the participant, which then uses the following */
+    struct loop_call start;
+    char table_name[NAME_BYTES];
+    struct load_options options;
+    struct load_source body;
+};
+
+struct sim_clients {
+    struct sim_net *net;
+    struct sim_coordinator **coordinators;
+    struct sim_participant *participants;
+    struct sim_check *check;
+    struct sim_history *history;
+    uint32_t count;
+    uint32_t in_flight;
+    struct sim_load *loads;
 };
 
 static void load_begin(struct sim_load *load);
@@ -37,42 +66,11 @@ static bool load_is_plain(const struct sim_load *load)
     return load->history->kind == SIM_PLAIN || load->history->kind == SIM_DUPLICATE;
 }
 
-static struct sim_participant *load_participant(const struct sim_load *load)
-{
-    return &load->clients->participants[load->ingest];
-}
-
-/* False once the ingesting participant has crashed or restarted. */
-static bool load_is_alive(const struct sim_load *load)
-{
-    const struct sim_participant *participant = load_participant(load);
-    return participant->up && participant->epoch == load->epoch;
-}
-
 /* An abandoned transaction must not block rebucketing for most of the run. */
 static uint64_t load_timeout_ms(const struct sim_load *load)
 {
     bool hurries = load->table == 0 && sim_net_ever_rebuckets(load->clients->net);
     return hurries ? SIM_TXN_TIMEOUT_MS / 4 : SIM_TXN_TIMEOUT_MS;
-}
-
-static void load_drop_plan(struct sim_load *load)
-{
-    if (!load->planned)
-        return;
-    msg_txn_begin_reply_close(&load->plan);
-    for (unsigned i = 0; i < SIM_BUCKETS; i++) {
-        rowset_meta_close(&load->metas[i]);
-        buf_close(&load->contents[i]);
-    }
-    load->planned = false;
-}
-
-static void load_leave_participant(struct sim_load *load)
-{
-    if (load->request != 0 && load_is_alive(load))
-        sim_participant_end_load(load_participant(load), load->request);
-    load->request = 0;
 }
 
 /* A load with an unknown outcome is retried under the same label. */
@@ -103,14 +101,7 @@ static void load_end(struct sim_load *load)
         load->history->reported == OUTCOME_UNKNOWN && !clients->net->settling &&
         sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
         load_retry(load);
-    load_leave_participant(load);
-    load_drop_plan(load);
-    if (load->prev != NULL)
-        load->prev->next = load->next;
-    else
-        clients->loads = load->next;
-    if (load->next != NULL)
-        load->next->prev = load->prev;
+    DL_DELETE(clients->loads, load);
     clients->in_flight--;
     free(load);
 }
@@ -120,12 +111,6 @@ static void load_record_outcome(struct sim_load *load, enum sim_outcome reported
     load->history->reported |= (unsigned)reported;
     sim_world_trace(&load->clients->net->world, "outcome label=%s txn=%lu outcome=%d",
                     load->history->label, (unsigned long)load->history->txn, reported);
-}
-
-static void load_call(struct sim_load *load, int from, uint16_t type, struct buf *header,
-                      sim_call_done *done)
-{
-    sim_call_start(load->clients->net, load->clients->coordinators, from, type, header, done, load);
 }
 
 /* Call before requesting a commit. */
@@ -144,73 +129,58 @@ static void load_record_commit(struct sim_load *load, enum txn_state state)
         sim_check_acknowledged(load->clients->check, load->history->txn);
 }
 
-/* ---- failure ---- */
+/* ---- one load; these run on the participant ---- */
 
-static void on_failed(void *data, int err, struct slice header)
+static void on_planned(void *data, const struct msg_txn_begin_reply *plan)
 {
     struct sim_load *load = data;
-    struct msg_txn_reply reply;
-    /* Report failure only once the abort is in the log (rule 11 in docs/internals/transactions.md). */
-    if (err == 0 && msg_txn_reply_decode(header, &reply) == 0 && reply.state == TXN_ABORTED)
-        load_record_outcome(load, OUTCOME_ABORTED);
-    load_end(load);
+    load->history->txn = plan->txn;
+    sim_check_load(load->clients->check, plan, &load->intent, load->copied);
 }
 
-static void load_fail(struct sim_load *load)
+/* The body is empty; see sim_router.h. */
+static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                     size_t *n, struct tg_errmsg *msg)
 {
-    struct msg_load_failed message = {.node = load->ingest + 1,
-                                      .epoch = load->epoch,
-                                      .request_id = load->request,
-                                      .txn = load->history->txn,
-                                      .rowset = load->planned ? load->plan.rowset : 0,
-                                      .reason = "simulated failure"};
-    struct buf header = BUF_INIT;
-    msg_load_failed_encode(&message, &header);
-    load_call(load, sim_node(load->ingest), MSG_LOAD_FAILED, &header, on_failed);
+    struct sim_world *world = source->ctx;
+    (void)out;
+    (void)cap;
+    (void)deadline_ms;
+    (void)msg;
+    if (sim_world_chance(world, SIM_SLOW_PERMILLE))
+        fiber_sleep(sim_world_below(world, SIM_THINK_US_MAX));
+    *n = 0;
+    return 0;
 }
 
-/* ---- begin, stage, done ---- */
-
-static void on_load_done(void *data, int err, struct slice header)
+/* The rowsets are sealed, and the load is about to report them. */
+static int on_written(void *data, const struct load_result *result, struct job_batch *batch,
+                      struct tg_errmsg *msg)
 {
     struct sim_load *load = data;
-    struct msg_txn_reply reply;
-    if (!load_is_alive(load)) {
-        load_end(load);
-        return;
-    }
-    if (err == TG_TIMEOUT) {
-        load_end(load);
-        return;
-    }
-    if (err != 0) {
-        if (err != TG_TXN_ABORTED) {
-            load_fail(load);
-            return;
-        }
-        load_record_outcome(load, OUTCOME_ABORTED);
-        load_end(load);
-        return;
-    }
-    TG_CHECK(msg_txn_reply_decode(header, &reply) == 0);
-    load_leave_participant(load);
+    (void)result;
+    if (load->history->kind == SIM_FAILS)
+        return tg_fail(msg, TG_CANCELED, "simulated failure");
+    if (load_is_plain(load))
+        load_note_commit(load);
+    if (load_is_plain(load) && load->batch != NULL)
+        record_copy(job_batch_record, load->batch, batch);
+    return 0;
+}
+
+static void load_on_success(struct sim_load *load, enum load_status status)
+{
+    const bool multi = load->history->kind == SIM_MULTI;
     load->history->accepted = true;
-    if (load_is_plain(load)) {
-        if (reply.state == TXN_COMMITTED || reply.state == TXN_VISIBLE)
-            load_record_commit(load, reply.state);
-        else
-            sim_net_fail(load->clients->net, "load %s succeeded in state %s", load->history->label,
-                         txn_state_name(reply.state));
+    if (load_is_plain(load))
+        load_record_commit(load, status == LOAD_SUCCESS ? TXN_VISIBLE : TXN_COMMITTED);
+    if (load_is_plain(load) || load->batch != NULL) {
         load_end(load);
-    } else if (load->batch != NULL) {
-        load_end(load);
-    } else if (load->history->kind == SIM_MULTI && load->repeats + 1 < SIM_VERSION_LOADS_MAX &&
+    } else if (multi && load->repeats + 1 < SIM_VERSION_LOADS_MAX &&
                sim_world_chance(&load->clients->net->world, SIM_REPEAT_PERMILLE)) {
-        load_drop_plan(load);
         load->repeats++;
         load_begin(load);
-    } else if (load->history->kind == SIM_MULTI && load->table + 1 < SIM_TABLES) {
-        load_drop_plan(load);
+    } else if (multi && load->table + 1 < SIM_TABLES) {
         load->table++;
         load->repeats = 0;
         load_begin(load);
@@ -219,186 +189,75 @@ static void on_load_done(void *data, int err, struct slice header)
     }
 }
 
-static void load_report(struct sim_load *load)
-{
-    struct load_report_tablet tablets[SIM_BUCKETS];
-    struct msg_load_done message = {.node = load->ingest + 1,
-                                    .epoch = load->epoch,
-                                    .request_id = load->request,
-                                    .txn = load->plan.txn,
-                                    .rowset = load->plan.rowset,
-                                    .placement_epoch = load->plan.placement_epoch,
-                                    .wait_visible_ms = SIM_WAIT_VISIBLE_MS,
-                                    .rows = SIM_BUCKETS,
-                                    .bytes = 100,
-                                    .tablet_count = load->plan.tablet_count,
-                                    .tablets = tablets};
-    message.finish = load_is_plain(load)                ? LOAD_FINISH_COMMIT
-                     : load->history->kind == SIM_MULTI ? LOAD_FINISH_NONE
-                                                        : LOAD_FINISH_PRECOMMIT;
-    for (unsigned i = 0; i < load->plan.tablet_count; i++)
-        tablets[i] = (struct load_report_tablet){.tablet = load->plan.tablets[i].tablet,
-                                                 .sealed = load->sealed[i],
-                                                 .rows = load->metas[i].rows,
-                                                 .bytes = load->metas[i].bytes,
-                                                 .digest = load->metas[i].digest};
-    struct buf header = BUF_INIT;
-    if (load->batch != NULL && load_is_plain(load))
-        message.batch = *load->batch;
-    msg_load_done_encode(&message, &header);
-    if (load_is_plain(load))
-        load_note_commit(load);
-    load_call(load, sim_node(load->ingest), MSG_LOAD_DONE, &header, on_load_done);
-}
-
-/* A write to one replica. Pieces are sent in order; the last carries the seal. */
-struct sim_write {
-    struct sim_load *load;
-    unsigned bucket, slot;
-    uint32_t sent;
-};
-
-static void load_on_staged(struct sim_load *load)
-{
-    if (!load_is_alive(load)) {
-        load_end(load);
-        return;
-    }
-    if (load->history->kind == SIM_FAILS)
-        load_fail(load);
-    else
-        load_report(load);
-}
-
-static void write_next(struct sim_write *write);
-
-static void write_end(struct sim_write *write, bool sealed)
-{
-    struct sim_load *load = write->load;
-    if (sealed)
-        load->sealed[write->bucket] |= (uint8_t)(1u << write->slot);
-    free(write);
-    if (--load->staging == 0)
-        load_on_staged(load);
-}
-
-static void on_written(void *data, int err, struct slice header, struct slice payload)
-{
-    struct sim_write *write = data;
-    (void)header;
-    (void)payload;
-    if (err != 0 || !load_is_alive(write->load))
-        write_end(write, false);
-    else if (write->sent == write->load->contents[write->bucket].len)
-        write_end(write, true);
-    else
-        write_next(write);
-}
-
-static void write_next(struct sim_write *write)
-{
-    struct sim_load *load = write->load;
-    struct sim_clients *clients = load->clients;
-    const struct load_plan_tablet *tablet = &load->plan.tablets[write->bucket];
-    struct sim_participant *target = &clients->participants[tablet->replicas[write->slot] - 1];
-    struct msg_replicate message = {.sender = load->ingest + 1,
-                                    .sender_epoch = load->epoch,
-                                    .receiver = target->node,
-                                    .txn = load->plan.txn,
-                                    .rowset = load->plan.rowset,
-                                    .table = load->plan.table};
-    struct buf header = BUF_INIT;
-    struct buf payload = BUF_INIT;
-    write->sent +=
-        sim_content_piece(&message, &load->metas[write->bucket], &load->contents[write->bucket],
-                          write->sent, &header, &payload);
-    sim_rpc_call(clients->net, sim_node(load->ingest), target, MSG_REPLICATE, &header, &payload,
-                 SIM_WRITE_US_MAX, on_written, write);
-}
-
-static void on_write(void *data)
-{
-    struct sim_write *write = data;
-    struct sim_net *net = write->load->clients->net;
-    if (!load_is_alive(write->load) ||
-        (!net->settling && sim_world_chance(&net->world, SIM_MISSED_PERMILLE)))
-        write_end(write, false);
-    else
-        write_next(write);
-}
-
-static void load_stage(struct sim_load *load)
-{
-    TG_CHECK(load->plan.tablet_count <= SIM_BUCKETS);
-    load->staging = 0;
-    sim_content_set_rules(&load->plan.schema, load->plan.rowset);
-    for (unsigned bucket = 0; bucket < load->plan.tablet_count; bucket++) {
-        load->sealed[bucket] = 0;
-        const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
-        load->metas[bucket] = (struct rowset_meta){.tablet = tablet->tablet,
-                                                   .rowset = load->plan.rowset,
-                                                   .table = load->plan.table,
-                                                   .txn = load->plan.txn,
-                                                   .load_no = load->plan.load_no};
-        sim_content_make(&load->plan.schema, &load->metas[bucket], &load->contents[bucket]);
-        for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
-            if (((tablet->lagging & ~tablet->catching_up) >> slot & 1) != 0)
-                continue; /* skip lagging replicas */
-            struct sim_write *write = calloc(1, sizeof *write);
-            TG_CHECK(write != NULL);
-            write->load = load;
-            write->bucket = bucket;
-            write->slot = slot;
-            load->staging++;
-            sim_world_after(&load->clients->net->world,
-                            sim_world_between(&load->clients->net->world, 1, SIM_SPREAD_US_MAX),
-                            on_write, write, NULL);
-        }
-    }
-}
-
 /* "Label Already Exists" counts as success if the existing transaction committed. */
-static void load_on_label_exists(struct sim_load *load, struct slice header)
+static void load_on_label_exists(struct sim_load *load, const struct load_result *result)
 {
-    struct msg_txn_begin_reply reply;
-    msg_txn_begin_reply_init(&reply);
-    if (msg_txn_begin_reply_decode(header, &reply) == 0 &&
-        (reply.state == TXN_COMMITTED || reply.state == TXN_VISIBLE)) {
-        load->history->txn = reply.txn;
+    static const char before_id[] = "relate to txn [";
+    if (result->existing == TXN_COMMITTED || result->existing == TXN_VISIBLE) {
+        const char *at = strstr(result->message, before_id);
+        TG_CHECK(at != NULL);
+        load->history->txn = strtoull(at + strlen(before_id), NULL, 10);
         load->history->deduplicated = true;
-        load_record_commit(load, reply.state);
+        load_record_commit(load, result->existing);
     }
-    msg_txn_begin_reply_close(&reply);
+    load_record_outcome(load, OUTCOME_REFUSED);
 }
 
-static void on_begun(void *data, int err, struct slice header)
+static void on_loaded(void *data, const struct load_result *result)
 {
     struct sim_load *load = data;
-    if (!load_is_alive(load)) {
-        load_end(load);
+    sim_world_trace(&load->clients->net->world, "loaded label=%s status=%s err=%d",
+                    load->history->label, load_status_name(result->status), result->err);
+    load->running = false;
+    load_options_close(&load->options);
+    if (result->txn != 0)
+        load->history->txn = result->txn;
+    if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT) {
+        load_on_success(load, result->status);
         return;
     }
-    if (err == TG_TIMEOUT) {
-        load_fail(load);
-        return;
-    }
-    if (err == TG_LABEL_EXISTS)
-        load_on_label_exists(load, header);
-    if (err != 0) {
-        load_record_outcome(load, OUTCOME_REFUSED);
-        load_end(load);
-        return;
-    }
-    msg_txn_begin_reply_init(&load->plan);
-    TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
-    load->planned = true;
-    load->history->txn = load->plan.txn;
-    sim_check_load(load->clients->check, &load->plan, &load->intent, load->copied);
-    if (load->plan.tablet_count == 0) /* its only partition is being rebucketed */
-        load_fail(load);
-    else
-        load_stage(load);
+    if (result->status == LOAD_LABEL_EXISTS)
+        load_on_label_exists(load, result);
+    else if (result->status == LOAD_FAIL)
+        load_record_outcome(load, result->txn != 0 ? OUTCOME_ABORTED : OUTCOME_REFUSED);
+    load_end(load);
 }
+
+static const char *no_header(void *ctx, const char *name)
+{
+    (void)ctx;
+    (void)name;
+    return NULL;
+}
+
+static void start_load(struct loop_call *call)
+{
+    struct sim_load *load = call->data;
+    struct load_options *options = &load->options;
+    struct tg_errmsg msg;
+    TG_CHECK(load_options_parse(no_header, NULL, "", options, &msg) == 0);
+    options->join = load->history->kind == SIM_MULTI ? load->history->txn : 0;
+    options->two_phase_commit = !load_is_plain(load);
+    options->timeout_ms = load_timeout_ms(load);
+    options->intent = load->intent;
+    if (options->join == 0)
+        snprintf(options->label, sizeof options->label, "%s%s", load->history->label,
+                 load->renamed ? "_twin" : "");
+    snprintf(load->table_name, sizeof load->table_name, "t%u", load->table);
+    load->body = (struct load_source){.read = read_body, .ctx = &load->clients->net->world};
+    load_start(&load->clients->participants[load->ingest].core.loads,
+               &(struct load_request){.db = "db",
+                                      .table = load->table_name,
+                                      .user = "root",
+                                      .options = options,
+                                      .source = &load->body,
+                                      .size_hint = 1, /* small, which keeps its buffers small */
+                                      .attach = on_written,
+                                      .done = on_loaded,
+                                      .data = load});
+}
+
+/* ---- starting a load ---- */
 
 static struct load_intent choose_intent(const struct sim_load *load)
 {
@@ -421,30 +280,27 @@ static struct load_intent choose_intent(const struct sim_load *load)
 
 static void load_begin(struct sim_load *load)
 {
-    struct msg_txn_begin message = {.node = load->ingest + 1,
-                                    .epoch = load->epoch,
-                                    .join =
-                                        load->history->kind == SIM_MULTI ? load->history->txn : 0,
-                                    .two_phase = !load_is_plain(load),
-                                    .timeout_ms = load_timeout_ms(load)};
-    load->request = load_is_alive(load) ? sim_participant_begin_load(load_participant(load)) : 0;
-    if (load->request == 0) {
+    struct sim_participant *participant = &load->clients->participants[load->ingest];
+    if (participant->epoch == 0 || participant->epoch != load->epoch) { /* it has died */
         load_end(load);
         return;
     }
-    message.request_id = load->request;
     if (load->intent.staged == 0 && load->batch == NULL)
         load->intent = choose_intent(load);
-    message.intent = load->intent;
-    snprintf(message.db, sizeof message.db, "db");
-    snprintf(message.table, sizeof message.table, "t%u", load->table);
-    snprintf(message.user, sizeof message.user, "root");
-    if (message.join == 0)
-        snprintf(message.label, sizeof message.label, "%s%s", load->history->label,
-                 load->renamed ? "_twin" : "");
-    struct buf header = BUF_INIT;
-    msg_txn_begin_encode(&message, &header);
-    load_call(load, sim_node(load->ingest), MSG_TXN_BEGIN, &header, on_begun);
+    load->running = true;
+    load->start = (struct loop_call){.run = start_load, .data = load};
+    loop_post(participant->core.env.loop, &load->start);
+}
+
+/* Its clients lose their connections, and with them the outcome. */
+static void on_participant_died(void *data, unsigned i)
+{
+    struct sim_clients *clients = data;
+    for (struct sim_load *load = clients->loads, *next; load != NULL; load = next) {
+        next = load->next;
+        if (load->running && load->ingest == i)
+            load_end(load);
+    }
 }
 
 /* ---- two-phase commit ---- */
@@ -467,7 +323,8 @@ static void load_2pc(struct sim_load *load, const char *operation, sim_call_done
     msg_txn_2pc_encode(&message, &header);
     if (strcmp(operation, "commit") == 0)
         load_note_commit(load);
-    load_call(load, SIM_CLIENT, MSG_TXN_2PC, &header, done);
+    sim_call_start(load->clients->net, load->clients->coordinators, SIM_CLIENT, MSG_TXN_2PC,
+                   &header, done, load);
 }
 
 static void load_on_finished(struct sim_load *load, int err, struct slice header,
@@ -545,10 +402,7 @@ static struct sim_load *load_open(struct sim_clients *clients, enum sim_load_kin
     load->epoch = clients->participants[ingest].epoch;
     load->request_hi = sim_world_between(world, 1, UINT64_MAX / 2);
     load->request_lo = 1;
-    load->next = clients->loads;
-    if (load->next != NULL)
-        load->next->prev = load;
-    clients->loads = load;
+    DL_PREPEND(clients->loads, load);
     clients->in_flight++;
     load->table =
         kind == SIM_MULTI ? sim_net_rebuckets(clients->net) : sim_net_pick_table(clients->net);
@@ -641,6 +495,11 @@ struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator
     clients->check = check;
     clients->history = calloc(SIM_LOADS_MAX, sizeof *clients->history);
     TG_CHECK(clients->history != NULL);
+    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
+        participants[i].died = on_participant_died;
+        participants[i].data = clients;
+    }
+    sim_router_on_plan(on_planned);
     return clients;
 }
 
@@ -648,7 +507,6 @@ void sim_clients_close(struct sim_clients *clients)
 {
     for (struct sim_load *load = clients->loads, *next; load != NULL; load = next) {
         next = load->next;
-        load_drop_plan(load);
         free(load);
     }
     free(clients->history);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Simulated clients, together with the ingest side of their loads. The outcome each client observes
- * is recorded for the checker. */
+/* Simulated clients. They start loads on a participant as its HTTP handler would, and send commits and
+ * aborts to the leader. The outcome each client observes is recorded for the checker. */
 #ifndef TG_TESTS_SIM_SIM_CLIENT_H
 #define TG_TESTS_SIM_SIM_CLIENT_H
 
@@ -38,7 +38,7 @@ struct sim_history {
     unsigned reported; /* bitmask of enum sim_outcome */
     char label[32];
     uint32_t label_number;
-    bool ended, accepted;     /* the latter if a MSG_LOAD_DONE succeeded */
+    bool ended, accepted;     /* the latter if a load succeeded */
     bool deduplicated;        /* txn belongs to another client with the same label */
     uint64_t commit_us;       /* time of the first commit request, or 0 */
     struct sim_floors floors; /* versions known to be visible at commit_us */

@@ -10,7 +10,6 @@
 #include "tests/lib/sim_world.h"
 
 enum {
-    PIECE_BYTES = 64 * 1024,
     SMALL_SPREAD = 24,
     BLOCK_ROWS_SPREAD = 8,
     MIDDLE_BYTES = 17 * 1000,
@@ -87,7 +86,7 @@ uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model mod
         id = mix(id + 1);
         rows[i] = (struct sim_row){.key = (int32_t)(at % SIM_KEYS),
                                    .deleted = unique && (id >> 8) % 4 == 0,
-                                   .id = id,
+                                   .id = (uint64_t)((int64_t)id >> SIM_ID_SPARE_BITS),
                                    .filler_bytes = i == 0 ? first_filler_bytes(rowset)
                                                           : (uint32_t)(id >> 32) % SMALL_SPREAD,
                                    .segment = at / SIM_KEYS};
@@ -239,20 +238,4 @@ bool sim_content_decode(const struct schema *schema, struct slice bytes, struct 
     buf_close(&filler);
     block_decoder_close(decoder);
     return intact;
-}
-
-uint32_t sim_content_piece(struct msg_replicate *message, struct rowset_meta *meta,
-                           const struct buf *content, uint32_t sent, struct buf *header,
-                           struct buf *payload)
-{
-    uint32_t left = (uint32_t)content->len - sent;
-    uint32_t len = left < PIECE_BYTES ? left : PIECE_BYTES;
-    struct replicate_piece piece = {.tablet = meta->tablet, .offset = sent, .len = len};
-    message->piece_count = 1;
-    message->pieces = &piece;
-    message->seal_count = len == left;
-    message->seals = meta;
-    msg_replicate_encode(message, header);
-    buf_append(payload, content->data + sent, len);
-    return len;
 }

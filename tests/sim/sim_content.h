@@ -37,7 +37,8 @@ static inline int64_t sim_sign_extend(uint64_t value, uint32_t width)
 
 enum {
     SIM_KEYS = 12, /* few, so that loads overwrite each other */
-    SIM_ROWSET_ROWS_MAX = 16
+    SIM_ROWSET_ROWS_MAX = 16,
+    SIM_ID_SPARE_BITS = 12 /* so that the sum of many ids fits in BIGINT */
 };
 
 struct sim_row {
@@ -69,10 +70,5 @@ void sim_content_make(const struct schema *schema, struct rowset_meta *meta, str
 /* Appends a struct sim_row for each row of a block; absent columns are 0. Returns false if a filler
  * does not belong to its row. */
 bool sim_content_decode(const struct schema *schema, struct slice bytes, struct buf *rows);
-/* Encodes `message` with the piece at offset `sent`, plus the seal if it is the last. The caller
- * fills in the other fields. Returns the piece's length. */
-uint32_t sim_content_piece(struct msg_replicate *message, struct rowset_meta *meta,
-                           const struct buf *content, uint32_t sent, struct buf *header,
-                           struct buf *payload);
 
 #endif

@@ -509,7 +509,7 @@ static bool mutant_respond(struct sim_coordinator *coordinator, uint16_t type, s
         sim_world_chance(&coordinator->net->world, 50)) {
         struct msg_load_done load;
         TG_CHECK(msg_load_done_decode(message, &load) == 0);
-        struct msg_txn_reply reply = {.txn = load.txn, .state = TXN_COMMITTED};
+        struct msg_txn_reply reply = {.txn = load.txn, .state = TXN_VISIBLE};
         responds = load.finish == LOAD_FINISH_COMMIT;
         msg_txn_reply_encode(&reply, &header);
         msg_load_done_close(&load);

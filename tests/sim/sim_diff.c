@@ -9,57 +9,8 @@
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
 
-enum { CALL_US = 300 * 1000 };
-
-/* ---- reads from peers ---- */
-
-struct peer_clients {
-    struct sim_participant *host;
-};
-
-/* Not on the stack, because it is completed even if the caller was killed. */
-struct response {
-    bool done;
-    int err;
-    struct buf header, payload;
-};
-
-static void on_response(void *data, int err, struct slice header, struct slice payload)
-{
-    struct response *response = data;
-    response->done = true;
-    response->err = err;
-    buf_append(&response->header, header.data, header.len);
-    buf_append(&response->payload, payload.data, payload.len);
-    fiber_wake_all(response);
-}
-
-/* Replaces participant/link/peer_client.c at link time. */
-int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
-                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
-                   const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
-                   struct tg_errmsg *msg)
-{
-    struct sim_participant *host = peers->host;
-    struct response *response = tg_must_calloc(1, sizeof *response);
-    struct buf none = BUF_INIT;
-    (void)address;
-    (void)timeout_ms;
-    (void)stop;
-    sim_rpc_call(host->net, sim_node(host->node - 1), &host->all[node - 1], type, header,
-                 payload != NULL ? payload : &none, CALL_US, on_response, response);
-    while (!response->done)
-        fiber_wait(response, UINT64_MAX);
-    int err = response->err;
-    *reply_head = response->header;
-    *reply_payload = response->payload;
-    free(response);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
-}
-
-/* ---- differences ---- */
-
 struct job {
+    struct sim_participant *host;
     struct sim_check *check;
     struct msg_read_point_reply point;
     struct sim_difference found;
@@ -88,10 +39,10 @@ static void compare_tablet(struct sim_participant *host, struct job *job, uint32
 {
     const struct msg_read_point_reply *point = &job->point;
     struct sim_world *world = &host->net->world;
-    struct peer_clients peers = {host};
-    struct node_identity identity = {.node = host->node};
-    const struct table_reader_context context = {host->store, host->tablets, &peers,
-                                                 &identity,   NULL,          NULL};
+    const struct table_reader_context context = {.store = host->core.store,
+                                                 .tablets = host->core.tablets,
+                                                 .peers = host->core.peers,
+                                                 .identity = &host->core.identity};
     uint32_t columns[SIM_COLUMNS] = {0};
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         columns[i] = point->schema.columns[i].id;
@@ -113,13 +64,14 @@ static void compare_tablet(struct sim_participant *host, struct job *job, uint32
     buf_close(&job->found.added);
 }
 
-static void run(struct sim_participant *host, void *data)
+static void *run(void *data)
 {
     struct job *job = data;
     for (uint32_t i = 0; i < job->point.tablet_count && job->point.after < job->point.version; i++)
-        compare_tablet(host, job, i);
+        compare_tablet(job->host, job, i);
     msg_read_point_reply_close(&job->point);
     free(job);
+    return NULL;
 }
 
 void sim_diff_start(struct sim_check *check, struct sim_participant *host, struct slice point)
@@ -127,7 +79,8 @@ void sim_diff_start(struct sim_check *check, struct sim_participant *host, struc
     if (!host->up)
         return;
     struct job *job = tg_must_calloc(1, sizeof *job);
+    job->host = host;
     job->check = check;
     TG_CHECK(msg_read_point_reply_decode(point, &job->point) == 0);
-    sim_participant_spawn(host, run, job);
+    fiber_spawn(&host->process, true, run, job);
 }

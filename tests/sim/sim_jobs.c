@@ -163,32 +163,32 @@ static enum task_outcome outcome_of(const struct sim_task *task)
     return task->load->accepted ? TASK_DONE : TASK_RETRY;
 }
 
-void sim_jobs_serve(struct sim_jobs *jobs, struct sim_request *request)
+void sim_jobs_serve(struct sim_jobs *jobs, const struct sim_participant *on,
+                    struct rpc_request *request)
 {
     static char url[] = "object";
     struct job_object objects[OBJECTS];
     struct sim_task *task = NULL;
     struct msg_task order;
+    struct buf header = BUF_INIT;
 
-    TG_CHECK(msg_task_decode(buf_slice(&request->header), &order) == 0);
+    TG_CHECK(msg_task_decode(rpc_request_header(request), &order) == 0);
     for (uint32_t i = 0; i < OBJECTS; i++)
         objects[i] = (struct job_object){.url = url, .bytes = i};
     for (uint32_t i = jobs->task_count; i-- > 0 && task == NULL;)
-        if (jobs->tasks[i].id == order.id && jobs->tasks[i].epoch == request->to->epoch)
+        if (jobs->tasks[i].id == order.id && jobs->tasks[i].epoch == on->epoch)
             task = &jobs->tasks[i];
-    if (task == NULL && order.action <= TASK_LOAD && request->to->epoch != 0)
-        task = add_task(jobs, request->to, &order);
-    if (task == NULL)
-        request->err = TG_NOT_FOUND;
-    else
+    if (task == NULL && order.action <= TASK_LOAD && on->epoch != 0)
+        task = add_task(jobs, on, &order);
+    if (task != NULL)
         msg_task_reply_encode(&(struct msg_task_reply){.outcome = outcome_of(task),
                                                        .batch = task->batch,
                                                        .loads = 1,
                                                        .object_count = OBJECTS,
                                                        .objects = objects},
-                              &request->response_header);
+                              &header);
     msg_task_close(&order);
-    sim_request_respond(request);
+    rpc_request_reply_take(request, task != NULL ? 0 : TG_NOT_FOUND, &header, NULL);
 }
 
 /* ---- checks ---- */

@@ -11,7 +11,8 @@
 void sim_jobs_start(struct sim_net *net, struct sim_coordinator **coordinators,
                     struct sim_clients *clients);
 /* Responds to a MSG_TASK. */
-void sim_jobs_serve(struct sim_jobs *jobs, struct sim_request *request);
+void sim_jobs_serve(struct sim_jobs *jobs, const struct sim_participant *on,
+                    struct rpc_request *request);
 /* Resumes the Routine Load. True once it has read everything and no other job is left. */
 bool sim_jobs_settle(struct sim_jobs *jobs);
 /* Each message must be visible once, and of each Broker Load all objects or none. */

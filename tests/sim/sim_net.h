@@ -22,6 +22,7 @@ enum {
     SIM_TABLETS_MAX = 64,      /* that a table ever has */
     SIM_VERSION_LOADS_MAX = 3, /* of one transaction into one table */
     SIM_LOADS_MAX = 4096,
+    SIM_WAIT_VISIBLE_MS = 1500,
     SIM_REBUCKET_PAUSE_US = 700 * 1000
 };
 
@@ -39,6 +40,7 @@ struct sim_net {
     struct sim_archive *archive;
     struct sim_jobs *jobs; /* NULL unless the run has load jobs */
     bool settling;         /* faults and the workload have stopped */
+    uint64_t applied;      /* the highest index that any coordinator has applied */
     uint64_t rebucket_at_us;
     uint64_t delay_us_max;
     unsigned loss_permille;

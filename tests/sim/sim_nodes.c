@@ -156,6 +156,30 @@ void sim_nodes_start(struct sim_nodes *nodes)
         sim_world_after(&nodes->net->world, STEP_US_MAX, on_timer, nodes, NULL);
 }
 
+static void on_move_timer(void *data)
+{
+    struct sim_nodes *nodes = data;
+    struct sim_world *world = &nodes->net->world;
+    const struct sim_participant *from =
+        &nodes->participants[sim_world_below(world, SIM_INITIAL_PARTICIPANTS)];
+    tablet_id tablets[SIM_TABLES * SIM_BUCKETS];
+    if (nodes->net->settling)
+        return;
+    uint32_t count =
+        from->up ? tablet_set_list(from->core.tablets, 0, tablets, SIM_TABLES * SIM_BUCKETS) : 0;
+    const tablet_id tablet = count > 0 ? tablets[sim_world_below(world, count)] : 0;
+    for (unsigned i = 0; i < SIM_PARTICIPANTS && tablet != 0; i++) /* the log accepts at most one */
+        if (nodes->participants[i].epoch != 0)
+            sim_participant_assign(&nodes->participants[i], tablet);
+    sim_world_after(world, sim_world_below(world, STEP_US_MAX / 2), on_move_timer, nodes, NULL);
+}
+
+void sim_nodes_start_moves(struct sim_nodes *nodes)
+{
+    if (nodes->net->options->seed % 4 == 1)
+        on_move_timer(nodes);
+}
+
 void sim_nodes_settle(struct sim_nodes *nodes)
 {
     step(nodes);

@@ -19,6 +19,9 @@ struct sim_nodes {
 void sim_nodes_init(struct sim_nodes *nodes, struct sim_net *net,
                     struct sim_coordinator **coordinators, struct sim_participant *participants);
 void sim_nodes_start(struct sim_nodes *nodes);
+/* Keeps adding replicas that the move daemon did not plan. Of those that it removes in turn, sim_tap.c
+ * moves most back. */
+void sim_nodes_start_moves(struct sim_nodes *nodes);
 /* Call repeatedly after faults stop to complete pending changes. */
 void sim_nodes_settle(struct sim_nodes *nodes);
 bool sim_nodes_are_settled(const struct sim_nodes *nodes);

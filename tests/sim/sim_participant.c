@@ -5,30 +5,26 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
-#include "participant/store/rowset_drop.h"
-#include "participant/store/rowset_store.h"
+#include "tests/sim/sim_coordinator.h"
+#include "tests/sim/sim_loop.h"
 #include "tests/sim/sim_scratch.h"
 
-enum {
-    META_MAP_BYTES = 48 << 20,
-    BLOCKS_MAP_BYTES = 96 << 20,
-    CLONE_CALL_US = 800 * 1000,
-    RESTART_US_MAX = 400 * 1000,
-    SCRUB_INTERVAL_MS = 2000
-};
+enum { RESTART_US_MAX = 400 * 1000 };
 
 static void on_exit_code(void *data, int code);
 
 void sim_participant_init(struct sim_participant *participant, struct sim_net *net, node_id node,
-                          struct sim_participant *all)
+                          struct sim_participant *all, struct sim_coordinator **coordinators)
 {
     char root[SIM_SCRATCH_BYTES];
     memset(participant, 0, sizeof *participant);
     participant->net = net;
     participant->node = node;
     participant->all = all;
+    participant->coordinators = coordinators;
     sim_scratch_make(root);
     participant->disk = sim_disk_open(&net->world, node, root);
     sim_disk_set_speed(participant->disk, 50, 1000);
@@ -44,12 +40,12 @@ void sim_participant_collect_stats(struct sim_participant *participant)
     struct compactor_stats stats;
     if (!participant->up)
         return;
-    compactor_stats(participant->compactor, &stats);
-    uint64_t discards = tablet_set_run_stats(participant->tablets).discards;
+    compactor_stats(participant->core.compactor, &stats);
+    uint64_t discards = tablet_set_run_stats(participant->core.tablets).discards;
     result->flushes += stats.flushes;
     result->merges += stats.merges;
-    result->snapshot_clones += cloner_snapshots(participant->cloner);
-    result->range_repairs += cloner_range_repairs(participant->cloner);
+    result->snapshot_clones += cloner_snapshots(participant->core.cloner);
+    result->range_repairs += cloner_range_repairs(participant->core.cloner);
     result->run_discards += discards;
     /* Reads fall back to the changelog, which would hide runs that are malformed or deleted early. */
     if (discards > 0 && !participant->has_rot)
@@ -57,160 +53,143 @@ void sim_participant_collect_stats(struct sim_participant *participant)
                      participant->node);
 }
 
+/* The list of coordinators is written with stdio, which bypasses the simulated disk. */
+static void forget_coordinators(const struct sim_participant *participant)
+{
+    char path[SIM_SCRATCH_BYTES + 16];
+    snprintf(path, sizeof path, "%s/coordinators", sim_disk_root(participant->disk));
+    unlink(path);
+}
+
 void sim_participant_close(struct sim_participant *participant)
 {
+    forget_coordinators(participant);
     sim_disk_close(participant->disk);
 }
 
-/* ---- outgoing clone requests ---- */
-
-struct clone_wait {
-    bool done;
-    int err;
-    struct buf *header, *payload;
-};
-
-static void on_clone_response(void *data, int err, struct slice header, struct slice payload)
+const char *sim_participant_address(node_id node, char address[ADDRESS_BYTES])
 {
-    struct clone_wait *wait = data;
-    wait->err = err;
-    wait->done = true;
-    buf_append(wait->header, header.data, header.len);
-    buf_append(wait->payload, payload.data, payload.len);
-    fiber_wake_all(wait);
+    snprintf(address, ADDRESS_BYTES, "127.0.0.1:%u", 9039 + node);
+    return address;
 }
 
-static int call_source(void *ctx, node_id node, const char *address, uint16_t type,
-                       struct buf *header, const atomic_bool *stop, struct buf *reply_header,
-                       struct buf *reply_payload, struct tg_errmsg *msg)
-{
-    struct sim_participant *participant = ctx;
-    struct clone_wait wait = {.header = reply_header, .payload = reply_payload};
-    struct buf none = BUF_INIT;
-    (void)stop;
-    TG_CHECK(node >= 1 && node <= SIM_PARTICIPANTS && address[0] != '\0');
-    sim_rpc_call(participant->net, sim_node(participant->node - 1), &participant->all[node - 1],
-                 type, header, &none, CLONE_CALL_US, on_clone_response, &wait);
-    while (!wait.done)
-        fiber_wait(&wait, UINT64_MAX);
-    return wait.err == 0 ? 0 : tg_fail(msg, wait.err, "%s", tg_strerror(wait.err));
-}
+/* ---- starting ---- */
 
-/* ---- lifecycle ---- */
+static void list_coordinators(const struct sim_net *net, char list[OPTION_LIST_BYTES])
+{
+    struct coordinator_info info;
+    int len = 0;
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
+        sim_coordinator_info(i, &info);
+        if (net->coordinator_present[i])
+            len += snprintf(list + len, ADDRESS_BYTES + 1, "%s,", info.rpc);
+    }
+}
 
 /* Every incarnation draws its own thresholds, so that the layouts of replicas differ. */
-static int open_compactor(struct sim_participant *participant)
+static void choose_options(struct sim_participant *participant)
 {
+    struct participant_options *o = &participant->options;
+    const struct cluster_sim_options *run = participant->net->options;
     struct sim_world *world = &participant->net->world;
-    struct compactor_options options = {.store = participant->store,
-                                        .tablets = participant->tablets,
-                                        .clock = &participant->clock.clock};
-    options.flush_rowsets =
-        sim_world_chance(world, 100) ? 0 : (uint32_t)sim_world_between(world, 1, 5);
-    participant->compacts = options.flush_rowsets > 0;
-    options.merge_runs = (uint32_t)sim_world_between(world, 2, 4);
-    options.block_rows = 2u << sim_world_below(world, 6);
-    options.history_rows = UINT64_C(1) << sim_world_below(world, 8);
-    options.idle_ms = sim_world_between(world, 50, 2000);
-    options.pack_versions = (uint32_t)sim_world_below(world, 8);
-    return compactor_open(&options, &participant->compactor);
+    TG_CHECK(config_defaults(participant_option_table, participant_option_count, o, NULL) == 0);
+    snprintf(o->data_dir, sizeof o->data_dir, "%s", sim_disk_root(participant->disk));
+    list_coordinators(participant->net, o->coordinators);
+    o->participant_id = participant->node;
+    o->rejoin = participant->rejoins && run->mutant != MUTANT_WIPES_SILENTLY;
+    o->heartbeat_ms = 300;
+    o->publish_timeout_ms = SIM_WAIT_VISIBLE_MS;
+    o->meta_map_bytes = 48 << 20;
+    o->blocks_map_bytes = 96 << 20;
+    /* A cache hides corruption and premature deletion of small rowsets. */
+    o->cache_bytes = sim_world_chance(world, 500) ? 1 << 20 : 0;
+    o->clone_bytes_per_s = o->scrub_bytes_per_s = 0;
+    o->scrub_interval_s = run->seed % 4 == 3 && run->mutant != MUTANT_NEVER_SCRUBS ? 2 : 0;
+    o->compaction_flush_rowsets = sim_world_chance(world, 100) ? 0 : sim_world_between(world, 1, 5);
+    o->compaction_merge_runs = sim_world_between(world, 2, 4);
+    o->compaction_block_rows = UINT64_C(2) << sim_world_below(world, 6);
+    o->compaction_history_rows = UINT64_C(1) << sim_world_below(world, 8);
+    o->compaction_idle_ms = sim_world_between(world, 50, 2000);
+    o->compaction_pack_versions = sim_world_below(world, 8);
 }
 
-static int open_modules(struct sim_participant *participant)
+static void on_joined(void *data)
 {
-    struct tg_errmsg msg = {{0}};
-    struct store_options options;
-    store_options_init(&options);
-    options.meta_map_bytes = META_MAP_BYTES;
-    options.blocks_map_bytes = BLOCKS_MAP_BYTES;
-    /* A cache hides corruption and premature deletion of small rowsets. */
-    options.cache_bytes = sim_world_chance(&participant->net->world, 500) ? 1 << 20 : 0;
-    int err = store_open(sim_disk_root(participant->disk), &options, &participant->store, &msg);
-    if (err == 0)
-        err = tablet_set_open(participant->store, &participant->tablets);
-    if (err == 0)
-        err = store_identity_load(participant->store, &participant->identity);
-    if (err == 0)
-        err = gc_open(participant->store, participant->tablets, &participant->gc);
-    struct cloner_options clone = {.store = participant->store,
-                                   .tablets = participant->tablets,
-                                   .corruption = &participant->corruption,
-                                   .clock = &participant->clock.clock,
-                                   .calls = {.ctx = participant, .call = call_source}};
-    corruption_list_init(&participant->corruption);
-    if (err == 0)
-        err = cloner_open(&clone, &participant->cloner);
-    if (err == 0)
-        err = clone_source_open(participant->store, participant->tablets, &participant->clock.clock,
-                                &participant->source);
-    if (err == 0)
-        err = tablet_reader_pool_open(participant->store, participant->tablets, NULL,
-                                      &participant->readers);
-    if (err == 0)
-        err = open_compactor(participant);
-    if (err == 0)
-        err = indexer_open(participant->store, participant->tablets, &participant->clock.clock,
-                           &participant->indexer);
-    struct scrubber_options scrub = {.store = participant->store,
-                                     .tablets = participant->tablets,
-                                     .corruption = &participant->corruption,
-                                     .clock = &participant->clock.clock,
-                                     .interval_ms = SCRUB_INTERVAL_MS};
-    if (err == 0 && participant->net->options->seed % 4 == 3 &&
-        participant->net->options->mutant != MUTANT_NEVER_SCRUBS)
-        err = scrubber_open(&scrub, &participant->scrubber);
-    if (err == TG_CORRUPT || err == TG_INVALID || err == TG_UNSUPPORTED)
-        sim_net_fail(participant->net, "participant %u cannot open its store: %s",
-                     participant->node, msg.text);
-    return err;
+    struct sim_participant *participant = data;
+    const node_id node = atomic_load(&participant->core.identity.node);
+    if (node != participant->node)
+        sim_net_fail(participant->net, "participant %u was given id %u", participant->node, node);
+    participant->epoch = atomic_load(&participant->core.identity.epoch);
+    participant->rejoins = false;
+    TG_CHECK(store_identity_load(participant->core.store, &participant->identity) == 0);
+    sim_world_trace(&participant->net->world, "joined participant=%u epoch=%lu", node,
+                    participant->epoch);
+}
+
+static void on_fenced(void *data, int err, const char *reason)
+{
+    struct sim_participant *participant = data;
+    sim_net_fail(participant->net,
+                 "participant %u was rejected (%s) although it has no duplicate: %s",
+                 participant->node, tg_err_name(err), reason);
+}
+
+static void on_rebucket(void *data, const struct rebucket_order *order)
+{
+    ((struct sim_participant *)data)->offer = *order;
 }
 
 static void *process_main(void *data)
 {
     struct sim_participant *participant = data;
-    int err = open_modules(participant);
+    struct sim_net *net = participant->net;
+    struct participant_env env = {.options = &participant->options,
+                                  .clock = &participant->clock.clock,
+                                  .random = &net->world.random.source,
+                                  .memory = &participant->memory,
+                                  .joined = on_joined,
+                                  .fenced = on_fenced,
+                                  .rebucket = on_rebucket,
+                                  .data = participant};
+    struct registration_options addresses = {0};
+    struct tg_errmsg msg = {{0}};
+    sim_participant_address(participant->node, addresses.rpc);
+    snprintf(addresses.http, sizeof addresses.http, "127.0.0.1:%u", 8039 + participant->node);
+    int err = loop_open(&env.loop, &msg);
+    if (err == 0)
+        err = participant_core_open(&participant->core, &env, &msg);
+    if (err == 0 && participant->rejoins && net->options->mutant == MUTANT_WIPES_SILENTLY) {
+        err = store_identity_save(participant->core.store, &participant->identity);
+        participant->rejoins = err != 0;
+    }
+    if (err == 0)
+        err = participant_core_join(&participant->core, addresses, &msg);
+    if (err == TG_CORRUPT || err == TG_INVALID || err == TG_UNSUPPORTED)
+        sim_net_fail(net, "participant %u cannot start: %s", participant->node, msg.text);
     if (err != 0) {
-        sim_world_trace(&participant->net->world, "open failed participant=%u err=%s",
-                        participant->node, tg_err_name(err));
+        sim_world_trace(&net->world, "open failed participant=%u err=%s", participant->node,
+                        tg_err_name(err));
         fiber_exit_process(1);
     }
-    if (participant->net->options->mutant == MUTANT_WIPES_SILENTLY && participant->rejoins) {
-        participant->identity = participant->old_identity;
-        participant->rejoins = false;
-    }
-    participant->replaying = participant->identity.pending_nonce != 0;
-    if (participant->identity.node_uuid[0] == '\0')
-        snprintf(participant->identity.node_uuid, sizeof participant->identity.node_uuid,
-                 "00000000-0000-4000-%04u-%012u", 8000 + participant->uuid_generation,
-                 participant->node);
-    if (!participant->replaying)
-        sim_participant_make_nonce(participant);
     participant->up = true;
-    sim_world_trace(&participant->net->world, "up participant=%u", participant->node);
-    participant->opened(participant->data, participant->node - 1);
-    return NULL;
+    sim_world_trace(&net->world, "up participant=%u", participant->node);
+    loop_run(env.loop);
+    TG_NOT_REACHED();
 }
 
 void sim_participant_start(struct sim_participant *participant)
 {
-    TG_CHECK(!participant->process.alive);
     participant->auto_restart = true;
-    participant->up = false;
-    participant->epoch = 0;
-    participant->store = NULL;
-    participant->tablets = NULL;
-    participant->gc = NULL;
-    participant->cloner = NULL;
-    participant->source = NULL;
-    participant->staged_after = 0;
-    participant->tablets_after = 0;
-    participant->next_request = 1;
-    participant->live_count = 0;
-    participant->pins = READ_PINS_INIT;
+    participant->read_epoch = 0;
+    participant->core = (struct participant_core){0};
+    memory_budget_init_root(&participant->memory, 1 << 30, 0);
+    choose_options(participant);
     fiber_process_start(&participant->process);
     sim_world_trace(&participant->net->world, "start participant=%u", participant->node);
     fiber_spawn(&participant->process, true, process_main, participant);
 }
+
+/* ---- dying ---- */
 
 /* Cleans up after the process has died. */
 static void handle_death(struct sim_participant *participant, enum sim_disk_loss loss)
@@ -221,8 +200,8 @@ static void handle_death(struct sim_participant *participant, enum sim_disk_loss
     participant->pins_lost_us = participant->net->world.now_us;
     sim_rpc_end_from(sim_node(participant->node - 1));
     sim_disk_crash(participant->disk, loss);
-    while (participant->requests != NULL)
-        sim_request_lost(participant->requests);
+    sim_rpc_lose_requests(participant);
+    participant->died(participant->data, participant->node - 1);
     participant->net->result->restarts++;
 }
 
@@ -249,10 +228,9 @@ void sim_participant_wipe(struct sim_participant *participant)
         return;
     sim_participant_crash(participant, SIM_LOSS_ALL);
     sim_world_trace(&participant->net->world, "wipe participant=%u", participant->node);
-    participant->old_identity = participant->identity;
+    forget_coordinators(participant);
     sim_disk_wipe(participant->disk);
     participant->rejoins = true;
-    participant->uuid_generation++;
 }
 
 void sim_participant_force_rejoin(struct sim_participant *participant)
@@ -276,156 +254,37 @@ static void on_exit_code(void *data, int code)
                     NULL);
 }
 
-struct sim_work {
+/* ---- moves ---- */
+
+struct assignment {
     struct sim_participant *participant;
-    void (*work)(struct sim_participant *participant, void *data);
-    void *data;
+    tablet_id tablet;
 };
 
-static void *run_work(void *data)
+static void on_assign(void *data)
 {
-    struct sim_work work = *(struct sim_work *)data;
+    const struct assignment assignment = *(struct assignment *)data;
     free(data);
-    work.work(work.participant, work.data);
-    return NULL;
-}
-
-void sim_participant_spawn(struct sim_participant *participant,
-                           void (*work)(struct sim_participant *participant, void *data),
-                           void *data)
-{
-    struct sim_work *job = malloc(sizeof *job);
-    TG_CHECK(job != NULL);
-    *job = (struct sim_work){participant, work, data};
-    fiber_spawn(&participant->process, true, run_work, job);
-}
-
-/* ---- registration ---- */
-
-static void save(struct sim_participant *participant)
-{
-    if (store_identity_save(participant->store, &participant->identity) != 0)
-        fiber_exit_process(1);
-}
-
-void sim_participant_make_nonce(struct sim_participant *participant)
-{
-    participant->identity.pending_nonce =
-        sim_world_between(&participant->net->world, 1, UINT64_MAX / 2);
-    save(participant);
-}
-
-bool sim_participant_accept(struct sim_participant *participant,
-                            const struct msg_register_reply *reply)
-{
-    struct store_identity *identity = &participant->identity;
-    bool earlier = participant->replaying;
-    participant->replaying = false;
-    participant->rejoins = false;
-    identity->nonce = identity->pending_nonce;
-    identity->pending_nonce = 0;
-    identity->node = reply->node;
-    identity->epoch = reply->epoch;
-    memcpy(identity->cluster_uuid, reply->cluster_uuid, sizeof identity->cluster_uuid);
-    save(participant);
-    if (earlier) {
-        sim_participant_make_nonce(participant);
-        return false;
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
+        struct sim_coordinator *leader = assignment.participant->coordinators[i];
+        if (!sim_coordinator_is_leader(leader))
+            continue;
+        const struct tablet *tablet =
+            catalog_tablet(&sim_coordinator_state(leader)->catalog, assignment.tablet);
+        if (tablet != NULL)
+            sim_coordinator_admin(
+                leader, &(struct command){.type = COMMAND_REPLICA_ADD,
+                                          .move = {tablet->id, assignment.participant->node,
+                                                   tablet->table->placement_epoch}});
     }
-    if (reply->node != participant->node)
-        sim_net_fail(participant->net, "participant %u was given id %u", participant->node,
-                     reply->node);
-    participant->epoch = reply->epoch;
-    return true;
 }
 
-void sim_participant_fill_register(const struct sim_participant *participant,
-                                   struct msg_register *message)
+/* In an event of its own, because the caller may be running within a coordinator. */
+void sim_participant_assign(struct sim_participant *participant, tablet_id tablet)
 {
-    const struct store_identity *identity = &participant->identity;
-    memset(message, 0, sizeof *message);
-    message->requested_id = participant->node;
-    message->rejoin = participant->rejoins;
-    message->feature_level = FEATURE_LEVEL_MAX;
-    message->previous_nonce = identity->nonce;
-    message->new_nonce = identity->pending_nonce;
-    memcpy(message->cluster_uuid, identity->cluster_uuid, sizeof message->cluster_uuid);
-    memcpy(message->node_uuid, identity->node_uuid, sizeof message->node_uuid);
-    snprintf(message->http, sizeof message->http, "127.0.0.1:%u", 8039 + participant->node);
-    snprintf(message->rpc, sizeof message->rpc, "127.0.0.1:%u", 9039 + participant->node);
-}
-
-/* ---- heartbeats; mirrors participant/participant.c ---- */
-
-void sim_participant_fill_heartbeat(struct sim_participant *participant,
-                                    struct msg_heartbeat *message)
-{
-    memset(message, 0, sizeof *message);
-    message->node = participant->node;
-    message->epoch = participant->epoch;
-    message->request_high = participant->next_request - 1;
-    message->live = calloc(participant->live_count + 1, sizeof *message->live);
-    message->staged = calloc(HEARTBEAT_STAGED_MAX, sizeof *message->staged);
-    message->tablets = calloc(HEARTBEAT_TABLETS_MAX, sizeof *message->tablets);
-    TG_CHECK(message->live != NULL && message->staged != NULL && message->tablets != NULL);
-    message->live_count = participant->live_count;
-    memcpy(message->live, participant->live, participant->live_count * sizeof *message->live);
-    TG_CHECK(rowset_drop_list(participant->store, participant->staged_after, message->staged,
-                              HEARTBEAT_STAGED_MAX, &message->staged_count) == 0);
-    participant->staged_after = message->staged_count == HEARTBEAT_STAGED_MAX
-                                    ? message->staged[message->staged_count - 1]
-                                    : 0;
-    message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
-                                            message->tablets, HEARTBEAT_TABLETS_MAX);
-    TG_CHECK(compactor_report(participant->compactor, message) == 0);
-    indexer_report(participant->indexer, message);
-    TG_CHECK(read_pins_report(&participant->pins, message) == 0);
-    if (participant->net->options->mutant == MUTANT_FORGETS_PINS)
-        message->pin_count = 0;
-    corruption_list_prune(&participant->corruption, participant->tablets);
-    TG_CHECK(corruption_list_copy(&participant->corruption, &message->corrupt,
-                                  &message->corrupt_count) == 0);
-    TG_CHECK(
-        store_disk(participant->store, &message->disk_free_bytes, &message->disk_total_bytes) == 0);
-}
-
-void sim_participant_heartbeat_response(struct sim_participant *participant,
-                                        struct msg_heartbeat_reply *reply)
-{
-    bool leaks = participant->net->options->mutant == MUTANT_LEAKS && participant->node == 1;
-    for (uint32_t i = 0; i < reply->stopped_count; i++)
-        sim_participant_end_load(participant, reply->stopped[i]);
-    for (uint32_t i = 0; i < reply->dead_count && !leaks; i++)
-        gc_drop_txn(participant->gc, reply->dead[i]);
-    bool keeps = participant->net->options->mutant == MUTANT_KEEPS_MOVED;
-    for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
-        gc_drop_tablet(participant->gc, reply->dropped[i]);
-    compactor_on_heartbeat_response(participant->compactor, reply);
-    participant->offer = reply->rebucket;
-    indexer_on_heartbeat_response(participant->indexer, reply);
-    if (reply->read_epoch < read_pins_epoch(&participant->pins))
-        participant->pins_lost_us = participant->net->world.now_us;
-    read_pins_set_epoch(&participant->pins, reply->read_epoch);
-    if (!leaks)
-        rowset_store_set_low_water(participant->store, reply->txn_low_water);
-    msg_heartbeat_reply_close(reply);
-}
-
-/* ---- loads ---- */
-
-uint64_t sim_participant_begin_load(struct sim_participant *participant)
-{
-    if (!participant->up || participant->epoch == 0 || participant->live_count == SIM_LIVE_MAX)
-        return 0;
-    participant->live[participant->live_count++] = participant->next_request;
-    return participant->next_request++;
-}
-
-void sim_participant_end_load(struct sim_participant *participant, uint64_t request)
-{
-    for (uint32_t i = 0; i < participant->live_count; i++)
-        if (participant->live[i] == request) {
-            participant->live[i] = participant->live[--participant->live_count];
-            return;
-        }
+    struct assignment *assignment = tg_must_malloc(sizeof *assignment);
+    *assignment = (struct assignment){participant, tablet};
+    sim_world_trace(&participant->net->world, "assign participant=%u tablet=%lu", participant->node,
+                    tablet);
+    sim_world_after(&participant->net->world, 0, on_assign, assignment, free);
 }

@@ -32,7 +32,7 @@ enum {
     REPEAT_SPREAD_US = 100 * 1000
 };
 
-enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_SAVED, READ_FOLLOW, READ_KINDS };
+enum sim_read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_SAVED, READ_FOLLOW, READ_KINDS };
 
 /* A change feed consumer for one table name. */
 struct consumer {
@@ -56,7 +56,7 @@ struct sim_readers {
 
 struct read {
     struct sim_readers *readers;
-    enum read_kind kind;
+    enum sim_read_kind kind;
     unsigned number; /* table number */
     struct sim_floors floors;
     uint64_t requested; /* version or time */
@@ -361,7 +361,7 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
     query.to = SIM_KEYS;
     query.first_live = applies_ttl(read, &query) ? first_live_key(read) : 0;
     if (read != NULL && !query.changes && !query.include_deleted && sim_world_chance(world, 300))
-        query.id_min = (int64_t)sim_world_below(world, INT64_MAX);
+        query.id_min = (int64_t)sim_world_below(world, INT64_MAX >> SIM_ID_SPARE_BITS);
     if (read != NULL && !query.changes && sim_world_chance(world, 250)) {
         query.from = (int32_t)sim_world_below(world, SIM_KEYS);
         query.to = (int32_t)sim_world_between(world, (uint64_t)query.from + 1, SIM_KEYS);
@@ -431,7 +431,7 @@ static bool pin(struct read *read)
     if (host->net->options->mutant == MUTANT_IGNORES_EPOCH)
         read->point.read_epoch = UINT64_MAX;
     read->incarnation = host->process.incarnation;
-    return read_pins_acquire(&host->pins, &read->point,
+    return read_pins_acquire(&host->core.pins, &read->point,
                              read->kind == READ_FOLLOW || read->include_deleted, &read->pin);
 }
 
@@ -580,7 +580,7 @@ static void resolve(void *data)
     read->table = table == NULL ? 0 : table->id;
     read->begun_us = readers->net->world.now_us;
     read->epoch = sim_check_read_epoch(readers->check);
-    read->request.read_epoch = read_pins_epoch(&read->host->pins);
+    read->request.read_epoch = read_pins_epoch(&read->host->core.pins);
     sim_check_floors(readers->check, &read->floors);
     if (read->request.wants_lease && find_point(read, &header)) {
         on_point(read, 0, buf_slice(&header));
@@ -643,7 +643,7 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
     return true;
 }
 
-static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigned number)
+static void read_begin(struct sim_readers *readers, enum sim_read_kind kind, unsigned number)
 {
     struct sim_world *world = &readers->net->world;
     struct read *read = calloc(1, sizeof *read);
@@ -692,7 +692,7 @@ void sim_readers_read(struct sim_readers *readers)
 {
     struct sim_world *world = &readers->net->world;
     unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
-    read_begin(readers, (enum read_kind)sim_world_below(world, READ_KINDS), number);
+    read_begin(readers, (enum sim_read_kind)sim_world_below(world, READ_KINDS), number);
     if (sim_world_chance(world, 400))
         diff_begin(readers, number);
 }

@@ -30,7 +30,7 @@ static unsigned rot_block(struct sim_participant *participant, tablet_id tablet,
     struct buf scratch = BUF_INIT;
     struct slice block;
     unsigned flipped = 0;
-    if (rowset_reader_open_uncached(participant->store, tablet, rowset, &reader) == 0 &&
+    if (rowset_reader_open_uncached(participant->core.store, tablet, rowset, &reader) == 0 &&
         rowset_reader_verify(&reader) == 0 &&
         rowset_reader_block(&reader, below(participant, reader.meta->block_count), &scratch,
                             &block) == 0) {
@@ -49,7 +49,7 @@ static unsigned rot_content(struct sim_participant *participant, tablet_id table
     struct version_map map;
     struct version_view view;
     unsigned flipped = 0;
-    tablet_set_snapshot(participant->tablets, tablet, &map);
+    tablet_set_snapshot(participant->core.tablets, tablet, &map);
     version_t last = version_map_last(&map);
     if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0 && view.count > 0)
         flipped =
@@ -62,7 +62,7 @@ static unsigned rot_run(struct sim_participant *participant, tablet_id tablet)
 {
     struct tablet_state state;
     unsigned flipped = 0;
-    tablet_set_state(participant->tablets, tablet, &state);
+    tablet_set_state(participant->core.tablets, tablet, &state);
     if (state.manifest->run_count > 0) {
         const struct run *run =
             &state.manifest->runs[below(participant, state.manifest->run_count)];
@@ -96,7 +96,7 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
 /* Corrupts a record at or after the tablet's key. LMDB stores a value right after its key. */
 static unsigned rot_record(struct sim_participant *participant, tablet_id tablet)
 {
-    struct store *store = participant->store;
+    struct store *store = participant->core.store;
     const MDB_dbi databases[] = {store->db_tablet, store->db_staged,    store->db_version,
                                  store->db_rowset, store->db_run,       store->db_manifest,
                                  store->db_pack,   store->db_checkpoint};
@@ -139,7 +139,8 @@ void sim_rot(struct sim_participant *participant)
     tablet_id tablets[SIM_TABLES * SIM_BUCKETS];
     if (!participant->up)
         return;
-    uint32_t count = tablet_set_list(participant->tablets, 0, tablets, SIM_TABLES * SIM_BUCKETS);
+    uint32_t count =
+        tablet_set_list(participant->core.tablets, 0, tablets, SIM_TABLES * SIM_BUCKETS);
     if (count == 0)
         return;
     tablet_id tablet = tablets[below(participant, count)];
@@ -160,12 +161,12 @@ void sim_rot(struct sim_participant *participant)
 void sim_rot_expose(struct sim_participant *participant)
 {
     if (participant->up && participant->has_rot)
-        rowset_cache_clear(participant->store->cache);
+        rowset_cache_clear(participant->core.store->cache);
 }
 
 version_t sim_rot_first_corrupt(struct sim_participant *participant, tablet_id tablet)
 {
     version_t missing;
-    TG_CHECK(version_store_check(participant->store, tablet, &missing) == 0);
+    TG_CHECK(version_store_check(participant->core.store, tablet, &missing) == 0);
     return missing;
 }

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Registration, heartbeats, tables. */
+/* Tables and statements. */
 #include "tests/sim/sim_setup.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -12,206 +11,7 @@
 #include "common/proto/msg_query.h"
 #include "tests/sim/sim_content.h"
 
-enum {
-    HEARTBEAT_US = 300 * 1000,
-    REGISTER_US = 20 * 1000,
-    SETUP_US_MAX = 30 * 1000 * 1000,
-    SETUP_STEP_US = 10 * 1000
-};
-
-/* ---- heartbeats ---- */
-
-struct sim_heartbeat {
-    struct sim_setup *setup;
-    unsigned participant, coordinator;
-    uint64_t incarnation;
-    struct buf message;
-    struct msg_heartbeat_reply reply;
-    int err;
-};
-
-static void heartbeat_drop(void *data)
-{
-    struct sim_heartbeat *heartbeat = data;
-    buf_close(&heartbeat->message);
-    msg_heartbeat_reply_close(&heartbeat->reply);
-    free(heartbeat);
-}
-
-static void apply_heartbeat_response(struct sim_participant *participant, void *data)
-{
-    struct sim_heartbeat *heartbeat = data;
-    struct msg_heartbeat_reply reply = heartbeat->reply;
-    memset(&heartbeat->reply, 0, sizeof heartbeat->reply);
-    heartbeat_drop(heartbeat);
-    sim_participant_heartbeat_response(participant, &reply);
-}
-
-static void on_heartbeat_response(void *data)
-{
-    struct sim_heartbeat *heartbeat = data;
-    struct sim_participant *participant = &heartbeat->setup->participants[heartbeat->participant];
-    bool current = participant->up && participant->process.incarnation == heartbeat->incarnation;
-    if (current && heartbeat->err == TG_FENCED)
-        sim_net_fail(participant->net, "participant %u was fenced although it has no duplicate",
-                     participant->node);
-    if (current && heartbeat->err == 0)
-        sim_participant_spawn(participant, apply_heartbeat_response, heartbeat);
-    else
-        heartbeat_drop(heartbeat);
-}
-
-static void on_heartbeat_handled(void *data, int err, const char *error, struct slice header)
-{
-    struct sim_heartbeat *heartbeat = data;
-    (void)error;
-    heartbeat->err = err;
-    if (err == 0)
-        TG_CHECK(msg_heartbeat_reply_decode(header, &heartbeat->reply) == 0);
-    sim_net_send(heartbeat->setup->net, (int)heartbeat->coordinator,
-                 sim_node(heartbeat->participant), on_heartbeat_response, heartbeat,
-                 heartbeat_drop);
-}
-
-static void on_heartbeat(void *data)
-{
-    struct sim_heartbeat *heartbeat = data;
-    struct sim_coordinator *coordinator = heartbeat->setup->coordinators[heartbeat->coordinator];
-    if (!sim_coordinator_is_up(coordinator))
-        heartbeat_drop(heartbeat);
-    else
-        sim_coordinator_call(coordinator, MSG_HEARTBEAT,
-                             slice_of(heartbeat->message.data, heartbeat->message.len),
-                             on_heartbeat_handled, heartbeat);
-}
-
-static void send_heartbeats(struct sim_participant *participant, void *data)
-{
-    struct sim_setup *setup = data;
-    struct msg_heartbeat message;
-    if (participant->epoch == 0)
-        return;
-    sim_participant_fill_heartbeat(participant, &message);
-    for (unsigned k = 0; k < SIM_COORDINATORS; k++) {
-        if (!setup->net->coordinator_present[k])
-            continue;
-        struct sim_heartbeat *heartbeat = calloc(1, sizeof *heartbeat);
-        TG_CHECK(heartbeat != NULL);
-        heartbeat->setup = setup;
-        heartbeat->participant = participant->node - 1;
-        heartbeat->coordinator = k;
-        heartbeat->incarnation = participant->process.incarnation;
-        msg_heartbeat_encode(&message, &heartbeat->message);
-        sim_net_send(setup->net, sim_node(participant->node - 1), (int)k, on_heartbeat, heartbeat,
-                     heartbeat_drop);
-    }
-    msg_heartbeat_close(&message);
-}
-
-struct heartbeat_timer {
-    struct sim_setup *setup;
-    unsigned participant;
-    uint64_t incarnation;
-};
-
-static void on_heartbeat_timer(void *data)
-{
-    struct heartbeat_timer *timer = data;
-    struct sim_participant *participant = &timer->setup->participants[timer->participant];
-    if (!participant->up || participant->process.incarnation != timer->incarnation) {
-        free(timer);
-        return;
-    }
-    sim_participant_spawn(participant, send_heartbeats, timer->setup);
-    sim_world_after(&timer->setup->net->world, HEARTBEAT_US, on_heartbeat_timer, timer, free);
-}
-
-/* ---- registration ---- */
-
-struct sim_registration {
-    struct sim_setup *setup;
-    unsigned participant;
-    uint64_t incarnation;
-    struct msg_register_reply reply;
-};
-
-static void schedule_registration(struct sim_setup *setup, unsigned i);
-
-static void apply_registration(struct sim_participant *participant, void *data)
-{
-    struct sim_registration registration = *(struct sim_registration *)data;
-    struct sim_setup *setup = registration.setup;
-    free(data);
-    if (!sim_participant_accept(participant, &registration.reply)) {
-        schedule_registration(setup, registration.participant);
-        return;
-    }
-    sim_world_trace(&setup->net->world, "joined participant=%u epoch=%lu", participant->node,
-                    (unsigned long)participant->epoch);
-    struct heartbeat_timer *timer = malloc(sizeof *timer);
-    TG_CHECK(timer != NULL);
-    *timer = (struct heartbeat_timer){setup, registration.participant, registration.incarnation};
-    sim_world_after(&setup->net->world, 1000, on_heartbeat_timer, timer, free);
-}
-
-static bool registration_is_stale(const struct sim_registration *registration)
-{
-    const struct sim_participant *participant =
-        &registration->setup->participants[registration->participant];
-    return !participant->up || participant->process.incarnation != registration->incarnation ||
-           participant->epoch != 0;
-}
-
-static void on_registered(void *data, int err, struct slice header)
-{
-    struct sim_registration *registration = data;
-    struct sim_setup *setup = registration->setup;
-    unsigned i = registration->participant;
-    if (registration_is_stale(registration)) {
-        free(registration);
-        return;
-    }
-    if (err == TG_FENCED)
-        sim_net_fail(setup->net, "participant %u was fenced although it has no duplicate", i + 1);
-    if (err != 0) {
-        free(registration);
-        schedule_registration(setup, i);
-        return;
-    }
-    TG_CHECK(msg_register_reply_decode(header, &registration->reply) == 0);
-    sim_participant_spawn(&setup->participants[i], apply_registration, registration);
-}
-
-static void on_register(void *data)
-{
-    struct sim_registration *registration = data;
-    struct sim_setup *setup = registration->setup;
-    struct msg_register message;
-    struct buf header = BUF_INIT;
-    if (registration_is_stale(registration)) {
-        free(registration);
-        return;
-    }
-    sim_participant_fill_register(&setup->participants[registration->participant], &message);
-    msg_register_encode(&message, &header);
-    sim_call_start(setup->net, setup->coordinators, sim_node(registration->participant),
-                   MSG_REGISTER, &header, on_registered, registration);
-}
-
-static void schedule_registration(struct sim_setup *setup, unsigned i)
-{
-    struct sim_registration *registration = calloc(1, sizeof *registration);
-    TG_CHECK(registration != NULL);
-    registration->setup = setup;
-    registration->participant = i;
-    registration->incarnation = setup->participants[i].process.incarnation;
-    sim_world_after(&setup->net->world, REGISTER_US, on_register, registration, free);
-}
-
-static void on_opened(void *data, unsigned i)
-{
-    schedule_registration(data, i);
-}
+enum { SETUP_US_MAX = 30 * 1000 * 1000, SETUP_STEP_US = 10 * 1000 };
 
 void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
                     struct sim_coordinator **coordinators, struct sim_participant *participants)
@@ -220,10 +20,6 @@ void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
     setup->net = net;
     setup->coordinators = coordinators;
     setup->participants = participants;
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
-        participants[i].opened = on_opened;
-        participants[i].data = setup;
-    }
 }
 
 /* ---- tables ---- */

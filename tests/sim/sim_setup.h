@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Control traffic of a simulated cluster: registration, heartbeats, DDL and admin commands. */
+/* Control traffic of a simulated cluster: startup, DDL and admin commands. */
 #ifndef TG_TESTS_SIM_SIM_SETUP_H
 #define TG_TESTS_SIM_SIM_SETUP_H
 
@@ -19,7 +19,6 @@ struct sim_setup {
     int err;
 };
 
-/* Makes participants register and send heartbeats whenever they start. */
 void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
                     struct sim_coordinator **coordinators, struct sim_participant *participants);
 /* Starts the participants and runs the world until they are registered and the tables exist. */

@@ -170,9 +170,9 @@ static void print_sum(const struct sum *sum, double seconds)
     printf("repair: %lu snapshot clones, %lu range repairs, %lu comparisons\n",
            all->snapshot_clones, all->range_repairs, all->comparisons);
     printf("participants: %lu added, %lu decommissioned, %lu recommissioned, %lu dropped, "
-           "%lu wiped; %lu move steps\n",
+           "%lu wiped; %lu move steps, %lu replicas moved back before their deletion\n",
            all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,
-           all->moves);
+           all->moves, all->moved_back);
     printf("data loss: %lu seeds, %lu declare-lost commands (%lu refused), "
            "%lu tablet versions lost\n",
            all->data_losses, all->declared + all->declare_refused, all->declare_refused,

@@ -1,0 +1,286 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Statistics, checks, faults and mutants, by message. */
+#include "tests/sim/sim_tap.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/proto/msg_publish.h"
+#include "participant/tablet/changelog.h"
+#include "tests/sim/sim_coordinator.h"
+#include "tests/sim/sim_jobs.h"
+
+enum {
+    MISSED_WRITE_PERMILLE = 10,
+    REGISTER_EXIT_PERMILLE = 150,
+    REGISTER_EXIT_US_MAX = 5000,
+    MOVE_BACK_PERMILLE = 900,
+    MOVE_BACK_US = 900 * 1000 /* just within one attempt of a heartbeat */
+};
+
+static bool chance(const struct sim_participant *participant, unsigned permille)
+{
+    return sim_world_chance(&participant->net->world, permille);
+}
+
+static bool is_mutant(const struct sim_participant *participant, unsigned mutant)
+{
+    return participant->net->options->mutant == mutant;
+}
+
+static bool injects_faults(const struct sim_participant *participant)
+{
+    return participant->net->options->inject_faults && !participant->net->settling;
+}
+
+/* ---- requests to the participant ---- */
+
+static bool tap_publish(struct sim_participant *participant, struct rpc_request *request)
+{
+    struct msg_publish message;
+    struct buf header = BUF_INIT;
+    if (!is_mutant(participant, MUTANT_SKIPS_BIND) || !chance(participant, 100))
+        return false;
+    TG_CHECK(msg_publish_decode(rpc_request_header(request), &message) == 0);
+    struct msg_publish_reply reply = {.count = message.bind_count,
+                                      .status = tg_must_calloc(message.bind_count + 1, 1)};
+    msg_publish_reply_encode(&reply, &header);
+    msg_publish_reply_close(&reply);
+    msg_publish_close(&message);
+    rpc_request_reply_take(request, 0, &header, NULL);
+    return true;
+}
+
+static bool tap_replicate(struct sim_participant *participant, struct rpc_request *request)
+{
+    if (is_mutant(participant, MUTANT_ACKS_BEFORE_SYNC) && chance(participant, 300))
+        rpc_request_reply_take(request, 0, NULL, NULL);
+    else if (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE))
+        rpc_request_fail(request, TG_BUSY, "simulated failure");
+    else
+        return false;
+    return true;
+}
+
+/* MUTANT_FAKES_CLONE: reports the source's state without copying anything. */
+static struct msg_clone_reply fake_clone(const struct sim_participant *source,
+                                         const struct msg_clone *message)
+{
+    struct version_map map;
+    struct msg_clone_reply reply = {.state = CLONE_DONE, .verified = message->verify_to};
+    tablet_set_snapshot(source->core.tablets, message->tablet, &map);
+    reply.bound = version_map_last(&map);
+    TG_CHECK(version_map_chain(&map, message->verify_to, &reply.chain) == 0);
+    version_map_close(&map);
+    return reply;
+}
+
+static bool tap_clone(struct sim_participant *participant, struct rpc_request *request,
+                      struct buf *header)
+{
+    struct msg_clone message;
+    TG_CHECK(msg_clone_decode(buf_slice(header), &message) == 0);
+    const struct sim_participant *source = &participant->all[message.source - 1];
+    if (is_mutant(participant, MUTANT_FAKES_CLONE) && source->up && chance(participant, 500)) {
+        const struct msg_clone_reply reply = fake_clone(source, &message);
+        struct buf response = BUF_INIT;
+        msg_clone_reply_encode(&reply, &response);
+        rpc_request_reply_take(request, 0, &response, NULL);
+        return true;
+    }
+    /* Only one participant is corrupted, so its source is always healthy. Distrusting it is safe, and
+     * exercises range repair. */
+    if (participant->has_rot && chance(participant, 400)) {
+        message.trusted = false;
+        buf_clear(header);
+        msg_clone_encode(&message, header);
+    }
+    return false;
+}
+
+/* Counts the requests by the structures that serve them. */
+static void count_read(struct sim_participant *participant, const struct msg_read_tablet *message)
+{
+    struct cluster_sim_result *result = participant->net->result;
+    struct tablet_state state;
+    tablet_set_state(participant->core.tablets, message->tablet, &state);
+    uint32_t count = manifest_count_runs(state.manifest, message->version);
+    if (message->mode == READ_TABLET_ROWS && count > 0) {
+        const struct run *run = &state.manifest->runs[count - 1];
+        result->run_reads += message->version <= run->last;
+        result->history_reads += message->version < run->last && run->history.id != 0;
+    }
+    const struct retention *retention = &state.manifest->retention;
+    if (message->mode == READ_TABLET_CHANGES) {
+        result->pack_reads += message->after >= changelog_start(&state) &&
+                              message->after < state.map.checkpoint.version;
+    } else if (retention_keeps(retention, message->version)) {
+        result->trimmed_reads += changelog_start(&state) > 0;
+        result->kept_reads += message->version < retention->horizon;
+    }
+    tablet_state_close(&state);
+}
+
+static void tap_read(struct sim_participant *participant, struct buf *header)
+{
+    struct msg_read_tablet message;
+    TG_CHECK(msg_read_tablet_decode(buf_slice(header), &message) == 0);
+    if (!message.digest)
+        count_read(participant, &message);
+    if (is_mutant(participant, MUTANT_STALE_REPLICA)) {
+        message.required_version = 0;
+        buf_clear(header);
+        msg_read_tablet_encode(&message, header);
+    }
+    msg_read_tablet_close(&message);
+}
+
+bool sim_tap_request(struct sim_participant *participant, struct rpc_request *request,
+                     struct buf *header)
+{
+    switch (rpc_request_type(request)) {
+    case MSG_PUBLISH:
+        return tap_publish(participant, request);
+    case MSG_REPLICATE:
+        return tap_replicate(participant, request);
+    case MSG_CLONE:
+        return tap_clone(participant, request, header);
+    case MSG_READ_TABLET:
+        tap_read(participant, header);
+        return false;
+    case MSG_TASK:
+        sim_jobs_serve(participant->net->jobs, participant, request);
+        return true;
+    default:
+        return false;
+    }
+}
+
+static void trace_binds(const struct sim_participant *participant, struct slice request,
+                        struct slice response)
+{
+    struct msg_publish message;
+    struct msg_publish_reply reply;
+    TG_CHECK(msg_publish_decode(request, &message) == 0 &&
+             msg_publish_reply_decode(response, &reply) == 0);
+    for (uint32_t i = 0; i < message.bind_count; i++)
+        sim_world_trace(&participant->net->world,
+                        "bind participant=%u tablet=%lu version=%lu txn=%lu status=%u",
+                        participant->node, message.binds[i].tablet, message.binds[i].version,
+                        message.binds[i].txn, reply.status[i]);
+    msg_publish_close(&message);
+    msg_publish_reply_close(&reply);
+}
+
+static void count_clone(const struct sim_participant *participant, struct slice request,
+                        struct slice response)
+{
+    struct msg_clone message;
+    struct msg_clone_reply reply;
+    TG_CHECK(msg_clone_decode(request, &message) == 0 &&
+             msg_clone_reply_decode(response, &reply) == 0);
+    sim_world_trace(&participant->net->world, "clone participant=%u tablet=%lu state=%d",
+                    participant->node, message.tablet, reply.state);
+    participant->net->result->clones += reply.state == CLONE_DONE;
+}
+
+void sim_tap_response(struct sim_participant *participant, const struct rpc_request *request,
+                      struct slice header)
+{
+    if (rpc_request_type(request) == MSG_PUBLISH)
+        trace_binds(participant, rpc_request_header(request), header);
+    else if (rpc_request_type(request) == MSG_CLONE)
+        count_clone(participant, rpc_request_header(request), header);
+}
+
+/* ---- requests of the participant ---- */
+
+void sim_tap_outgoing(struct sim_participant *participant, uint16_t type, struct buf *header)
+{
+    struct msg_heartbeat message;
+    if (type != MSG_HEARTBEAT || !is_mutant(participant, MUTANT_FORGETS_PINS))
+        return;
+    TG_CHECK(msg_heartbeat_decode(buf_slice(header), &message) == 0);
+    message.pin_count = 0;
+    buf_clear(header);
+    msg_heartbeat_encode(&message, header);
+    msg_heartbeat_close(&message);
+}
+
+/* NULL if its table was dropped, or if no running coordinator has the latest state. */
+static const struct tablet *find_tablet(const struct sim_participant *participant, tablet_id id)
+{
+    const struct sim_coordinator *newest = sim_coordinator_newest(participant->coordinators);
+    if (newest == NULL || sim_coordinator_applied(newest) < participant->net->applied)
+        return NULL;
+    const struct tablet *tablet = catalog_tablet(&sim_coordinator_state(newest)->catalog, id);
+    return tablet != NULL && !tablet->table->dropped ? tablet : NULL;
+}
+
+static void *exit_soon(void *data)
+{
+    fiber_sleep(sim_world_below(data, REGISTER_EXIT_US_MAX));
+    fiber_exit_process(1);
+}
+
+/* Returns the delay. A tablet may be moved back while the order to delete it is on its way. */
+static uint64_t tap_heartbeat(struct sim_participant *participant, struct buf *header)
+{
+    struct msg_heartbeat_reply reply;
+    const bool leaks = is_mutant(participant, MUTANT_LEAKS) && participant->node == 1;
+    uint64_t delay_us = 0;
+    TG_CHECK(msg_heartbeat_reply_decode(buf_slice(header), &reply) == 0);
+    for (uint32_t i = 0; i < reply.dropped_count && !participant->net->settling; i++)
+        if (find_tablet(participant, reply.dropped[i]) != NULL &&
+            chance(participant, MOVE_BACK_PERMILLE)) {
+            sim_participant_assign(participant, reply.dropped[i]);
+            delay_us = MOVE_BACK_US;
+        }
+    if (leaks || is_mutant(participant, MUTANT_KEEPS_MOVED)) {
+        if (leaks)
+            reply.txn_low_water = reply.dead_count = 0;
+        else
+            reply.dropped_count = 0;
+        buf_clear(header);
+        msg_heartbeat_reply_encode(&reply, header);
+    }
+    msg_heartbeat_reply_close(&reply);
+    return delay_us;
+}
+
+uint64_t sim_tap_incoming(struct sim_participant *participant, uint16_t type, struct buf *header)
+{
+    /* The leader has accepted a nonce that the participant may not yet have saved as such. */
+    if (type == MSG_REGISTER && injects_faults(participant) &&
+        chance(participant, REGISTER_EXIT_PERMILLE))
+        fiber_spawn(&participant->process, true, exit_soon, &participant->net->world);
+    return type == MSG_HEARTBEAT ? tap_heartbeat(participant, header) : 0;
+}
+
+/* A replica that the log trusts to have copied the tablet must not be deleted. */
+static void check_drop(struct sim_participant *participant, tablet_id id)
+{
+    const struct tablet *tablet = find_tablet(participant, id);
+    const int slot = tablet == NULL ? -1 : tablet_slot(tablet, participant->node);
+    if (slot < 0 || ((tablet_healthy(tablet) | tablet_catching_up(tablet)) >> slot & 1) == 0)
+        return;
+    participant->net->result->moved_back++;
+    if (gc_is_dropping_tablet(participant->core.gc, id))
+        sim_net_fail(participant->net, "participant %u deletes its live replica of tablet %lu",
+                     participant->node, id);
+}
+
+void sim_tap_delivered(struct sim_participant *participant, uint16_t type, struct slice header)
+{
+    struct msg_heartbeat_reply reply;
+    if (type != MSG_HEARTBEAT)
+        return;
+    TG_CHECK(msg_heartbeat_reply_decode(header, &reply) == 0);
+    for (uint32_t i = 0; i < reply.dropped_count; i++)
+        check_drop(participant, reply.dropped[i]);
+    msg_heartbeat_reply_close(&reply);
+    const uint64_t read_epoch = read_pins_epoch(&participant->core.pins);
+    if (read_epoch < participant->read_epoch)
+        participant->pins_lost_us = participant->net->world.now_us;
+    participant->read_epoch = read_epoch;
+}
