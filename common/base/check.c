@@ -2,6 +2,7 @@
 /* Out-of-memory handling. */
 #include "common/base/check.h"
 
+#include <string.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -27,21 +28,35 @@ _Noreturn void tg_no_memory(const char *file, int line)
 
 void *tg_must_malloc(size_t size)
 {
-    void *memory = malloc(size);
-    TG_CHECK_MEMORY(memory != NULL || size == 0);
-    return memory;
-}
-
-void *tg_must_realloc(void *old, size_t size)
-{
-    void *memory = realloc(old, size);
-    TG_CHECK_MEMORY(memory != NULL || size == 0);
+    void *memory = malloc(size > 0 ? size : 1);
+    TG_CHECK_MEMORY(memory != NULL);
     return memory;
 }
 
 void *tg_must_calloc(size_t count, size_t size)
 {
-    void *memory = calloc(count, size);
-    TG_CHECK_MEMORY(memory != NULL || count == 0 || size == 0);
+    void *memory = count > 0 && size > 0 ? calloc(count, size) : calloc(1, 1);
+    TG_CHECK_MEMORY(memory != NULL);
     return memory;
+}
+
+void *tg_must_realloc(void *old, size_t size)
+{
+    void *memory = realloc(old, size > 0 ? size : 1);
+    TG_CHECK_MEMORY(memory != NULL);
+    return memory;
+}
+
+void *tg_must_reallocarray(void *old, size_t count, size_t size)
+{
+    size_t bytes;
+
+    TG_CHECK(!__builtin_mul_overflow(count, size, &bytes));
+    return tg_must_realloc(old, bytes);
+}
+
+char *tg_must_strdup(const char *text)
+{
+    size_t size = strlen(text) + 1;
+    return memcpy(tg_must_malloc(size), text, size);
 }
