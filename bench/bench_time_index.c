@@ -7,11 +7,12 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "bench/support.h"
+#include "common/base/check.h"
 #include "common/base/random.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/time_index.h"
 
 enum { DAY_S = 86400, START_S = 1800000000, QUERIES = 200000, ROUNDS = 15, SLOT_BITS = 18 };
@@ -109,7 +110,7 @@ static struct second *find_slot(const struct data *data, uint32_t second)
 
 static size_t map_build(struct data *data)
 {
-    data->seconds = state_alloc(1u << SLOT_BITS, sizeof *data->seconds);
+    data->seconds = tg_must_calloc(1u << SLOT_BITS, sizeof *data->seconds);
     for (uint32_t i = 0; i < data->count; i++) {
         uint32_t second = (uint32_t)(data->times[i] / data->ticks_per_s);
         struct second *slot = find_slot(data, second);
@@ -167,7 +168,7 @@ static void run(uint64_t count, uint64_t ticks_per_s)
     struct random_seeded random;
 
     random_seeded_init(&random, 1);
-    data.times = state_alloc(count, sizeof *data.times);
+    data.times = tg_must_calloc(count, sizeof *data.times);
     for (uint64_t i = 0, time = START_S * ticks_per_s; i < count; i++) {
         double uniform = ldexp((double)(random_u64(&random.source) | 1), -64);
 

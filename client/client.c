@@ -72,18 +72,11 @@ static void *crypto_malloc(size_t size, const char *file, int line)
     return crypto_realloc(NULL, size, file, line);
 }
 
-static char *must_strdup(const char *text)
-{
-    size_t size = strlen(text) + 1;
-
-    return memcpy(tg_must_malloc(size), text, size);
-}
-
 void client_set_allocators(void)
 {
     CRYPTO_set_mem_functions(crypto_malloc, crypto_realloc, NULL);
     /* If this fails, client_open tries again and reports the error. */
-    curl_global_init_mem(CURL_GLOBAL_DEFAULT, tg_must_malloc, free, tg_must_realloc, must_strdup,
+    curl_global_init_mem(CURL_GLOBAL_DEFAULT, tg_must_malloc, free, tg_must_realloc, tg_must_strdup,
                          tg_must_calloc);
 }
 
@@ -317,9 +310,7 @@ int client_open(const struct client_options *options, struct client **out, struc
 
     if (err != 0)
         return err;
-    struct client *client = malloc(sizeof *client);
-    if (client == NULL)
-        return out_of_memory(msg);
+    struct client *client = tg_must_malloc(sizeof *client);
     *client = initial;
     client->curl = curl_easy_init();
     if (client->curl == NULL || !configure(client, options)) {

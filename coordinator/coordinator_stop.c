@@ -99,8 +99,6 @@ static void on_transfer_timer(void *data)
 static void start_transfer(struct coordinator *c)
 {
     c->transfer_timer = loop_timer_open(c->loop, on_transfer_timer, c);
-    if (c->transfer_timer == NULL)
-        return;
     c->transferring = true;
     c->stop_pending++;
     loop_timer_start(c->transfer_timer, COORDINATOR_TRANSFER_MS, 0);

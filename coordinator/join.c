@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "common/proto/message.h"
@@ -161,15 +162,11 @@ int join_start(struct loop *loop, const struct dispatch *dispatch, const char *s
                             const struct coordinator_infos *infos),
                void *data, struct join **join, struct tg_errmsg *msg)
 {
-    struct join *j = calloc(1, sizeof *j);
-    int err = j == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
+    struct join *j = tg_must_calloc(1, sizeof *j);
 
+    int err = rpc_pool_init(&j->pool, loop, secret, msg);
     if (err == 0)
-        err = rpc_pool_init(&j->pool, loop, secret, msg);
-    if (err == 0) {
         j->timer = loop_timer_open(loop, poll_peers, j);
-        err = j->timer == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
-    }
     if (err != 0) {
         free(j);
         return err;

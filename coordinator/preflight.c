@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc_pool.h"
@@ -157,15 +158,11 @@ int preflight_start(struct loop *loop, const struct dispatch *dispatch, const ch
                     enum status_phase *phase, void (*done)(void *data, int err, const char *reason),
                     void *data, struct preflight **preflight, struct tg_errmsg *msg)
 {
-    struct preflight *p = calloc(1, sizeof *p);
-    int err = p == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
+    struct preflight *p = tg_must_calloc(1, sizeof *p);
 
+    int err = rpc_pool_init(&p->pool, loop, secret, msg);
     if (err == 0)
-        err = rpc_pool_init(&p->pool, loop, secret, msg);
-    if (err == 0) {
         p->timer = loop_timer_open(loop, on_timer, p);
-        err = p->timer == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
-    }
     if (err != 0) {
         free(p);
         return err;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "common/base/thread_pool.h"
@@ -28,11 +29,9 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
 
     if (err != 0)
         return err;
-    message->staged = calloc(HEARTBEAT_STAGED_MAX, sizeof *message->staged);
-    message->tablets = calloc(HEARTBEAT_TABLETS_MAX, sizeof *message->tablets);
-    message->backlog = calloc(HEARTBEAT_BACKLOG_MAX, sizeof *message->backlog);
-    if (message->staged == NULL || message->tablets == NULL || message->backlog == NULL)
-        return TG_NOMEM;
+    message->staged = tg_must_calloc(HEARTBEAT_STAGED_MAX, sizeof *message->staged);
+    message->tablets = tg_must_calloc(HEARTBEAT_TABLETS_MAX, sizeof *message->tablets);
+    message->backlog = tg_must_calloc(HEARTBEAT_BACKLOG_MAX, sizeof *message->backlog);
     message->backlog_count = compactor_backlog(core->compactor, BACKLOG_TAIL_MIN, BACKLOG_RUNS_MIN,
                                                message->backlog, HEARTBEAT_BACKLOG_MAX);
     err = rowset_drop_list(core->store, core->heartbeat.staged_after, message->staged,
@@ -155,8 +154,8 @@ int participant_core_join(struct participant_core *core, struct registration_opt
     node.heartbeat_ms = options->heartbeat_ms;
     node.rejoin = options->rejoin;
     memcpy(node.zone, options->zone, sizeof node.zone);
-    err = registration_open(core->env.loop, core->coordinators, &node, &record, &hooks,
-                            core->env.random, &core->identity, &core->registration);
+    core->registration = registration_open(core->env.loop, core->coordinators, &node, &record,
+                                           &hooks, core->env.random, &core->identity);
     if (err == 0)
         registration_start(core->registration);
     return err;
@@ -217,8 +216,8 @@ static int open_links(struct participant_core *core, struct tg_errmsg *msg)
     if (err == 0)
         err =
             peer_clients_open(core->env.loop, core->env.options->cluster_secret, &core->peers, msg);
-    if (err == 0 && (core->requests = live_requests_open()) == NULL)
-        err = TG_NOMEM;
+    if (err == 0)
+        core->requests = live_requests_open();
     return err;
 }
 
@@ -278,15 +277,6 @@ static int open_workers(struct participant_core *core, struct tg_errmsg *msg)
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }
 
-/* The queue is short: once all CPUs are busy, each load does its own work. */
-static int open_load_helpers(struct load_context *loads)
-{
-    const unsigned cpus = thread_pool_cpus();
-    const struct thread_pool_options options = {.threads_max = cpus, .queue_max = 2 * cpus};
-
-    return cpus > 1 ? thread_pool_open(&options, &loads->helpers) : 0;
-}
-
 static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
 {
     const struct participant_options *o = core->env.options;
@@ -314,10 +304,14 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     load_metrics_init();
     snprintf(dir, sizeof dir, "%s/error_log", o->data_dir);
     int err = error_logs_open(dir, core->env.clock, core->env.random, &core->loads.errors, msg);
-    if (err == 0 && ((err = open_load_helpers(&core->loads)) != 0 ||
-                     (err = load_context_open(&core->loads)) != 0))
-        tg_fail(msg, err, "could not create the load thread pool: %s", tg_strerror(err));
-    return err;
+    if (err != 0)
+        return err;
+    const unsigned cpus = thread_pool_cpus();
+    if (cpus > 1) /* the queue is short: once all CPUs are busy, each load does its own work */
+        core->loads.helpers = thread_pool_open(
+            &(struct thread_pool_options){.threads_max = cpus, .queue_max = 2 * cpus});
+    load_context_open(&core->loads);
+    return 0;
 }
 
 int participant_core_open(struct participant_core *core, const struct participant_env *env,

@@ -136,11 +136,11 @@ static struct table_reader_context reader_context(struct participant_core *core)
                                          .memory = &core->read_memory};
 }
 
-static int open_api(struct participant *p, struct tg_errmsg *msg)
+static void open_api(struct participant *p)
 {
     struct participant_core *core = &p->core;
     const struct table_reader_context reader = reader_context(core);
-    int err = memory_trim_start(&p->trim);
+    memory_trim_start(&p->trim);
 
     p->rebucketer = (struct rebucketer){
         .leader = core->coordinators, .loads = &core->loads, .pins = &core->pins, .reader = reader};
@@ -153,24 +153,18 @@ static int open_api(struct participant *p, struct tg_errmsg *msg)
     p->api.loop = p->loop;
     p->api.tablets = core->tablets;
     p->api.scrubber = core->scrubber;
-    if (err == 0 && (p->api.rowsets = api_rowsets_open(p->loop, core->store)) == NULL)
-        err = TG_NOMEM;
-    if (err == 0)
-        err = read_service_open(p->loop, core->coordinators, &reader, &core->pins,
-                                (unsigned)p->options->scans_max, &p->api.read);
-    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+    p->api.rowsets = api_rowsets_open(p->loop, core->store);
+    p->api.read = read_service_open(p->loop, core->coordinators, &reader, &core->pins,
+                                    (unsigned)p->options->scans_max);
 }
 
-static int open_tasks(struct participant *p, struct tg_errmsg *msg)
+static void open_tasks(struct participant *p)
 {
     struct task_source sources[2] = {[BROKER_LOAD] = object_source(&p->options->job_hosts)};
 
-    int err = kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
+    kafka_source_open(&p->options->job_hosts, &p->memory, &p->kafka);
     sources[ROUTINE_LOAD] = p->kafka;
-    if (err == 0)
-        err = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max,
-                                &p->tasks);
-    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+    p->tasks = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max);
 }
 
 static int open_sql(struct participant *p, struct tg_errmsg *msg)
@@ -192,8 +186,8 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
     int err = sql_service_open(&resources, threads, &p->sql);
     const uint64_t scanners = p->options->thrift_connections_max;
     if (err == 0)
-        err = sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)),
-                                   &p->api.connectors.pool);
+        p->api.connectors.pool =
+            sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)));
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }
 
@@ -482,11 +476,11 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = open_core(&p, &msg);
     if (err == 0)
-        err = open_api(&p, &msg);
+        open_api(&p);
     if (err == 0)
         err = open_sql(&p, &msg);
     if (err == 0)
-        err = open_tasks(&p, &msg);
+        open_tasks(&p);
     if (err == 0)
         err = open_servers(&p, &msg);
     if (err == 0)
@@ -499,8 +493,7 @@ int participant_run(const struct participant_options *options)
         return 1; /* nothing was served, so no cleanup is needed */
     }
     p.clock_timer = loop_timer_open(p.loop, check_clock, &p);
-    if (p.clock_timer != NULL)
-        loop_timer_start(p.clock_timer, CLOCK_CHECK_MS, CLOCK_CHECK_MS);
+    loop_timer_start(p.clock_timer, CLOCK_CHECK_MS, CLOCK_CHECK_MS);
     loop_run(p.loop);
     close_rest(&p);
     log_info("participant", "stopped");

@@ -136,10 +136,8 @@ int column_list_add(struct column_list *list, struct slice name, struct slice co
                        (const char *)name.data);
     copy_text(name, true, list->names[list->count], NAME_BYTES);
     list->comments[list->count] = NULL;
-    if (copy_text(comment, true, text, sizeof text) > 0) {
-        list->comments[list->count] = strdup(text);
-        TG_CHECK_MEMORY(list->comments[list->count] != NULL);
-    }
+    if (copy_text(comment, true, text, sizeof text) > 0)
+        list->comments[list->count] = tg_must_strdup(text);
     return (int)list->count++;
 }
 

@@ -62,7 +62,6 @@ int input_file_open(struct input_file *file, const char *path, struct tg_errmsg 
     struct digest_stream *digest = digest_stream_open();
     int fd = strcmp(path, "-") == 0 ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
 
-    TG_CHECK_MEMORY(digest != NULL);
     *file = (struct input_file){.path = path, .spool = -1};
     int err = fd < 0 ? read_error(msg) : read_through(file, fd, digest, msg);
     if (fd > STDIN_FILENO)

@@ -28,8 +28,7 @@ static int add_user(struct users *users, const struct user_change *change, uint6
                        "'-' and '.'");
     if (users->count == USERS_MAX)
         return tg_fail(msg, TG_TOO_LARGE, "too many users (limit %d); drop one", USERS_MAX);
-    struct user *list = reallocarray(users->list, users->count + 1, sizeof *list);
-    TG_CHECK_MEMORY(list != NULL);
+    struct user *list = tg_must_reallocarray(users->list, users->count + 1, sizeof *list);
     uint32_t at = users->count++;
     for (; at > 0 && strcmp(list[at - 1].name, change->name) > 0; at--)
         list[at] = list[at - 1];
@@ -74,8 +73,7 @@ static int add_grant(const struct users *users, struct user *user, const struct 
                        "too many grants (limits: %d per user, %d in total); grant on databases "
                        "instead of tables",
                        GRANTS_PER_USER_MAX, GRANTS_MAX);
-    grant = reallocarray(user->grants, user->grant_count + 1, sizeof *grant);
-    TG_CHECK_MEMORY(grant != NULL);
+    grant = tg_must_reallocarray(user->grants, user->grant_count + 1, sizeof *grant);
     user->grants = grant;
     user->grants[user->grant_count++] = *added;
     return 0;

@@ -118,9 +118,7 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
         TG_CHECK(type_is_nested(columns[i].type) == (columns[i].tree != NULL));
         nodes += columns[i].tree != NULL ? columns[i].tree->size : 1;
     }
-    struct arrow_writer *w = *writer = calloc(1, sizeof *w + nodes * sizeof *w->nodes);
-    if (w == NULL)
-        return TG_NOMEM;
+    struct arrow_writer *w = *writer = tg_must_calloc(1, sizeof *w + nodes * sizeof *w->nodes);
     ArrowSchemaInit(&w->schema);
     ArrowBufferInit(&w->header);
     bool ok = ArrowSchemaSetTypeStruct(&w->schema, count) == 0;
@@ -132,8 +130,9 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
     }
     if (!ok || ArrowArrayViewInitFromSchema(&w->view, &w->schema, NULL) != 0 ||
         ArrowArrayInitFromArrayView(&w->empty, &w->view, NULL) != 0 ||
-        ArrowIpcEncoderInit(&w->encoder) != 0 || (w->pool = json_pool_open()) == NULL)
+        ArrowIpcEncoderInit(&w->encoder) != 0)
         return TG_NOMEM;
+    w->pool = json_pool_open();
     attach(&w->view, &w->empty);
     return 0;
 }

@@ -51,8 +51,7 @@ struct digest digest_of(const void *data, size_t len)
 struct digest_stream *digest_stream_open(void)
 {
     XXH3_state_t *state = XXH3_createState();
-    if (state == NULL)
-        return NULL;
+    TG_CHECK_MEMORY(state != NULL);
     TG_CHECK(XXH3_128bits_reset(state) == XXH_OK);
     return (struct digest_stream *)state;
 }

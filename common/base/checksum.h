@@ -21,7 +21,7 @@ struct digest digest_of(const void *data, size_t len);
 
 /* Incremental digest. The result does not depend on how the input is split. */
 struct digest_stream;
-struct digest_stream *digest_stream_open(void); /* NULL on TG_NOMEM */
+struct digest_stream *digest_stream_open(void);
 void digest_stream_add(struct digest_stream *stream, const void *data, size_t len);
 struct digest digest_stream_value(const struct digest_stream *stream);
 void digest_stream_close(struct digest_stream *stream);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <yyjson.h>
 
+#include "common/base/check.h"
 #include "common/base/memory_account.h"
 
 /* Strict RFC 8259, with numbers kept as text. */
@@ -32,7 +33,7 @@ struct json_pool {
 
 struct json_pool *json_pool_open(void)
 {
-    return calloc(1, sizeof(struct json_pool));
+    return tg_must_calloc(1, sizeof(struct json_pool));
 }
 
 void json_pool_close(struct json_pool *pool)
@@ -111,9 +112,7 @@ int json_doc_parse(const void *text, size_t len, struct json_pool *pool, struct 
     if (len == 0)
         return tg_fail(msg, TG_SYNTAX, "JSON at byte 0: empty");
     yyjson_read_err failure = {0};
-    struct json_doc *into = pool == NULL ? calloc(1, sizeof *into) : &pool->doc;
-    if (into == NULL)
-        return tg_fail(msg, TG_NOMEM, "JSON: out of memory");
+    struct json_doc *into = pool == NULL ? tg_must_calloc(1, sizeof *into) : &pool->doc;
     /* yyjson modifies its input only with YYJSON_READ_INSITU. */
     char *input = (char *)(uintptr_t)text;
     int err = pool == NULL ? heap_parse(into, input, len, &failure)

@@ -67,13 +67,13 @@ static uint64_t sample(void *data)
     return resident > t->budget->limit / 2 && t->idle_samples == 0 ? BUSY_SAMPLE_MS : SAMPLE_MS;
 }
 
-int memory_trim_start(struct memory_trim *trim)
+void memory_trim_start(struct memory_trim *trim)
 {
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .on_idle = sample, .data = trim};
 
     trim->lowest = resident_bytes();
-    return thread_pool_open(&options, &trim->thread);
+    trim->thread = thread_pool_open(&options);
 }
 
 void memory_trim_stop(struct memory_trim *trim)

@@ -18,8 +18,8 @@ struct memory_trim {
 
 /* Configures malloc, so call it before any other thread exists. */
 void memory_trim_configure(uint64_t limit);
-/* Starts a thread that samples the process. Returns 0 or TG_NOMEM. */
-int memory_trim_start(struct memory_trim *trim);
+/* Starts a thread that samples the process. */
+void memory_trim_start(struct memory_trim *trim);
 void memory_trim_stop(struct memory_trim *trim);
 
 /* Takes a sample of the anonymous resident bytes, and decides whether to trim. Does no I/O. */

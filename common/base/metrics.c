@@ -79,21 +79,14 @@ static bool print_labels(const struct metric_label *labels, size_t count,
 static struct metric *make_metric(const char *name, const char *help, enum metric_kind kind,
                                   const struct metric_buckets *buckets, const char *labels)
 {
-    struct metric *metric = calloc(1, sizeof *metric);
-    if (metric == NULL)
-        return NULL;
+    struct metric *metric = tg_must_calloc(1, sizeof *metric);
     metric->name = name;
     metric->help = help;
     metric->kind = kind;
     metric->buckets = buckets;
     memcpy(metric->labels, labels, strlen(labels) + 1);
-    if (buckets != NULL) {
-        metric->in_bucket = calloc(buckets->count, sizeof *metric->in_bucket);
-        if (metric->in_bucket == NULL) {
-            free(metric);
-            return NULL;
-        }
-    }
+    if (buckets != NULL)
+        metric->in_bucket = tg_must_calloc(buckets->count, sizeof *metric->in_bucket);
     return metric;
 }
 
@@ -113,10 +106,8 @@ static struct metric *find_or_register(const char *name, const char *help, enum 
         TG_CHECK(found == NULL || found->kind == kind);
         if (found == NULL && count < METRICS_MAX) {
             found = make_metric(name, help, kind, buckets, text);
-            if (found != NULL) {
-                slots[count] = found;
-                atomic_store(&slot_count, count + 1);
-            }
+            slots[count] = found;
+            atomic_store(&slot_count, count + 1);
         }
         pthread_mutex_unlock(&lock);
     }

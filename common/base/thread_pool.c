@@ -51,14 +51,14 @@ static unsigned thread_limit(const struct thread_pool *pool)
 
 /* The next five functions are called with the lock held. */
 
-/* Returns NULL if out of memory. */
 static struct thread_pool_user *open_account(struct thread_pool *pool, uint64_t id)
 {
     struct thread_pool_user *user = &pool->nobody;
 
     if (id != 0)
         LL_SEARCH_SCALAR(pool->users, user, id, id);
-    if (user == NULL && (user = calloc(1, sizeof *user)) != NULL) {
+    if (user == NULL) {
+        user = tg_must_calloc(1, sizeof *user);
         user->id = id;
         LL_PREPEND(pool->users, user);
     }
@@ -183,11 +183,9 @@ static int grow(struct thread_pool *pool, unsigned wanted)
 {
     while ((pool->threads < wanted && pool->threads < thread_limit(pool)) ||
            (pool->threads == pool->running && next_item(pool) != NULL)) {
-        struct worker *worker = malloc(sizeof *worker);
+        struct worker *worker = tg_must_malloc(sizeof *worker);
         pthread_attr_t attr;
 
-        if (worker == NULL)
-            return TG_NOMEM;
         worker->pool = pool;
         pthread_attr_init(&attr);
         if (pool->options.stack_bytes != 0)
@@ -210,25 +208,19 @@ unsigned thread_pool_cpus(void)
     return sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? (unsigned)CPU_COUNT(&cpus) : 1;
 }
 
-int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool)
+struct thread_pool *thread_pool_open(const struct thread_pool_options *options)
 {
     TG_CHECK(options->threads_max > 0 && options->threads_min <= options->threads_max);
-    struct thread_pool *p = calloc(1, sizeof *p);
-    if (p == NULL)
-        return TG_NOMEM;
+    struct thread_pool *p = tg_must_calloc(1, sizeof *p);
     p->options = *options;
     p->tail = &p->head;
     pthread_mutex_init(&p->lock, NULL);
     cond_init(&p->work);
     cond_init(&p->exited);
     pthread_mutex_lock(&p->lock);
-    int err = grow(p, options->threads_min);
+    TG_CHECK_MEMORY(grow(p, options->threads_min) == 0);
     pthread_mutex_unlock(&p->lock);
-    if (err != 0)
-        thread_pool_close(p);
-    else
-        *pool = p;
-    return err;
+    return p;
 }
 
 void thread_pool_close(struct thread_pool *pool)
@@ -264,10 +256,6 @@ static int enqueue(struct thread_pool *pool, struct thread_pool_item *item, unsi
 
     pthread_mutex_lock(&pool->lock);
     struct thread_pool_user *user = open_account(pool, item->user);
-    if (user == NULL) {
-        pthread_mutex_unlock(&pool->lock);
-        return TG_NOMEM;
-    }
     if (pool->closing)
         err = TG_CLOSED;
     else if (!can_queue(pool, user, queue_max))

@@ -44,8 +44,8 @@ struct thread_pool;
 /* The number of CPUs that this process may run on; at least 1. */
 unsigned thread_pool_cpus(void);
 
-/* Returns 0 or TG_NOMEM. */
-int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool);
+/* Exits, as when out of memory, if it cannot start threads_min threads. */
+struct thread_pool *thread_pool_open(const struct thread_pool_options *options);
 /* Runs the work items still queued, joins all threads and frees the pool. To cancel work items, first set a flag
  * that they check. Only the pool's own work items may still use it meanwhile. Accepts NULL. */
 void thread_pool_close(struct thread_pool *pool);

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+
 RECORD_DEFINE(auto_span, AUTO_SPAN_FIELDS, );
 RECORD_DEFINE(auto_report, AUTO_REPORT_FIELDS, );
 
@@ -111,14 +113,12 @@ int auto_values_generate(struct auto_values *v, int64_t *value)
     return 0;
 }
 
-int auto_values_report(const struct auto_values *v, struct auto_report *report)
+void auto_values_report(const struct auto_values *v, struct auto_report *report)
 {
     report->skipped = v->first - v->range_first;
     if (v->count == 0)
-        return 0;
-    if ((report->supplied = malloc(v->count * sizeof *report->supplied)) == NULL)
-        return TG_NOMEM;
+        return;
+    report->supplied = tg_must_malloc(v->count * sizeof *report->supplied);
     memcpy(report->supplied, v->supplied, v->count * sizeof *report->supplied);
     report->supplied_count = v->count;
-    return 0;
 }

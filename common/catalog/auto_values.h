@@ -49,7 +49,7 @@ void auto_values_init(struct auto_values *values, const struct schema *schema, u
 int auto_values_supply(struct auto_values *values, int64_t value);
 /* TG_LIMIT if the range is used up. */
 int auto_values_generate(struct auto_values *values, int64_t *value);
-/* Fills a zeroed report, which the caller closes. Returns 0 or TG_NOMEM. */
-int auto_values_report(const struct auto_values *values, struct auto_report *report);
+/* Fills a zeroed report, which the caller closes. */
+void auto_values_report(const struct auto_values *values, struct auto_report *report);
 
 #endif

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
+
 static bool validate_index(void *record)
 {
     const struct index_def *index = record;
@@ -55,9 +57,7 @@ int index_list_add(struct index_list *indexes, const struct index_def *index)
 
     if (indexes->count == INDEXES_MAX)
         return TG_LIMIT;
-    struct index_def *list = realloc(indexes->list, (indexes->count + 1) * sizeof *list);
-    if (list == NULL)
-        return TG_NOMEM;
+    struct index_def *list = tg_must_realloc(indexes->list, (indexes->count + 1) * sizeof *list);
     indexes->list = list;
     record_encode(index_def_record, index, &bytes);
     int err = bytes.err;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/catalog/row_key.h"
 
 /* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
@@ -47,10 +48,8 @@ int key_prefix_parse(const struct schema *schema, const struct time_zone *zone,
                        count, schema->key_count);
     if (count == 0)
         return 0;
-    key->vectors = calloc(count + 1, sizeof *key->vectors);
-    key->columns = calloc(count + 1, sizeof *key->columns);
-    if (key->vectors == NULL || key->columns == NULL)
-        return TG_NOMEM;
+    key->vectors = tg_must_calloc(count + 1, sizeof *key->vectors);
+    key->columns = tg_must_calloc(count + 1, sizeof *key->columns);
     for (uint32_t i = 0; i < count && err == 0; i++) {
         vector_init(&key->vectors[i], schema->columns[i].type);
         key->columns[i] = &key->vectors[i];

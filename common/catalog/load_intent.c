@@ -42,9 +42,7 @@ struct load_intent load_intent_copy(const struct load_intent *intent)
 {
     struct load_intent copy = *intent;
 
-    if (intent->partitions != NULL) {
-        copy.partitions = strdup(intent->partitions);
-        TG_CHECK_MEMORY(copy.partitions != NULL);
-    }
+    if (intent->partitions != NULL)
+        copy.partitions = tg_must_strdup(intent->partitions);
     return copy;
 }

@@ -42,8 +42,7 @@ bool properties_set(struct properties *properties, const char *name, const char 
         *entry = (struct named_text){0};
         memcpy(entry->name, name, strlen(name));
     }
-    char *copy = strdup(value);
-    TG_CHECK_MEMORY(copy != NULL);
+    char *copy = tg_must_strdup(value);
     free(entry->value);
     entry->value = copy;
     return true;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/err.h"
 
 static bool is_valid(void *record)
@@ -104,9 +105,7 @@ int retention_copy(struct retention *to, const struct retention *from)
 
     *to = (struct retention){0};
     if (from->kept_count > 0) {
-        kept = malloc(from->kept_count * sizeof *kept);
-        if (kept == NULL)
-            return TG_NOMEM;
+        kept = tg_must_malloc(from->kept_count * sizeof *kept);
         memcpy(kept, from->kept, from->kept_count * sizeof *kept);
     }
     *to = *from;

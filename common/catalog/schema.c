@@ -40,17 +40,15 @@ void schema_close(struct schema *schema)
 static int copy_column(const struct schema_column *from, struct schema_column *to)
 {
     *to = *from;
-    to->default_text = from->default_text != NULL ? strdup(from->default_text) : NULL;
-    to->comment = from->comment != NULL ? strdup(from->comment) : NULL;
-    to->tree = from->tree_size > 0 ? malloc(from->tree_size * sizeof *to->tree) : NULL;
+    to->default_text = from->default_text != NULL ? tg_must_strdup(from->default_text) : NULL;
+    to->comment = from->comment != NULL ? tg_must_strdup(from->comment) : NULL;
+    to->tree = from->tree_size > 0 ? tg_must_malloc(from->tree_size * sizeof *to->tree) : NULL;
     if (to->tree != NULL)
         memcpy(to->tree, from->tree, from->tree_size * sizeof *to->tree);
     buf_init(&to->initial);
     if (from->initial.len > 0)
         buf_append(&to->initial, from->initial.data, from->initial.len);
-    if (to->initial.err != 0 || (from->tree_size > 0 && to->tree == NULL) ||
-        (from->default_text != NULL && to->default_text == NULL) ||
-        (from->comment != NULL && to->comment == NULL)) {
+    if (to->initial.err != 0) {
         close_column(to);
         return TG_NOMEM;
     }
@@ -61,9 +59,7 @@ int schema_copy(const struct schema *from, struct schema *to)
 {
     struct schema copy = *from;
     copy.column_count = 0;
-    copy.columns = calloc(from->column_count > 0 ? from->column_count : 1, sizeof *copy.columns);
-    if (copy.columns == NULL)
-        return TG_NOMEM;
+    copy.columns = tg_must_calloc(from->column_count, sizeof *copy.columns);
     for (uint32_t i = 0; i < from->column_count; i++) {
         if (copy_column(&from->columns[i], &copy.columns[i]) != 0) {
             schema_close(&copy);
@@ -151,9 +147,7 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
 int schema_append_column(struct schema *schema, const struct schema_column *column)
 {
     struct schema_column *columns =
-        realloc(schema->columns, (schema->column_count + 1) * sizeof *columns);
-    if (columns == NULL)
-        return TG_NOMEM;
+        tg_must_realloc(schema->columns, (schema->column_count + 1) * sizeof *columns);
     schema->columns = columns;
     if (copy_column(column, &columns[schema->column_count]) != 0)
         return TG_NOMEM;

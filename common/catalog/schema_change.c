@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/types/time_zone.h"
 #include "common/types/type_widen.h"
 
@@ -23,11 +24,10 @@ static int fail_unknown(const char *name, struct tg_errmsg *msg)
     return tg_fail(msg, TG_NOT_FOUND, "Column does not exists: %s", name);
 }
 
-static int set_text(char **text, const char *value)
+static void set_text(char **text, const char *value)
 {
     free(*text);
-    *text = value != NULL ? strdup(value) : NULL;
-    return value != NULL && *text == NULL ? TG_NOMEM : 0;
+    *text = value != NULL ? tg_must_strdup(value) : NULL;
 }
 
 static int place(struct schema *schema, uint32_t at, const struct column_change *change,
@@ -184,10 +184,10 @@ static int modify(struct schema *schema, uint32_t at, const struct column_change
     if (err == 0 && given->default_kind != DEFAULT_NONE) {
         column->default_kind = given->default_kind;
         column->default_scale = given->default_scale;
-        err = set_text(&column->default_text, given->default_text);
+        set_text(&column->default_text, given->default_text);
     }
     if (err == 0 && given->comment != NULL)
-        err = set_text(&column->comment, given->comment);
+        set_text(&column->comment, given->comment);
     return err != 0 ? err : place(schema, at, change, msg);
 }
 
@@ -218,8 +218,10 @@ static int apply_clause(struct schema *schema, int at, const struct column_chang
         return rename_column(schema, at, change->new_name, msg);
     if (change->action == COLUMN_MODIFY)
         return modify(schema, (uint32_t)at, change, msg);
-    if (change->action == COLUMN_COMMENT)
-        return set_text(&schema->columns[at].comment, change->column.comment);
+    if (change->action == COLUMN_COMMENT) {
+        set_text(&schema->columns[at].comment, change->column.comment);
+        return 0;
+    }
     if (schema->columns[at].is_key || schema->columns[at].rule == RULE_SEQUENCE)
         return tg_fail(msg, TG_INVALID, "Can not drop %s column '%s'; copy the rows to a new table",
                        schema->columns[at].is_key ? "key" : "sequence", name);

@@ -453,9 +453,7 @@ int record_encode_checked(record_type *type, const void *record, struct buf *out
     record_encode(type, record, out);
     if (out->err != 0)
         return out->err;
-    void *again = calloc(1, type()->size);
-    if (again == NULL)
-        return out->err = TG_NOMEM;
+    void *again = tg_must_calloc(1, type()->size);
     struct cursor cursor;
     struct tg_errmsg msg;
     cursor_init(&cursor, out->data + start, out->len - start);

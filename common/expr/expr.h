@@ -50,8 +50,8 @@ struct expr_env {
 struct expr_program;
 struct expr; /* owned by its program */
 
-struct expr_program *expr_program_open(const struct expr_env *env); /* NULL if out of memory */
-void expr_program_close(struct expr_program *p);                    /* accepts NULL */
+struct expr_program *expr_program_open(const struct expr_env *env);
+void expr_program_close(struct expr_program *p); /* accepts NULL */
 /* How many rows, up to `max`, the next batch should have so that the strings computed for it take a few
  * megabytes. The estimate comes from the previous batch. */
 uint32_t expr_batch_rows(const struct expr_program *p, uint32_t max);

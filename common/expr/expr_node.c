@@ -15,13 +15,12 @@ enum { FOLDED_BYTES_MAX = 8 * 1024 * 1024 };
 
 struct expr_program *expr_program_open(const struct expr_env *env)
 {
-    struct expr_program *p = calloc(1, sizeof *p);
+    struct expr_program *p = tg_must_calloc(1, sizeof *p);
 
-    if (p != NULL) {
-        p->env = *env;
-        p->pattern_cost = &p->own_pattern_cost;
-        vector_init(&p->repeated, EXPR_TYPE(BOOLEAN));
-    }
+    p->env = *env;
+    p->pattern_cost = &p->own_pattern_cost;
+    vector_init(&p->repeated, EXPR_TYPE(BOOLEAN));
+
     return p;
 }
 

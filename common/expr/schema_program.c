@@ -8,14 +8,14 @@
 #include "common/expr/expr_node.h"
 #include "common/expr/sql_parse.h"
 
-int schema_program_open(struct schema_program *p, const struct schema *schema,
-                        const struct expr_env *env)
+void schema_program_open(struct schema_program *p, const struct schema *schema,
+                         const struct expr_env *env)
 {
-    *p = (struct schema_program){.schema = schema,
-                                 .program = expr_program_open(env),
-                                 .inputs = calloc(schema->column_count + 1, sizeof(struct expr *)),
-                                 .ids = calloc(schema->column_count + 1, sizeof *p->ids)};
-    return p->program == NULL || p->inputs == NULL || p->ids == NULL ? TG_NOMEM : 0;
+    *p = (struct schema_program){
+        .schema = schema,
+        .program = expr_program_open(env),
+        .inputs = tg_must_calloc(schema->column_count + 1, sizeof(struct expr *)),
+        .ids = tg_must_calloc(schema->column_count + 1, sizeof *p->ids)};
 }
 
 void schema_program_close(struct schema_program *p)

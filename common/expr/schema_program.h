@@ -15,9 +15,8 @@ struct schema_program {
     uint32_t *ids; /* of the columns used so far */
 };
 
-/* Returns 0 or TG_NOMEM; close it in either case. */
-int schema_program_open(struct schema_program *p, const struct schema *schema,
-                        const struct expr_env *env);
+void schema_program_open(struct schema_program *p, const struct schema *schema,
+                         const struct expr_env *env);
 void schema_program_close(struct schema_program *p); /* accepts a zeroed one */
 
 /* The expr_resolver for column names; `program` is the schema_program. */

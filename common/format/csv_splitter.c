@@ -73,9 +73,7 @@ static size_t data_bytes(const struct csv_splitter *s, size_t capacity)
 int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
                       struct csv_splitter **splitter)
 {
-    struct csv_splitter *s = calloc(1, sizeof *s);
-    if (s == NULL)
-        return TG_NOMEM;
+    struct csv_splitter *s = tg_must_calloc(1, sizeof *s);
     if (chunk_bytes < CSV_CHUNK_BYTES_MIN)
         chunk_bytes = CSV_CHUNK_BYTES_MIN;
     s->format = *format;
@@ -101,14 +99,13 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->begins = memory_alloc(entries * sizeof *s->begins);
     s->ends = memory_alloc(entries * sizeof *s->ends);
     s->lines = memory_alloc(s->row_capacity * sizeof *s->lines);
-    s->bad = malloc((s->bad_max + 1) * sizeof *s->bad); /* one more for fail_body */
+    s->bad = tg_must_malloc((s->bad_max + 1) * sizeof *s->bad); /* one more for fail_body */
     s->data = memory_alloc(data_bytes(s, s->capacity));
     if (is_wide(format)) {
         s->column_candidates = memory_alloc(entries * sizeof *s->column_candidates);
         s->line_candidates = memory_alloc(entries * sizeof *s->line_candidates);
     }
-    if (s->begins == NULL || s->ends == NULL || s->lines == NULL || s->bad == NULL ||
-        s->data == NULL ||
+    if (s->begins == NULL || s->ends == NULL || s->lines == NULL || s->data == NULL ||
         (is_wide(format) && (s->column_candidates == NULL || s->line_candidates == NULL))) {
         csv_splitter_close(s);
         return TG_NOMEM;

@@ -665,10 +665,8 @@ static const struct stream_handlers http_connection_handlers = {
 void http_connection_accept(struct http_listener *listener)
 {
     struct http_server *server = listener->tcp.data;
-    struct http_connection *connection = calloc(1, sizeof *connection);
-    listener->accept_pending = connection == NULL;
-    if (connection == NULL)
-        return;
+    struct http_connection *connection = tg_must_calloc(1, sizeof *connection);
+    listener->accept_pending = false;
     stream_init(&connection->stream, server->loop, &http_connection_handlers, connection);
     inbound_open(&connection->client, &server->clients, http_connection_advance,
                  http_connection_on_evicted, connection);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/http/http_internal.h"
 #include "common/net/tcp.h"
@@ -84,9 +85,7 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
                      const struct http_server_handlers *handlers, struct http_server **out,
                      struct tg_errmsg *msg)
 {
-    struct http_server *server = calloc(1, sizeof *server);
-    if (server == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create HTTP server: out of memory");
+    struct http_server *server = tg_must_calloc(1, sizeof *server);
     server->loop = loop;
     server->options = *options;
     http_server_defaults(&server->options);
@@ -96,12 +95,6 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
     server->handlers = *handlers;
     server->sweep = loop_timer_open(loop, http_server_sweep, server);
     server->grace = loop_timer_open(loop, http_server_close_all, server);
-    if (server->sweep == NULL || server->grace == NULL) {
-        loop_timer_close(server->sweep);
-        loop_timer_close(server->grace);
-        free(server);
-        return tg_fail(msg, TG_NOMEM, "could not create HTTP server: out of memory");
-    }
     int err = http_server_listen(server, options->port, &server->port, msg);
     if (err == 0 && options->plain_port != 0)
         err = http_server_listen(server, options->plain_port, &server->options.plain_port, msg);

@@ -146,7 +146,6 @@ static void retry_after(struct call *call, uint64_t ms)
     TG_CHECK(call->attempt == NULL);
     if (call->timer == NULL)
         call->timer = loop_timer_open(call->client->loop, on_call_timer, call);
-    TG_CHECK_MEMORY(call->timer != NULL);
     loop_timer_start(call->timer, ms, 0);
 }
 
@@ -498,25 +497,17 @@ void leader_client_call_any(struct leader_client *client, uint16_t type, struct 
 
 /* ---- Lifecycle ---- */
 
-int leader_client_open_local(struct loop *loop, const struct leader_hooks *hooks,
-                             const char *secret, struct leader_client **client,
-                             struct tg_errmsg *msg)
+struct leader_client *leader_client_open_local(struct loop *loop, const struct leader_hooks *hooks,
+                                               const char *secret)
 {
-    struct leader_client *c = malloc(sizeof *c);
+    struct leader_client *c = tg_must_malloc(sizeof *c);
 
-    if (c != NULL)
-        *c =
-            (struct leader_client){.loop = loop,
-                                   .secret = strdup(secret),
-                                   .hooks = *hooks,
-                                   .leader = NO_PEER,
-                                   .discovery_timer = loop_timer_open(loop, continue_discovery, c)};
-    if (c == NULL || c->secret == NULL || c->discovery_timer == NULL) {
-        leader_client_close(c);
-        return tg_fail(msg, TG_NOMEM, "could not create the leader client: out of memory");
-    }
-    *client = c;
-    return 0;
+    *c = (struct leader_client){.loop = loop,
+                                .secret = tg_must_strdup(secret),
+                                .hooks = *hooks,
+                                .leader = NO_PEER,
+                                .discovery_timer = loop_timer_open(loop, continue_discovery, c)};
+    return c;
 }
 
 static int add_configured_peers(struct leader_client *c, const char *list, struct tg_errmsg *msg)
@@ -541,9 +532,10 @@ static int add_configured_peers(struct leader_client *c, const char *list, struc
 int leader_client_open(struct loop *loop, const char *addresses, const char *secret,
                        struct leader_client **client, struct tg_errmsg *msg)
 {
-    int err = leader_client_open_local(loop, &(struct leader_hooks){0}, secret, client, msg);
+    *client = leader_client_open_local(loop, &(struct leader_hooks){0}, secret);
+    int err = add_configured_peers(*client, addresses, msg);
 
-    if (err == 0 && (err = add_configured_peers(*client, addresses, msg)) != 0) {
+    if (err != 0) {
         leader_client_close(*client);
         *client = NULL;
     }

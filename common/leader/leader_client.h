@@ -38,10 +38,9 @@ struct leader_hooks {
  * TG_NOMEM on failure. */
 int leader_client_open(struct loop *loop, const char *addresses, const char *secret,
                        struct leader_client **client, struct tg_errmsg *msg);
-/* Opens a client inside a coordinator. Copies hooks. Returns 0 or TG_NOMEM. */
-int leader_client_open_local(struct loop *loop, const struct leader_hooks *hooks,
-                             const char *secret, struct leader_client **client,
-                             struct tg_errmsg *msg);
+/* Opens a client inside a coordinator. Copies hooks. */
+struct leader_client *leader_client_open_local(struct loop *loop, const struct leader_hooks *hooks,
+                                               const char *secret);
 /* Completes all pending and future calls with TG_CANCELED. */
 void leader_client_shutdown(struct leader_client *client);
 /* Shuts down and frees the client. Accepts NULL. */

@@ -50,8 +50,8 @@ static bool selects(const struct msg_process *filter, const struct process *proc
            (filter->user[0] == 0 || strcmp(filter->user, process->user) == 0);
 }
 
-int process_list_show(const struct process_list *list, const struct msg_process *filter,
-                      struct msg_process_reply *reply)
+void process_list_show(const struct process_list *list, const struct msg_process *filter,
+                       struct msg_process_reply *reply)
 {
     const uint64_t now_ms = clock_monotonic_ms(clock_system());
 
@@ -59,8 +59,8 @@ int process_list_show(const struct process_list *list, const struct msg_process 
     for (const struct process *p = list->first; p != NULL; p = p->next)
         reply->selected += selects(filter, p);
     const uint32_t count = MIN(reply->selected, filter->limit);
-    if (count > 0 && (reply->rows = calloc(count, sizeof *reply->rows)) == NULL)
-        return TG_NOMEM;
+    if (count > 0)
+        reply->rows = tg_must_calloc(count, sizeof *reply->rows);
     for (const struct process *p = list->first; reply->row_count < count; p = p->next) {
         if (!selects(filter, p))
             continue;
@@ -71,7 +71,6 @@ int process_list_show(const struct process_list *list, const struct msg_process 
         PROCESS_ROW_SET(row->user, p->user);
         p->ops->describe(p, row);
     }
-    return 0;
 }
 
 /* Returns the next process of a walk that began by setting list->visited. */

@@ -50,9 +50,9 @@ void process_add(struct process_list *list, struct process *process);
 /* Does nothing if the process is in no list. */
 void process_remove(struct process *process);
 
-/* Returns 0 or TG_NOMEM. The caller closes the reply. */
-int process_list_show(const struct process_list *list, const struct msg_process *filter,
-                      struct msg_process_reply *reply);
+/* The caller closes the reply. */
+void process_list_show(const struct process_list *list, const struct msg_process *filter,
+                       struct msg_process_reply *reply);
 /* Returns the number of processes that the filter selected. */
 uint32_t process_list_kill(struct process_list *list, const struct msg_process *filter,
                            bool query_only);

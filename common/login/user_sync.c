@@ -45,7 +45,6 @@ void user_sync_start(struct user_sync *sync, struct loop *loop, struct leader_cl
                                .leader = leader,
                                .timer = loop_timer_open(loop, send_poll, sync),
                                .poll = {.is_coordinator = is_coordinator, .id = id}};
-    TG_CHECK_MEMORY(sync->timer != NULL);
     loop_timer_start(sync->timer, 0, 0);
 }
 

@@ -381,9 +381,7 @@ int loop_open(struct loop **out, struct tg_errmsg *msg)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, loop_set_allocators);
-    struct loop *loop = calloc(1, sizeof *loop);
-    if (loop == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create event loop: out of memory");
+    struct loop *loop = tg_must_calloc(1, sizeof *loop);
     int rc = uv_loop_init(&loop->uv);
     if (rc != 0) {
         free(loop);
@@ -607,9 +605,7 @@ struct loop_timer {
 
 struct loop_timer *loop_timer_open(struct loop *loop, void (*fire)(void *data), void *data)
 {
-    struct loop_timer *timer = calloc(1, sizeof *timer);
-    if (timer == NULL)
-        return NULL;
+    struct loop_timer *timer = tg_must_calloc(1, sizeof *timer);
     timer->loop = loop;
     timer->fire = fire;
     timer->data = data;

@@ -59,7 +59,7 @@ struct loop_work {
 void loop_work_start(struct loop *loop, struct loop_work *work);
 
 struct loop_timer;
-/* Creates a stopped timer, or returns NULL if out of memory. With repeat_ms 0 it fires once. */
+/* Creates a stopped timer. With repeat_ms 0 it fires once. */
 struct loop_timer *loop_timer_open(struct loop *loop, void (*fire)(void *data), void *data);
 void loop_timer_start(struct loop_timer *timer, uint64_t after_ms, uint64_t repeat_ms);
 void loop_timer_stop(struct loop_timer *timer);

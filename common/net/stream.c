@@ -426,7 +426,6 @@ static void open_tls(struct stream *stream, enum tls_role role, const char *host
     tls->hook = (struct loop_turn_hook){.run = advance, .data = stream};
     loop_turn_hook_add(stream->loop, &tls->hook);
     tls->handshake = loop_timer_open(stream->loop, wake, stream);
-    TG_CHECK_MEMORY(tls->handshake != NULL);
 }
 
 static void start_handshake(struct stream *stream, uint64_t timeout_ms)

@@ -318,8 +318,7 @@ static const struct rpc_link_handlers rpc_client_handlers = {.on_up = rpc_client
 
 static void rpc_client_connect(struct rpc_client *client)
 {
-    struct rpc_client_link *link = calloc(1, sizeof *link);
-    TG_CHECK_MEMORY(link != NULL);
+    struct rpc_client_link *link = tg_must_calloc(1, sizeof *link);
     int err = rpc_link_init(&link->link, client->loop, "rpc", client->secret, false,
                             &rpc_client_handlers, link);
     TG_CHECK_MEMORY(err == 0);
@@ -354,8 +353,7 @@ static void rpc_client_reject(struct rpc_client *client, struct rpc_call *call, 
 void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *header,
                           struct buf *payload, uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    struct rpc_call *call = calloc(1, sizeof *call);
-    TG_CHECK_MEMORY(call != NULL);
+    struct rpc_call *call = tg_must_calloc(1, sizeof *call);
     TG_CHECK(!client->closed);
     call->type = type;
     call->done = done;
@@ -438,17 +436,13 @@ int rpc_client_open(struct loop *loop, const char *address, const char *secret,
     int err = address_split(address, host, &port, msg);
     if (err != 0)
         return err;
-    struct rpc_client *client = calloc(1, sizeof *client);
-    if (client == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create RPC client: out of memory");
+    struct rpc_client *client = tg_must_calloc(1, sizeof *client);
     client->loop = loop;
     client->by_name = resolver_needs_lookup(host);
-    client->address = strdup(address);
-    client->secret = strdup(secret);
+    client->address = tg_must_strdup(address);
+    client->secret = tg_must_strdup(secret);
     client->backoff = loop_timer_open(loop, rpc_client_on_backoff_end, client);
     client->deadline = loop_timer_open(loop, rpc_client_on_deadline, client);
-    TG_CHECK_MEMORY(client->address != NULL && client->secret != NULL && client->backoff != NULL &&
-                    client->deadline != NULL);
     client->hook = (struct loop_turn_hook){.run = rpc_client_complete_failed, .data = client};
     loop_turn_hook_add(loop, &client->hook);
     rpc_call_table_init(&client->table);

@@ -73,8 +73,7 @@ static void rpc_link_on_timeout(void *data)
 
 static struct rpc_segment *rpc_link_new_segment(struct rpc_link *link, bool open)
 {
-    struct rpc_segment *segment = calloc(1, sizeof *segment);
-    TG_CHECK_MEMORY(segment != NULL);
+    struct rpc_segment *segment = tg_must_calloc(1, sizeof *segment);
     segment->open = open;
     *link->queue_end = segment;
     link->queue_end = &segment->next;
@@ -283,8 +282,6 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
     link->data = data;
     link->queue_end = &link->queue;
     link->timeout = loop_timer_open(loop, rpc_link_on_timeout, link);
-    if (link->timeout == NULL)
-        return TG_NOMEM;
     stream_init(&link->stream, loop, &rpc_link_stream_handlers, link);
     link->hook = (struct loop_turn_hook){.run = rpc_link_flush, .data = link};
     loop_turn_hook_add(loop, &link->hook);

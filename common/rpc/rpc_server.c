@@ -223,8 +223,7 @@ static void rpc_request_handle(void *data)
 static void rpc_connection_on_frame(void *data, const struct rpc_frame *frame, uint8_t *body)
 {
     struct rpc_connection *connection = data;
-    struct rpc_request *request = calloc(1, sizeof *request);
-    TG_CHECK_MEMORY(request != NULL);
+    struct rpc_request *request = tg_must_calloc(1, sizeof *request);
     request->connection = connection;
     request->frame = *frame;
     request->body = body;
@@ -302,11 +301,7 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
         log_warn("rpc", "could not accept connection error=%s", log_quote(uv_strerror(status)));
         return;
     }
-    struct rpc_connection *connection = calloc(1, sizeof *connection);
-    if (connection == NULL) {
-        loop_timer_start(server->accept_retry, RPC_ACCEPT_RETRY_MS, 0);
-        return;
-    }
+    struct rpc_connection *connection = tg_must_calloc(1, sizeof *connection);
     int err = rpc_link_init(&connection->link, server->loop, "rpc", server->secret, true,
                             &rpc_connection_handlers, connection);
     if (err != 0) {
@@ -353,15 +348,9 @@ static void rpc_server_listener_closed(uv_handle_t *handle)
 int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
                     rpc_handler *handler, void *ctx, struct rpc_server **out, struct tg_errmsg *msg)
 {
-    struct rpc_server *server = calloc(1, sizeof *server);
-    char *secret = server == NULL ? NULL : strdup(options->secret);
-    if (secret != NULL)
-        server->accept_retry = loop_timer_open(loop, rpc_server_retry_accept, server);
-    if (secret == NULL || server->accept_retry == NULL) {
-        free(secret);
-        free(server);
-        return tg_fail(msg, TG_NOMEM, "could not create RPC server: out of memory");
-    }
+    struct rpc_server *server = tg_must_calloc(1, sizeof *server);
+    char *secret = tg_must_strdup(options->secret);
+    server->accept_retry = loop_timer_open(loop, rpc_server_retry_accept, server);
     server->loop = loop;
     server->handler = handler;
     server->ctx = ctx;

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/base/percent.h"
 #include "common/s3/transfer.h"
 
@@ -32,8 +33,7 @@ int object_client_open(const struct object_options *options, struct object_clien
 
     if (err != 0)
         return err;
-    if ((*client = calloc(1, sizeof **client)) == NULL)
-        return no_memory(msg);
+    *client = tg_must_calloc(1, sizeof **client);
     (*client)->transfer.options = *options;
     return 0;
 }

@@ -99,11 +99,11 @@ struct expr_program *dml_program_open(struct dml_context *ctx)
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program)
 {
     struct tg_errmsg msg;
-    const int err = program != NULL ? expr_program_error(program, &msg) : 0;
+    const int err = expr_program_error(program, &msg);
 
     if (err != 0)
         dml_fail(ctx, err, "%s", msg.text);
-    return dml_check(ctx, program == NULL ? TG_NOMEM : 0);
+    return dml_check(ctx, 0);
 }
 
 void *dml_calloc(struct dml_context *ctx, size_t count, size_t size)
@@ -140,13 +140,12 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
     const struct vector *value = NULL;
     struct expr *e = NULL;
 
-    if (p != NULL) {
-        expr_program_track_losses(p, false);
-        expr_begin(p, 1);
-        e = expr_assign(p, expr_bind_stamp(p, node, no_column, NULL, ctx->stamp_zone), text->type,
-                        false);
-        value = expr_eval(p, e);
-    }
+    expr_program_track_losses(p, false);
+    expr_begin(p, 1);
+    e = expr_assign(p, expr_bind_stamp(p, node, no_column, NULL, ctx->stamp_zone), text->type,
+                    false);
+    value = expr_eval(p, e);
+
     if (dml_check_program(ctx, p) && value != NULL) {
         const struct expr_loss loss = expr_find_loss(e, 0);
         struct buf reason = BUF_INIT;

@@ -43,9 +43,9 @@ bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Takes the result of a vector or buffer operation, and notices cancellation. */
 bool dml_check(struct dml_context *ctx, int err);
-/* Opens a program that stops with the statement. NULL if out of memory. */
+/* Opens a program that stops with the statement. */
 struct expr_program *dml_program_open(struct dml_context *ctx);
-/* Takes the error of a program, which is NULL if it could not be opened. */
+/* Takes the error of a program. */
 bool dml_check_program(struct dml_context *ctx, const struct expr_program *program);
 /* calloc that accepts a count of 0. NULL if there is an error. */
 void *dml_calloc(struct dml_context *ctx, size_t count, size_t size);

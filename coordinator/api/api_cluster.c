@@ -144,8 +144,7 @@ void api_cluster(struct api_request *request)
 
     if (!api_request_check_params(request))
         return;
-    gather = calloc(1, sizeof *gather);
-    TG_CHECK_MEMORY(gather != NULL);
+    gather = tg_must_calloc(1, sizeof *gather);
     gather->request = request;
     gather->pending = 1; /* the leader call, which may complete synchronously */
     api_request_ref(request);

@@ -35,9 +35,8 @@ void api_request_closed(void *data)
 
 struct api_request *api_request_open(struct frontend *frontend, struct http_exchange *exchange)
 {
-    struct api_request *request = calloc(1, sizeof *request);
+    struct api_request *request = tg_must_calloc(1, sizeof *request);
 
-    TG_CHECK_MEMORY(request != NULL);
     request->frontend = frontend;
     request->query.text = "";
     request->exchange = exchange;

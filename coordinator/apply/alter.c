@@ -2,12 +2,12 @@
 /* Changing the columns and the name of a table. Replicas are not involved. */
 #include <inttypes.h>
 
+#include "common/base/check.h"
 #include "common/types/type_widen.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/table_schemas.h"
 
 enum { SCHEMA_BYTES_MAX = 2 * 1024 * 1024 /* encoded, so that it fits in a response */ };

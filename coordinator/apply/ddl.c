@@ -9,7 +9,6 @@
 #include "coordinator/apply/partitions.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/archive_table.h"
 
 int apply_create_db(struct state *state, const struct command_name *command,
@@ -32,7 +31,7 @@ int apply_create_db(struct state *state, const struct command_name *command,
     if (txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;
 
-    struct database *database = state_alloc(1, sizeof *database);
+    struct database *database = tg_must_calloc(1, sizeof *database);
     database->id = state->next_db++;
     memcpy(database->name, command->db, sizeof database->name);
     database->created_us = result->time_us = state_take_time(state);
@@ -148,14 +147,14 @@ static void change_retention(struct table *table, const struct retention_change 
 static struct table *build_table(const struct database *database,
                                  const struct command_create_table *command)
 {
-    struct table *table = state_alloc(1, sizeof *table);
+    struct table *table = tg_must_calloc(1, sizeof *table);
     table->db = database->id;
     memcpy(table->name, command->table, sizeof table->name);
     schema_init(&table->schema);
     TG_CHECK_MEMORY(schema_copy(&command->schema, &table->schema) == 0);
-    table->comment = command->comment != NULL ? state_strdup(command->comment) : NULL;
+    table->comment = command->comment != NULL ? tg_must_strdup(command->comment) : NULL;
     table->distribution_count = command->distribution_count;
-    table->distribution = state_alloc(command->distribution_count, sizeof *table->distribution);
+    table->distribution = tg_must_calloc(command->distribution_count, sizeof *table->distribution);
     memcpy(table->distribution, command->distribution,
            command->distribution_count * sizeof *table->distribution);
     table->default_buckets = command->bucket_count;
@@ -271,7 +270,7 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
 
     struct database *database = catalog_database_by_id(&state->catalog, SYSTEM_DB_ID);
     if (database == NULL) {
-        database = state_alloc(1, sizeof *database);
+        database = tg_must_calloc(1, sizeof *database);
         *database = (struct database){
             .id = SYSTEM_DB_ID, .name = SYSTEM_DB, .created_us = state->timestamp_us};
         catalog_add_database(&state->catalog, database);

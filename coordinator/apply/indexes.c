@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
-#include "coordinator/state/alloc.h"
 
 static bool is_removed(const struct table *table, const struct command_index *command,
                        const struct index_def *index)
@@ -66,8 +66,8 @@ static void add_action(struct state *state, struct table *table,
     struct table_retention *retention = &table->retention;
     struct index_list *indexes = &table->indexes;
 
-    retention->actions =
-        state_realloc(retention->actions, retention->action_count + 1, sizeof *retention->actions);
+    retention->actions = tg_must_reallocarray(retention->actions, retention->action_count + 1,
+                                              sizeof *retention->actions);
     retention->actions[retention->action_count++] = (struct table_action){
         .id = indexes->changed_us, .kind = ACTION_INDEX, .requested_ms = state->elapsed_ms};
     for (uint32_t i = 0; i < indexes->count; i++)

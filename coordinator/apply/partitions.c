@@ -6,11 +6,11 @@
 #include <search.h>
 #include <stdio.h>
 
+#include "common/base/check.h"
 #include "common/catalog/partition_key.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/partitions.h"
 
 enum { DEFINITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit in a response */ };
@@ -207,7 +207,7 @@ static int index_range(struct staging *s, uint32_t staged, struct partition_rang
             s->staged->list[staged].name,
             other < map->count ? map->list[other].name : s->staged->list[other - map->count].name);
     }
-    struct partition_entry *entry = state_alloc(1, sizeof *entry);
+    struct partition_entry *entry = tg_must_calloc(1, sizeof *entry);
     *entry = (struct partition_entry){buf_slice(&range->from), buf_slice(&range->to),
                                       map->count + staged};
     TG_CHECK_MEMORY(tsearch(entry, &s->tree, compare_ranges) != NULL);
@@ -299,10 +299,10 @@ void partition_create(struct state *state, struct table *table, const struct par
     partition->id = state->next_partition++;
     partition->created = table->committed;
     table->tablets =
-        state_realloc(table->tablets, (size_t)table->tablet_count + partition->bucket_count,
-                      sizeof(struct tablet *));
+        tg_must_reallocarray(table->tablets, (size_t)table->tablet_count + partition->bucket_count,
+                             sizeof(struct tablet *));
     for (uint32_t i = 0; i < partition->bucket_count; i++) {
-        struct tablet *tablet = state_alloc(1, sizeof *tablet);
+        struct tablet *tablet = tg_must_calloc(1, sizeof *tablet);
         tablet->id = state->next_tablet++;
         tablet->table = table;
         tablet->partition = partition->id;

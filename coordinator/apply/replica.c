@@ -3,11 +3,11 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/replica.h"
 
 static int find_replica(const struct state *state, tablet_id id, node_id node,
@@ -231,7 +231,7 @@ static int check_lost(const struct state *state, const struct tablet *tablet,
 
 static void start_salvage(struct tablet *tablet, const struct salvage *salvage)
 {
-    tablet->salvage = state_realloc(tablet->salvage, 1, sizeof *salvage);
+    tablet->salvage = tg_must_reallocarray(tablet->salvage, 1, sizeof *salvage);
     *tablet->salvage = *salvage;
     tablet->replicas[tablet_slot(tablet, salvage->survivor)].diverged = false;
     if (salvage->damage.changes > tablet->changes_lost)

@@ -2,11 +2,11 @@
 /* Restore (docs/internals/maintenance.md). The target is resolved here, so that the log orders it with cleans. */
 #include <inttypes.h>
 
+#include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/read_point.h"
@@ -100,7 +100,7 @@ int apply_restore(struct state *state, const struct command_restore *command,
     const struct txn *txn = txn_commit_restore(state, table, restore.parent);
     restore.version = table->committed;
     retention->restores =
-        state_realloc(retention->restores, retention->restore_count + 1, sizeof restore);
+        tg_must_reallocarray(retention->restores, retention->restore_count + 1, sizeof restore);
     retention->restores[retention->restore_count++] = restore;
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];

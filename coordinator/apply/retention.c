@@ -4,19 +4,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/users.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/table_schemas.h"
 
-#define APPEND(list, count, item)                                  \
-    do {                                                           \
-        (list) = state_realloc(list, (count) + 1, sizeof *(list)); \
-        (list)[(count)++] = (item);                                \
+#define APPEND(list, count, item)                                         \
+    do {                                                                  \
+        (list) = tg_must_reallocarray(list, (count) + 1, sizeof *(list)); \
+        (list)[(count)++] = (item);                                       \
     } while (0)
 #define REMOVE(list, count, at) \
     memmove(at, (at) + 1, (size_t)((list) + --(count) - (at)) * sizeof *(list))

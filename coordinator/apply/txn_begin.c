@@ -10,7 +10,6 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_transition.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/rebucket.h"
 
@@ -81,7 +80,7 @@ static struct txn_table_ref *add_table(struct txn *txn, struct table *table)
         if (txn->tables[i].table == table->id)
             return &txn->tables[i];
     }
-    txn->tables = state_realloc(txn->tables, txn->table_count + 1u, sizeof *txn->tables);
+    txn->tables = tg_must_reallocarray(txn->tables, txn->table_count + 1u, sizeof *txn->tables);
     struct txn_table_ref *ref = &txn->tables[txn->table_count++];
     *ref = (struct txn_table_ref){.table = table->id};
     catalog_table_ref(table);
@@ -93,7 +92,7 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
 {
     TG_CHECK(txn->state == TXN_PREPARE && txn->load_count < LOADS_PER_TXN_MAX);
     add_table(txn, table)->truncate |= intent->overwrite;
-    txn->loads = state_realloc(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
+    txn->loads = tg_must_reallocarray(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
     struct txn_load *load = &txn->loads[txn->load_count++];
     *load = (struct txn_load){.rowset = state->next_rowset++,
                               .load_no = (uint16_t)txn->load_count,

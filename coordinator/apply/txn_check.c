@@ -8,7 +8,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/replica.h"
 
 void txn_report(const struct txn *txn, struct apply_result *result)
@@ -167,7 +166,7 @@ int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
 static uint32_t merge_writes(const struct table *table, struct tablet_writes *list, uint32_t count)
 {
     struct tablet_writes *all =
-        state_alloc(table->tablet_count, sizeof *all); /* as table->tablets */
+        tg_must_calloc(table->tablet_count, sizeof *all); /* as table->tablets */
     const struct partition *partition = NULL;
     uint32_t merged = 0;
     for (uint32_t i = 0; i < count; i++) {
@@ -206,7 +205,7 @@ static uint32_t list_overwritten(const struct txn *txn, const struct table *tabl
         if (given != NULL)
             (void)partition_names_select(&names, given, named, NULL);
     }
-    *list = state_alloc(table->tablet_count, sizeof **list);
+    *list = tg_must_calloc(table->tablet_count, sizeof **list);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
         if (partition->dropped != 0 || !(all || named[i]))
@@ -229,7 +228,7 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
     size_t total = count;
     for (uint32_t i = 0; i < txn->load_count; i++)
         total += txn->loads[i].table == table->id ? txn->loads[i].tablet_count : 0;
-    *written = state_realloc(*written, total, sizeof **written);
+    *written = tg_must_reallocarray(*written, total, sizeof **written);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
@@ -13,7 +14,6 @@
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/apply/users.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 
 static int compare_tablets(const void *a, const void *b)
@@ -105,7 +105,7 @@ static int check_report(const struct state *state, const struct txn *txn,
     *tablets = NULL;
     if (message->tablet_count > LOAD_TABLETS_MAX)
         return tg_fail(msg, TG_INVALID, "a load writes at most %d tablets", LOAD_TABLETS_MAX);
-    struct txn_load_tablet *checked = state_alloc(message->tablet_count, sizeof *checked);
+    struct txn_load_tablet *checked = tg_must_calloc(message->tablet_count, sizeof *checked);
     for (uint32_t i = 0; i < message->tablet_count; i++) {
         const struct load_report_tablet *report = &message->tablets[i];
         checked[i] = (struct txn_load_tablet){.tablet = report->tablet,
@@ -282,7 +282,7 @@ static void fail_explicit(struct txn *txn, struct txn_load *load, const char *re
     txn->failed = true;
     char text[COMMAND_REASON_BYTES + 32];
     snprintf(text, sizeof text, "load %u failed: %s", load->load_no, reason);
-    txn->reason = state_strdup(text);
+    txn->reason = tg_must_strdup(text);
 }
 
 int txn_precheck_load_failed(const struct txn *txn, const struct command_load_failed *command,

@@ -12,7 +12,6 @@
 #include "common/catalog/version_chain.h"
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/replica.h"
@@ -20,10 +19,10 @@
 struct txn *txn_create(struct state *state, struct database *database, const char *label,
                        const char *user)
 {
-    struct txn *txn = state_alloc(1, sizeof *txn);
+    struct txn *txn = tg_must_calloc(1, sizeof *txn);
     txn->id = state->next_txn++;
     txn->db = database->id;
-    txn->label = state_strdup(label);
+    txn->label = tg_must_strdup(label);
     txn->user = txn_table_user(&state->txns, user);
     txn->state = TXN_PREPARE;
     txn->state_seq = state->seq;
@@ -102,8 +101,8 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     bool whole_table = txn_overwrites(txn, table->id) == OVERWRITE_TABLE;
     ref->version = table_add_version(table, whole_table);
     bool marked = false;
-    txn->publish =
-        state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
+    txn->publish = tg_must_reallocarray(txn->publish, txn->publish_count + (size_t)written,
+                                        sizeof *txn->publish);
     for (uint32_t i = 0; i < written; i++) {
         add_publish(txn, table_index, writes[i].tablet, writes[i].replace, writes[i].rowsets);
         if (writes[i].replace && !whole_table && writes[i].tablet->bucket == 0)
@@ -161,7 +160,7 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
     txn->commit_us = txn->begin_us;
     txn->commit_elapsed_ms = state->elapsed_ms;
     txn->timeout_ms = state->limits.prepare_timeout_ms;
-    txn->tables = state_alloc(1, sizeof *txn->tables);
+    txn->tables = tg_must_calloc(1, sizeof *txn->tables);
     txn->table_count = 1;
     catalog_table_ref(table);
     version_t version = table_add_version(table, whole_table);
@@ -175,7 +174,7 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named)
 {
     struct txn *txn = txn_commit_statement(state, table, "truncate", named == NULL);
-    txn->publish = state_alloc(table->tablet_count, sizeof *txn->publish);
+    txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
         if (partition->dropped != 0 || (named != NULL && !named[i]))
@@ -204,7 +203,7 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
     struct txn *txn = txn_commit_statement(state, table, "restore", false);
     txn->tables[0].restore = true;
     txn->tables[0].parent = parent;
-    txn->publish = state_alloc(table->tablet_count, sizeof *txn->publish);
+    txn->publish = tg_must_calloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
         struct tablet **tablets = table->tablets + partition->first_tablet;
@@ -333,7 +332,7 @@ void txn_set_aborted(struct state *state, struct txn *txn, const struct request_
     if (key != NULL)
         txn->finish_key = *key;
     free(txn->reason);
-    txn->reason = state_strdup(reason);
+    txn->reason = tg_must_strdup(reason);
     instant_add_txn(state, txn);
     txn_list_remove(&state->txns.open, txn);
     set_finished(state, txn);

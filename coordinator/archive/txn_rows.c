@@ -86,12 +86,8 @@ void txn_rows_id_range(txn_id low, txn_id high, struct buf *from, struct buf *to
 
 struct txn *txn_copy_read(struct cursor *records)
 {
-    struct txn *txn = calloc(1, sizeof *txn);
+    struct txn *txn = tg_must_calloc(1, sizeof *txn);
 
-    if (txn == NULL) {
-        cursor_fail(records, TG_NOMEM);
-        return NULL;
-    }
     record_read(txn_record, records, txn);
     if (records->err == 0)
         return txn;

@@ -66,9 +66,7 @@ static void add_result(struct search *s, struct txn *copy)
 {
     if (s->count == s->capacity) {
         s->capacity = 2 * s->capacity + 4;
-        struct txn **grown = realloc(s->found, s->capacity * sizeof *grown);
-        TG_CHECK_MEMORY(grown != NULL);
-        s->found = grown;
+        s->found = tg_must_realloc(s->found, s->capacity * sizeof *s->found);
     }
     s->found[s->count++] = copy;
 }

@@ -50,11 +50,10 @@ static void proposer_finish(struct proposer *proposer, struct consensus_request 
 static void proposer_refuse(struct proposer *proposer, struct consensus_request *request,
                             const struct tg_errmsg *msg)
 {
-    struct apply_result *refusal = malloc(sizeof *refusal);
+    struct apply_result *refusal = tg_must_malloc(sizeof *refusal);
     log_warn("consensus", "refused command reason=%s", log_quote(msg->text));
-    proposer_finish(proposer, request, refusal != NULL ? 0 : TG_NOMEM);
-    if (refusal != NULL)
-        *refusal = (struct apply_result){.err = TG_INVALID, .msg = *msg};
+    proposer_finish(proposer, request, 0);
+    *refusal = (struct apply_result){.err = TG_INVALID, .msg = *msg};
     request->refusal = refusal;
 }
 
@@ -271,18 +270,6 @@ static struct proposer_batch *proposer_unused_batch(struct proposer *proposer)
     return used < proposer->window ? found : NULL;
 }
 
-static bool proposer_reserve_results(struct proposer_batch *batch, uint32_t count)
-{
-    if (batch->results_capacity >= count)
-        return true;
-    struct apply_result *results = realloc(batch->results, count * sizeof *results);
-    if (results == NULL)
-        return false;
-    batch->results = results;
-    batch->results_capacity = count;
-    return true;
-}
-
 struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_time now,
                                      struct buf *out)
 {
@@ -314,10 +301,15 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
         buf_append(out, proposer->waiting_bytes.data, bytes);
     batch_end(out);
     buf_consume(&proposer->waiting_bytes, bytes);
-    if (out->err != 0 || !proposer_reserve_results(batch, batch->commands.count)) {
+    if (out->err != 0) {
         batch->elapsed_delta_ms = 0;
         proposer_rejected(proposer, batch, TG_NOMEM);
         return NULL;
+    }
+    if (batch->results_capacity < batch->commands.count) {
+        batch->results_capacity = batch->commands.count;
+        batch->results =
+            tg_must_reallocarray(batch->results, batch->results_capacity, sizeof *batch->results);
     }
     TG_CHECK(out->len % 8 == 0);
     proposer->elapsed_from_us += batch->elapsed_delta_ms * 1000;

@@ -126,7 +126,6 @@ int raft_bridge_open(struct stream *remote, uv_stream_t **out)
     struct bridge *bridge = tg_must_calloc(1, sizeof *bridge);
     bridge->local_fd = fds[0];
     bridge->hangup_check = loop_timer_open(remote->loop, check_hangup, bridge);
-    TG_CHECK_MEMORY(bridge->hangup_check != NULL);
     loop_timer_start(bridge->hangup_check, HANGUP_CHECK_MS, HANGUP_CHECK_MS);
     start_side(bridge, &bridge->local, &bridge->remote, wrap(remote->loop, fds[0]));
     start_side(bridge, &bridge->remote, &bridge->local, remote);

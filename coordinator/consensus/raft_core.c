@@ -153,14 +153,12 @@ static void core_on_step(struct raft *raft)
 
 /* ---- startup ---- */
 
-int raft_core_init(struct raft_core *core, const struct raft_core_options *options)
+void raft_core_init(struct raft_core *core, const struct raft_core_options *options)
 {
     memset(core, 0, sizeof *core);
     core->consensus.ops = &core_ops;
     core->options = *options;
-    int err = state_init(&core->state);
-    if (err != 0)
-        return err;
+    state_init(&core->state);
     core->commit_duration = metric_histogram("tidegate_raft_commit_duration_seconds",
                                              "time from proposing a log entry to its outcome",
                                              &metric_buckets_latency, NULL, 0);
@@ -174,7 +172,6 @@ int raft_core_init(struct raft_core *core, const struct raft_core_options *optio
     core->shell.data = core;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         core->entries[i].core = core;
-    return 0;
 }
 
 int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errmsg *msg)

@@ -89,8 +89,8 @@ struct raft_core {
     uint64_t times_led;
 };
 
-/* The core must not be moved afterwards. Errors: TG_NOMEM. */
-int raft_core_init(struct raft_core *core, const struct raft_core_options *options);
+/* The core must not be moved afterwards. */
+void raft_core_init(struct raft_core *core, const struct raft_core_options *options);
 /* Initializes libraft on a ready backend. On failure nothing is attached. */
 int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errmsg *msg);
 /* Loads the log and starts Raft. Call raft_core_shutdown even if this fails. */

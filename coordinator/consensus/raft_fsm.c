@@ -84,9 +84,7 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
     if (err != 0)
         return err;
     struct state fresh;
-    err = state_init(&fresh);
-    if (err != 0)
-        return tg_fail(msg, err, "%s", tg_strerror(err));
+    state_init(&fresh);
     err = state_decode(&fresh, body, msg);
     if (err != 0) {
         state_close(&fresh);
@@ -103,8 +101,9 @@ int raft_fsm_try_snapshot(struct slice bytes, struct tg_errmsg *msg)
     struct slice body;
     uint64_t index;
     int err = raft_fsm_check_snapshot(bytes, &body, &index, msg);
-    if (err != 0 || (err = state_init(&state)) != 0)
+    if (err != 0)
         return err;
+    state_init(&state);
     err = state_decode_stripped(&state, body, msg);
     state_close(&state);
     return err;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
 #include "common/net/auth.h"
@@ -297,13 +298,9 @@ struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool acc
                                                     .on_read = raft_link_receive,
                                                     .on_end = raft_link_on_error,
                                                     .on_closed = raft_link_on_closed};
-    struct raft_link *link = calloc(1, sizeof *link);
+    struct raft_link *link = tg_must_calloc(1, sizeof *link);
     struct stream *stream = raft_malloc(sizeof *stream);
-    if (link == NULL || stream == NULL) {
-        raft_free(stream);
-        free(link);
-        return NULL;
-    }
+    TG_CHECK_MEMORY(stream != NULL);
     link->loop = loop;
     link->secret = secret;
     link->accepting = accepting;

@@ -51,7 +51,7 @@ struct raft_link {
     size_t message_len;
 };
 
-/* NULL on TG_NOMEM. secret must outlive the link. */
+/* secret must outlive the link. */
 struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting);
 /* The stream to pass to uv_accept. */
 uv_stream_t *raft_link_stream(struct raft_link *link);

@@ -458,16 +458,6 @@ static int node_bootstrap(struct raft_node *node, struct tg_errmsg *msg)
     return 0;
 }
 
-static int node_open_timers(struct raft_node *node, struct tg_errmsg *msg)
-{
-    node->watch = loop_timer_open(node->loop, node_on_watch, node);
-    node->pulse = loop_timer_open(node->loop, node_on_pulse, node);
-    node->due = loop_timer_open(node->loop, node_wake, node);
-    if (node->watch == NULL || node->pulse == NULL || node->due == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create Raft timers: out of memory");
-    return 0;
-}
-
 static void node_free(struct raft_node *node)
 {
     thread_pool_close(node->checker);
@@ -495,8 +485,8 @@ static bool node_can_lead(void *data, uint64_t id)
     return node->options.can_lead == NULL || node->options.can_lead(node->options.peers_data, id);
 }
 
-static int node_open_core(struct raft_node *node, struct clock *clock,
-                          const struct consensus_observer *observer)
+static void node_open_core(struct raft_node *node, struct clock *clock,
+                           const struct consensus_observer *observer)
 {
     const struct raft_node_options *options = &node->options;
     struct raft_core_options core = {
@@ -517,7 +507,7 @@ static int node_open_core(struct raft_node *node, struct clock *clock,
     };
     if (observer != NULL)
         core.observer = *observer;
-    return raft_core_init(&node->core, &core);
+    raft_core_init(&node->core, &core);
 }
 
 int raft_node_open(struct loop *loop, const struct raft_node_options *options, struct clock *clock,
@@ -528,26 +518,15 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
     if (err != 0)
         return err;
     raft_memory_set();
-    struct raft_node *node = calloc(1, sizeof *node);
-    char *dir = strdup(options->dir);
-    if (node == NULL || dir == NULL) {
-        free(node);
-        free(dir);
-        return tg_fail(msg, TG_NOMEM, "could not create Raft node: out of memory");
-    }
+    struct raft_node *node = tg_must_calloc(1, sizeof *node);
+    char *dir = tg_must_strdup(options->dir);
     node->loop = loop;
     node->options = *options;
     node->dir = dir;
     node->hook.run = node_turn;
     node->hook.data = node;
     loop_turn_hook_add(loop, &node->hook);
-    err = node_open_core(node, clock, observer);
-    if (err != 0) {
-        loop_turn_hook_remove(loop, &node->hook);
-        free(dir);
-        free(node);
-        return tg_fail(msg, err, "could not create Raft node: out of memory");
-    }
+    node_open_core(node, clock, observer);
     bool bootstrap = false;
     if (!raft_sync_is_linked())
         log_debug("raft", "not linked with the fsync wrappers; sync failures may go unnoticed");
@@ -556,11 +535,13 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
         err = options->join ? 0 : raft_dir_admit(dir, options->bootstrap, &bootstrap, msg);
     if (err == 0)
         err = raft_marks_load(dir, &node->core.shell.marks, msg);
-    if (err == 0)
-        err = thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1},
-                               &node->checker);
-    if (err == 0)
-        err = node_open_timers(node, msg);
+    if (err == 0) {
+        node->checker =
+            thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 1});
+        node->watch = loop_timer_open(loop, node_on_watch, node);
+        node->pulse = loop_timer_open(loop, node_on_pulse, node);
+        node->due = loop_timer_open(loop, node_wake, node);
+    }
     if (err == 0)
         err = node_open_transport(node, msg);
     if (err == 0)

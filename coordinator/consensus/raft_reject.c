@@ -107,7 +107,7 @@ static void run_replay(const struct raft_stored_log *log, const struct raft_mark
     uint64_t applied = 0;
     uint32_t count;
 
-    TG_CHECK_MEMORY(state_init(&state) == 0);
+    state_init(&state);
     if (log->snapshot_index != 0)
         replay->err = raft_fsm_decode_snapshot(log->snapshot, &state, &applied, &replay->msg);
     while (replay->err == 0 && applied < until) {

@@ -277,8 +277,6 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
 static struct raft_link *raft_transport_new_link(struct raft_transport *transport, bool accepting)
 {
     struct raft_link *link = raft_link_open(transport->loop, transport->options.secret, accepting);
-    if (link == NULL)
-        return NULL;
     link->owner = transport;
     if (!accepting) {
         memcpy(link->address, transport->own_address, sizeof link->address);
@@ -308,12 +306,6 @@ static void raft_transport_on_connection(uv_stream_t *listener, int status)
         return;
     }
     struct raft_link *link = raft_transport_new_link(transport, true);
-    if (link == NULL) {
-        /* libuv reports no further connections until this one has been accepted. */
-        log_error("raft", "could not accept connection: out of memory");
-        loop_timer_start(transport->accept_retry, RAFT_TRANSPORT_ACCEPT_RETRY_MS, 0);
-        return;
-    }
     int rc = uv_accept(listener, raft_link_stream(link));
     if (rc != 0)
         raft_link_abort(link, TG_CLOSED, uv_strerror(rc));
@@ -354,8 +346,6 @@ static int raft_transport_connect(struct raft_uv_transport *uv, struct raft_uv_c
     char target[ADDRESS_BYTES];
     raft_transport_pick_address(transport, id, address, target);
     struct raft_link *link = raft_transport_new_link(transport, false);
-    if (link == NULL)
-        return RAFT_NOMEM;
     request->cb = cb;
     link->request = request;
     link->from = transport->id;
@@ -393,13 +383,8 @@ int raft_transport_open(struct loop *loop, const struct raft_transport_options *
     int err = raft_transport_split(options->listen_address, host, &port, msg);
     if (err != 0)
         return err;
-    struct raft_transport *transport = calloc(1, sizeof *transport);
-    if (transport != NULL)
-        transport->accept_retry = loop_timer_open(loop, raft_transport_retry_accept, transport);
-    if (transport == NULL || transport->accept_retry == NULL) {
-        free(transport);
-        return tg_fail(msg, TG_NOMEM, "could not create Raft transport: out of memory");
-    }
+    struct raft_transport *transport = tg_must_calloc(1, sizeof *transport);
+    transport->accept_retry = loop_timer_open(loop, raft_transport_retry_accept, transport);
     transport->loop = loop;
     transport->options = *options;
     snprintf(transport->own_address, sizeof transport->own_address, "%s", options->own_address);

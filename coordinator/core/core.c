@@ -103,9 +103,7 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->archive = env->archive;
     dispatch->members = members_calls_open(env->consensus, env->network, env->clock,
                                            core->options.self, &core->peers.table);
-    int err =
-        txn_manager_open(env->consensus, &core->health, env->archive, env->clock, &dispatch->txns);
-    TG_CHECK_MEMORY(err == 0);
+    dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
     core_peers_open(core);
     core->running = true;
 }

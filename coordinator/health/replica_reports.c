@@ -2,7 +2,7 @@
 /* Replica reports and orders. */
 #include "coordinator/health/replica_reports.h"
 
-#include "coordinator/state/alloc.h"
+#include "common/base/check.h"
 
 enum {
     PRUNE_MS = 60000,
@@ -113,7 +113,7 @@ static void add_work(struct replica_reports *reports, const struct table *table,
     bool cleans = table_action_count(&table->retention, ACTION_CLEAN) > 0;
 
     if (work == NULL) {
-        work = state_alloc(1, sizeof *work);
+        work = tg_must_calloc(1, sizeof *work);
         work->table = table->id;
         HASH_ADD(hh, reports->work, table, sizeof work->table, work);
     }
@@ -138,7 +138,7 @@ static void record(struct replica_reports *reports, const struct participant_inf
              table->created_us > reports->since_us)
         add_work(reports, table, &(struct replica_report){0}, report);
     if (entry == NULL) {
-        entry = state_alloc(1, sizeof *entry);
+        entry = tg_must_calloc(1, sizeof *entry);
         entry->key = (struct report_key){report->tablet, participant->node};
         HASH_ADD_BYHASHVALUE(hh, reports->entries, key, sizeof entry->key, key_hash(entry->key),
                              entry);
@@ -243,8 +243,8 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
             report->clustered >= order.clustered)
             continue;
         if (reply->orders == NULL)
-            reply->orders = calloc(message->report_count - i, sizeof *reply->orders);
-        if (reply->orders == NULL || retention_copy(&order.retention, &retention->issued) != 0)
+            reply->orders = tg_must_calloc(message->report_count - i, sizeof *reply->orders);
+        if (retention_copy(&order.retention, &retention->issued) != 0)
             return TG_NOMEM;
         if (indexes)
             plan_bytes += add_index_plan(tablet->table, &order);

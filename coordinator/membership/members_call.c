@@ -318,10 +318,9 @@ static int check_addresses(const struct msg_coordinator *message, struct tg_errm
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,
                  members_done *done, void *data)
 {
-    struct call *call = calloc(1, sizeof *call);
+    struct call *call = tg_must_calloc(1, sizeof *call);
     struct tg_errmsg msg = {{0}};
 
-    TG_CHECK_MEMORY(call != NULL);
     int err = 0;
     call->message = *message;
     if (calls->consensus->ops->servers == NULL) {

@@ -339,8 +339,7 @@ static void on_connection(uv_stream_t *listener, int status)
         log_warn("mysql", "could not accept connection error=%s", log_quote(uv_strerror(status)));
         return;
     }
-    struct connection *c = calloc(1, sizeof *c);
-    TG_CHECK_MEMORY(c != NULL);
+    struct connection *c = tg_must_calloc(1, sizeof *c);
     c->server = server;
     c->accepted_ms = c->active_ms = loop_now_ms(server->loop);
     stream_init(&c->stream, server->loop, &stream_handlers, c);
@@ -414,10 +413,9 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
                       const struct mysql_server_options *options, struct mysql_server **out,
                       struct tg_errmsg *msg)
 {
-    struct mysql_server *server = calloc(1, sizeof *server);
+    struct mysql_server *server = tg_must_calloc(1, sizeof *server);
     uint16_t bound;
 
-    TG_CHECK_MEMORY(server != NULL);
     server->loop = loop;
     server->frontend = frontend;
     server->options = *options;
@@ -439,7 +437,6 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
     if (err != 0)
         return err; /* on_listener_closed frees the server */
     server->sweep = loop_timer_open(loop, sweep, server);
-    TG_CHECK_MEMORY(server->sweep != NULL);
     loop_timer_start(server->sweep, SWEEP_INTERVAL_MS, SWEEP_INTERVAL_MS);
     *out = server;
     return 0;

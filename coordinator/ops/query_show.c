@@ -43,11 +43,9 @@ static int print_names(const struct query_call *call, const char *column, const 
 int query_list_databases(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct catalog *catalog = &query_state(call)->catalog;
-    const char **names = calloc(HASH_CNT(hh, catalog->databases) + 1, sizeof *names);
+    const char **names = tg_must_calloc(HASH_CNT(hh, catalog->databases) + 1, sizeof *names);
     size_t count = 0;
 
-    if (names == NULL)
-        return TG_NOMEM;
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
         if (db->id != SYSTEM_DB_ID && query_may_see(call, db->name, ""))
             names[count++] = db->name;
@@ -69,9 +67,7 @@ int query_list_tables(const struct query_call *call, struct result *out, struct 
     int err = query_find_db(call, &db, msg);
     if (err != 0)
         return err;
-    const char **names = calloc(HASH_CNT(hh_name, db->tables) + 1, sizeof *names);
-    if (names == NULL)
-        return TG_NOMEM;
+    const char **names = tg_must_calloc(HASH_CNT(hh_name, db->tables) + 1, sizeof *names);
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
         if (query_may_see(call, db->name, table->name))
             names[count++] = table->name;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "common/base/check.h"
 #include "common/base/fair_share.h"
 #include "common/base/thread_pool.h"
 
@@ -37,12 +38,9 @@ struct query_workers {
 
 int query_workers_open(struct loop *loop, struct query_workers **workers)
 {
-    struct query_workers *w = calloc(1, sizeof *w);
+    struct query_workers *w = tg_must_calloc(1, sizeof *w);
 
-    if (w == NULL || thread_pool_open(&POOL, &w->pool) != 0) {
-        free(w);
-        return TG_NOMEM;
-    }
+    w->pool = thread_pool_open(&POOL);
     w->loop = loop;
     *workers = w;
     return 0;
@@ -107,9 +105,7 @@ int query_workers_submit(struct query_workers *w, const char *user, size_t bytes
         return TG_NOT_LEADER;
     if (!can_queue(w, fair_share_user(user), bytes))
         return TG_BUSY;
-    struct task *task = malloc(sizeof *task);
-    if (task == NULL)
-        return TG_NOMEM;
+    struct task *task = tg_must_malloc(sizeof *task);
     *task = (struct task){.workers = w,
                           .bytes = bytes,
                           .work = work,

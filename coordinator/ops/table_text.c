@@ -6,12 +6,12 @@
 #include <sys/param.h>
 
 #include "common/base/ascii.h"
+#include "common/base/check.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/period.h"
 #include "common/catalog/row_ttl.h"
 #include "coordinator/parser/ddl.h"
 #include "coordinator/parser/ddl_index.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
 
 static void print_string(struct buf *out, const char *text)
@@ -100,7 +100,7 @@ static int by_first_value(const void *a, const void *b)
 const struct partition **table_sorted_partitions(const struct table *table, uint32_t *count)
 {
     const struct partition_map *map = &table->partitions;
-    const struct partition **sorted = state_alloc(map->count, sizeof(struct partition *));
+    const struct partition **sorted = tg_must_calloc(map->count, sizeof(struct partition *));
 
     *count = 0;
     for (uint32_t i = 0; i < map->count; i++)

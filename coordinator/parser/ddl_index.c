@@ -221,7 +221,8 @@ static int resolve(struct index_def *index, const struct schema *schema, uint64_
     index->terms = (char *)terms.data;
     if (err == 0 && terms.len > INDEX_TEXT_MAX)
         err = tg_fail(msg, TG_INVALID, "its definition is too long");
-    if (err == 0 && (err = schema_program_open(&program, schema, &(struct expr_env){0})) == 0) {
+    if (err == 0) {
+        schema_program_open(&program, schema, &(struct expr_env){0});
         expr_program_share_pattern_cost(program.program, pattern_cost);
         err = bind_terms(index, &program, msg);
     }

@@ -89,7 +89,7 @@ static void parse_value(struct sql_lexer *lexer, struct properties *list, const 
         sql_lexer_fail_at(lexer, TG_INVALID, "'%s' is empty; give it a value or omit it", name);
     /* SQL would turn the separator "\x01" into "x01". */
     const bool is_hex = token->kind == SQL_STRING && token->at[1] == '\\' && token->at[2] == 'x';
-    char *value = is_hex ? strndup(token->at + 1, token->raw_len - 2) : strdup(token->text);
+    char *value = is_hex ? strndup(token->at + 1, token->raw_len - 2) : tg_must_strdup(token->text);
     add(lexer, list, name, value);
     free(value);
     sql_lexer_step(lexer);
@@ -347,8 +347,7 @@ static void parse_data(struct sql_lexer *lexer, struct job_target *target)
         ddl_parse_string(lexer, url, sizeof url);
         target->paths =
             tg_must_realloc(target->paths, (target->path_count + 1) * sizeof *target->paths);
-        target->paths[target->path_count].url = strdup(url);
-        TG_CHECK_MEMORY(target->paths[target->path_count].url != NULL);
+        target->paths[target->path_count].url = tg_must_strdup(url);
         target->path_count++;
     } while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");

@@ -105,16 +105,15 @@ static bool is_number(const char *text)
 static void store(struct sql_variable *variable, const char *value)
 {
     free(variable->value);
-    variable->value = value != NULL ? strdup(value) : NULL;
-    TG_CHECK_MEMORY(value == NULL || variable->value != NULL);
+    variable->value = value != NULL ? tg_must_strdup(value) : NULL;
     variable->is_number = value != NULL && is_number(value);
 }
 
 static void allocate(struct sql_session *session)
 {
     session->variable_count = 0;
-    session->variables = calloc(VARIABLE_COUNT + FUNCTION_COUNT, sizeof *session->variables);
-    TG_CHECK_MEMORY(session->variables != NULL);
+    session->variables =
+        tg_must_calloc(VARIABLE_COUNT + FUNCTION_COUNT, sizeof *session->variables);
 }
 
 static void append(struct sql_session *session, const char *name, const char *value)

@@ -51,8 +51,7 @@ static struct repair *repair_of(struct repair_daemon *d, tablet_id tablet, node_
 
     if (repair != NULL)
         return repair;
-    repair = calloc(1, sizeof *repair);
-    TG_CHECK_MEMORY(repair != NULL);
+    repair = tg_must_calloc(1, sizeof *repair);
     repair->key = (struct repair_key){.tablet = tablet, .node = node};
     repair->generation = generation_of(d, tablet);
     HASH_ADD(hh, d->repairs, key, sizeof repair->key, repair);

@@ -4,7 +4,7 @@
 
 #include <sys/param.h>
 
-#include "coordinator/state/alloc.h"
+#include "common/base/check.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/replica.h"
 
@@ -100,8 +100,8 @@ static struct usage collect_usage(const struct replica_reports *reports, const s
 {
     struct usage usage = {.table = table};
 
-    usage.spans = state_alloc((size_t)table->tablet_count * REPLICAS_MAX * (REPORT_SPANS_MAX + 1),
-                              sizeof *usage.spans);
+    usage.spans = tg_must_calloc(
+        (size_t)table->tablet_count * REPLICAS_MAX * (REPORT_SPANS_MAX + 1), sizeof *usage.spans);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 

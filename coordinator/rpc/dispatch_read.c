@@ -15,8 +15,7 @@ enum { READ_AHEAD_US_MAX = 500000 };
 
 static void fill_nodes(const struct state *state, struct msg_read_point_reply *reply)
 {
-    reply->nodes = calloc(state->participants.count + 1, sizeof *reply->nodes);
-    TG_CHECK_MEMORY(reply->nodes != NULL);
+    reply->nodes = tg_must_calloc(state->participants.count + 1, sizeof *reply->nodes);
     for (uint32_t i = 0; i < state->participants.count; i++) {
         const struct participant_info *participant = &state->participants.list[i];
         struct read_point_node *node = &reply->nodes[reply->node_count++];

@@ -4,9 +4,11 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
+
 static void *new_record(record_type *type)
 {
-    return calloc(1, type != NULL ? type()->size : 1);
+    return tg_must_calloc(1, type != NULL ? type()->size : 1);
 }
 
 static void free_record(record_type *type, void *record)
@@ -19,15 +21,13 @@ static void free_record(record_type *type, void *record)
 int dispatch_request_open(const struct message_info *info, struct slice header,
                           struct dispatch_request **request)
 {
-    struct dispatch_request *r = calloc(1, sizeof *r);
+    struct dispatch_request *r = tg_must_calloc(1, sizeof *r);
 
-    if (r == NULL)
-        return TG_NOMEM;
     r->info = info;
     r->message = new_record(info->request);
     r->reply = new_record(info->reply);
-    int err = r->message == NULL || r->reply == NULL ? TG_NOMEM : 0;
-    if (err == 0 && info->request != NULL)
+    int err = 0;
+    if (info->request != NULL)
         err = record_decode(info->request, header, r->message);
     if (err != 0)
         dispatch_release(r);

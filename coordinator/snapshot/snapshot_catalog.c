@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/table_schemas.h"
 
 /* ---- Replicas and tablets ---- */
@@ -119,7 +119,7 @@ static void decode_salvage(struct cursor *cursor, void *pointer)
     struct salvage **salvage = pointer;
     if (mp_read_nil(cursor))
         return;
-    *salvage = state_alloc(1, sizeof **salvage);
+    *salvage = tg_must_calloc(1, sizeof **salvage);
     record_read(salvage_record, cursor, *salvage);
 }
 
@@ -182,7 +182,7 @@ static void encode_tablet(const void *pointer, struct buf *out)
 static void decode_tablet(struct cursor *cursor, void *pointer)
 {
     struct tablet **tablet = pointer;
-    *tablet = state_alloc(1, sizeof **tablet);
+    *tablet = tg_must_calloc(1, sizeof **tablet);
     record_read(tablet_record, cursor, *tablet);
 }
 
@@ -239,7 +239,7 @@ static bool validate_table(void *record)
         table->times_dropped + table->times.count != table->visible)
         return false;
     if (table->distribution == NULL) /* readers pass it to memcpy */
-        table->distribution = state_alloc(0, sizeof *table->distribution);
+        table->distribution = tg_must_calloc(0, sizeof *table->distribution);
     for (uint32_t i = 0; i < table->distribution_count; i++) {
         if (table->distribution[i] >= table->schema.column_count)
             return false;
@@ -318,7 +318,7 @@ void catalog_encode(const struct catalog *catalog, struct buf *out)
 
 static void decode_database(struct cursor *cursor, struct catalog *catalog)
 {
-    struct database *database = state_alloc(1, sizeof *database);
+    struct database *database = tg_must_calloc(1, sizeof *database);
     record_read(database_record, cursor, database);
     if (cursor->err == 0 && (catalog_database_by_id(catalog, database->id) != NULL ||
                              catalog_database(catalog, database->name) != NULL))
@@ -351,7 +351,7 @@ static bool times_are_closed(const struct state *state, const struct table *tabl
 static void decode_table(struct cursor *cursor, struct state *state, bool strip)
 {
     struct catalog *catalog = &state->catalog;
-    struct table *table = state_alloc(1, sizeof *table);
+    struct table *table = tg_must_calloc(1, sizeof *table);
     record_read(table_record, cursor, table);
     if (cursor->err == 0 && !(fits_catalog(catalog, table) && times_are_closed(state, table)))
         cursor_fail(cursor, TG_CORRUPT);

@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
-#include "coordinator/state/alloc.h"
 
 enum { TABLE_PARTS = 7 };
 /* Bounds the id index that a corrupt snapshot can make us allocate. */
@@ -108,7 +108,7 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
                        bool strip)
 {
     struct txn_table *txns = &state->txns;
-    struct txn *txn = state_alloc(1, sizeof *txn);
+    struct txn *txn = tg_must_calloc(1, sizeof *txn);
     record_read(txn_record, cursor, txn);
     char *user = (char *)txn->user;
     txn->user = user != NULL ? txn_table_user(txns, user) : NULL;

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "coordinator/state/alloc.h"
+#include "common/base/check.h"
 
 RECORD_DEFINE(auto_claim, AUTO_CLAIM_FIELDS, );
 RECORD_DEFINE(auto_tracking, AUTO_TRACKING_FIELDS, );
@@ -62,7 +62,8 @@ void auto_increment_lend(const struct state *state, struct table *table, txn_id 
         return;
     uint32_t i = first_free(state, table);
     if (i == table->auto_range_count) {
-        table->auto_ranges = state_realloc(table->auto_ranges, i + 1u, sizeof *table->auto_ranges);
+        table->auto_ranges =
+            tg_must_reallocarray(table->auto_ranges, i + 1u, sizeof *table->auto_ranges);
         table->auto_ranges[table->auto_range_count++] = (struct auto_range){0};
     }
     struct auto_range *range = &table->auto_ranges[i];
@@ -171,7 +172,7 @@ static void update_claims(const struct state *state, struct auto_tracking *track
         if (is_open(state, &tracking->claims[i]))
             tracking->claims[kept++] = tracking->claims[i];
     if (claim.keys.first < claim.keys.end && is_open(state, &claim)) {
-        tracking->claims = state_realloc(tracking->claims, kept + 1u, sizeof claim);
+        tracking->claims = tg_must_reallocarray(tracking->claims, kept + 1u, sizeof claim);
         tracking->claims[kept++] = claim;
     }
     tracking->claim_count = kept;

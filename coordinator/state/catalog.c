@@ -8,7 +8,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/state/alloc.h"
 
 RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
 
@@ -350,8 +349,8 @@ version_t table_add_version(struct table *table, bool truncate)
     TG_CHECK(!table->dropped && table->visible <= table->committed);
     table->committed++;
     if (truncate) {
-        table->truncations = state_realloc(table->truncations, table->truncation_count + (size_t)1,
-                                           sizeof *table->truncations);
+        table->truncations = tg_must_reallocarray(
+            table->truncations, table->truncation_count + (size_t)1, sizeof *table->truncations);
         table->truncations[table->truncation_count++] = table->committed;
     }
     return table->committed;
@@ -372,8 +371,8 @@ struct partition *tablet_partition(const struct tablet *tablet)
 
 void partition_add_truncation(struct partition *partition, version_t version)
 {
-    partition->truncations = state_realloc(partition->truncations,
-                                           partition->truncation_count + (size_t)1, sizeof version);
+    partition->truncations = tg_must_reallocarray(
+        partition->truncations, partition->truncation_count + (size_t)1, sizeof version);
     partition->truncations[partition->truncation_count++] = version;
 }
 
@@ -397,7 +396,7 @@ void tablet_touch(struct tablet *tablet, version_t version)
     TG_CHECK(version <= tablet->table->committed);
     if (tablet->touched_count == tablet->touched_capacity) {
         uint32_t capacity = tablet->touched_capacity > 0 ? tablet->touched_capacity * 2 : 4;
-        tablet->touched = state_realloc(tablet->touched, capacity, sizeof *tablet->touched);
+        tablet->touched = tg_must_reallocarray(tablet->touched, capacity, sizeof *tablet->touched);
         tablet->touched_capacity = capacity;
     }
     TG_CHECK(tablet_last_touched(tablet) < version);
@@ -436,7 +435,7 @@ version_t tablet_next_touched(const struct tablet *tablet, version_t after)
 void tablet_add_loss(struct tablet *tablet, struct lost_versions loss)
 {
     struct lost_versions *list =
-        state_realloc(tablet->losses, tablet->loss_count + (size_t)1, sizeof *list);
+        tg_must_reallocarray(tablet->losses, tablet->loss_count + (size_t)1, sizeof *list);
     uint32_t first = 0; /* list[first..end) overlap or adjoin the new loss */
     while (first < tablet->loss_count && list[first].last < loss.after)
         first++;

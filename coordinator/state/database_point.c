@@ -157,14 +157,10 @@ int catalog_database_point(const struct state *state, const struct msg_read_poin
         err = resolve_range(state, database, message, &after_us, &reply->until_us, msg);
     if (err != 0)
         return err;
-    struct changed *list = calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
-    if (list == NULL)
-        return tg_fail(msg, TG_NOMEM, "%s", tg_strerror(TG_NOMEM));
+    struct changed *list = tg_must_calloc(HASH_CNT(hh_name, database->tables) + 1, sizeof *list);
     size_t count = limit_tables(list, find_changed(database, after_us, list, reply), reply);
     reply->database = database->id;
-    reply->tables = calloc(count + 1, sizeof *reply->tables);
-    if (reply->tables == NULL)
-        err = tg_fail(msg, TG_NOMEM, "%s", tg_strerror(TG_NOMEM));
+    reply->tables = tg_must_calloc(count + 1, sizeof *reply->tables);
     for (size_t i = 0; i < count && err == 0; i++)
         err = add_table(state, database, &list[i], reply, msg);
     free(list);

@@ -3,8 +3,8 @@
  * layout are part of the snapshot format. */
 #include "coordinator/state/label_filter.h"
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
-#include "coordinator/state/alloc.h"
 
 enum {
     BLOCK_WORDS = 8, /* of 32 bits; a label sets one bit in each */
@@ -123,7 +123,7 @@ void label_filter_add(struct label_filter *filter, const struct txn *txn, uint64
             (struct label_generation){.lowest_id = txn->id,
                                       .first_ms = txn->final_elapsed_ms,
                                       .size = size,
-                                      .bits = state_alloc(size, 1)};
+                                      .bits = tg_must_calloc(size, 1)};
     struct label_generation *newest = &filter->generations[filter->count - 1];
     struct digest hash = hash_label(txn->db, txn->label);
     uint8_t *block = block_of(newest, &hash);

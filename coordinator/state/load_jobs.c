@@ -2,7 +2,9 @@
 /* The lists of load jobs. */
 #include "coordinator/state/load_jobs.h"
 
-#include "coordinator/state/alloc.h"
+#include <string.h>
+
+#include "common/base/check.h"
 
 RECORD_DEFINE(load_jobs, LOAD_JOBS_FIELDS, );
 
@@ -59,7 +61,7 @@ uint64_t load_jobs_bytes(const struct load_jobs *jobs)
 struct load_job *load_jobs_add(struct load_jobs *jobs, const struct load_job *job)
 {
     TG_CHECK(jobs->count < LOAD_JOBS_MAX);
-    jobs->list = state_realloc(jobs->list, jobs->count + 1u, sizeof *job);
+    jobs->list = tg_must_reallocarray(jobs->list, jobs->count + 1u, sizeof *job);
     record_copy(load_job_record, job, &jobs->list[jobs->count]);
     return &jobs->list[jobs->count++];
 }
@@ -79,7 +81,7 @@ void load_jobs_retire(struct load_jobs *jobs, struct load_job *job)
         record_close(load_job_record, &jobs->ended[0]);
         memmove(jobs->ended, jobs->ended + 1, --jobs->ended_count * sizeof *job);
     }
-    jobs->ended = state_realloc(jobs->ended, jobs->ended_count + 1u, sizeof *job);
+    jobs->ended = tg_must_reallocarray(jobs->ended, jobs->ended_count + 1u, sizeof *job);
     jobs->ended[jobs->ended_count++] = *job;
     jobs->count--;
     memmove(job, job + 1, (size_t)(jobs->list + jobs->count - job) * sizeof *job);

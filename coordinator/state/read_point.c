@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/time_text.h"
 #include "common/catalog/key_prefix.h"
@@ -188,14 +189,12 @@ static bool revives_column(const struct table *table, version_t before, version_
     return false;
 }
 
-static int fill_versions(const struct table *table, struct msg_read_point_reply *reply)
+static void fill_versions(const struct table *table, struct msg_read_point_reply *reply)
 {
     uint64_t max = MIN(reply->version - reply->after, READ_VERSIONS_MAX);
     version_t version = reply->after;
 
-    reply->versions = calloc(max + 1, sizeof *reply->versions);
-    if (reply->versions == NULL)
-        return TG_NOMEM;
+    reply->versions = tg_must_calloc(max + 1, sizeof *reply->versions);
     while (version < reply->version && reply->version_count < max) {
         struct read_point_version *entry = &reply->versions[reply->version_count++];
 
@@ -213,7 +212,6 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
     }
     reply->more = version < reply->version;
     reply->version = version;
-    return 0;
 }
 
 /* Returns NULL unless the changes of the version are listed. */
@@ -330,8 +328,8 @@ static int fill_partitions(const struct table *table, const struct msg_read_poin
         buf_append(&chosen, &i, sizeof i);
         tablets += partition->bucket_count;
     }
-    reply->tablets = calloc(tablets + 1, sizeof *reply->tablets);
-    int err = reply->tablets == NULL || low.err != 0 || high.err != 0 ? TG_NOMEM : chosen.err;
+    reply->tablets = tg_must_calloc(tablets + 1, sizeof *reply->tablets);
+    int err = low.err != 0 || high.err != 0 ? TG_NOMEM : chosen.err;
     const uint32_t *indexes = (const void *)chosen.data;
     for (size_t i = 0; err == 0 && i < chosen.len / sizeof *indexes; i++)
         err = fill_partition(table, &table->partitions.list[indexes[i]], message->with_changes,
@@ -347,9 +345,8 @@ static int fill_table(const struct table *table, const struct msg_read_point *me
 {
     reply->table = table->id;
     reply->time_us = table_version_time(table, reply->version);
-    reply->distribution =
-        calloc(table->distribution_count > 0 ? table->distribution_count : 1, sizeof(uint32_t));
-    if (reply->distribution == NULL || index_list_add_all(&reply->indexes, &table->indexes) != 0)
+    reply->distribution = tg_must_calloc(table->distribution_count, sizeof(uint32_t));
+    if (index_list_add_all(&reply->indexes, &table->indexes) != 0)
         return TG_NOMEM;
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
@@ -388,7 +385,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                            " and ends with version %" PRIu64,
                            reply->after, reply->version);
         if (message->listing != READ_LIST_NONE)
-            err = fill_versions(table, reply);
+            fill_versions(table, reply);
         else
             reply->revives_column = revives_column(table, reply->after, reply->version);
     } else {

@@ -10,7 +10,7 @@
 
 #include "common/base/log.h"
 
-int state_init(struct state *state)
+void state_init(struct state *state)
 {
     *state = (struct state){.feature_level = 1,
                             .txn_low_water = 1,
@@ -27,7 +27,6 @@ int state_init(struct state *state)
                                           .label_keep_ms = UINT64_C(12) * 3600 * 1000,
                                           .precommit_timeout_ms = UINT64_C(3600) * 1000,
                                           .prepare_timeout_ms = UINT64_C(259200) * 1000};
-    return 0;
 }
 
 void state_close(struct state *state)

@@ -65,7 +65,7 @@ struct state {
 
 enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */
 
-int state_init(struct state *state); /* 0 or TG_NOMEM */
+void state_init(struct state *state);
 void state_close(struct state *state);
 
 /* Estimated memory of the state. Visits every tablet and unfinished load, and may differ between

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/types/type_widen.h"
-#include "coordinator/state/alloc.h"
 
 enum { HISTORY_BYTES_MAX = 32 * 1024 * 1024, RECOVERY_SKIPPED_IDS = 256 };
 
@@ -180,7 +180,7 @@ void table_set_schema(struct table *table, const struct schema *draft)
     TG_CHECK(history->count < PAST_SCHEMAS_MAX && table->committed > table->visible);
     table_map_columns(table, draft, table->distribution, table->distribution_count);
     table_map_columns(table, draft, table->partitions.columns, table->partitions.column_count);
-    history->list = state_realloc(history->list, history->count + 1, sizeof *history->list);
+    history->list = tg_must_reallocarray(history->list, history->count + 1, sizeof *history->list);
     history->list[history->count++] = (struct past_schema){table->committed, table->schema};
     table->schema = *draft;
     table_measure_definition(table);
@@ -264,7 +264,7 @@ void table_expire_schemas(struct table *table)
 {
     struct schema_history *history = &table->history;
     struct buf *expired = &table->retention.issued.expired_columns;
-    struct column_use *uses = state_alloc(COLUMN_IDS_MAX, sizeof *uses);
+    struct column_use *uses = tg_must_calloc(COLUMN_IDS_MAX, sizeof *uses);
     bool retained[PAST_SCHEMAS_MAX];
     uint32_t kept = 0;
 

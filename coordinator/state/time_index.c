@@ -6,9 +6,9 @@
 
 #include <stdbool.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/codec/msgpack.h"
-#include "coordinator/state/alloc.h"
 
 enum {
     TIMES = TIME_SEGMENT_TIMES,
@@ -104,7 +104,7 @@ static void segment_build(const uint64_t times[TIMES], struct time_segment *segm
         low_bits++;
     segment->low_bits = (uint8_t)low_bits;
     segment->last_bucket = (uint16_t)(span >> low_bits);
-    segment->packed = state_alloc(packed_size(low_bits, segment->last_bucket), 1);
+    segment->packed = tg_must_calloc(packed_size(low_bits, segment->last_bucket), 1);
 
     uint8_t *unary = segment->packed + unary_offset(low_bits);
     unsigned sample = 0;
@@ -173,9 +173,10 @@ static void seal_tail(struct time_index *index, size_t at)
 {
     if (at == index->segment_capacity) {
         index->segment_capacity = at + at / 2 + 1;
-        index->bases = state_realloc(index->bases, index->segment_capacity, sizeof *index->bases);
+        index->bases =
+            tg_must_reallocarray(index->bases, index->segment_capacity, sizeof *index->bases);
         index->segments =
-            state_realloc(index->segments, index->segment_capacity, sizeof *index->segments);
+            tg_must_reallocarray(index->segments, index->segment_capacity, sizeof *index->segments);
     }
     struct time_segment *segment = &index->segments[at];
     segment_build(index->tail, segment);
@@ -190,7 +191,7 @@ void time_index_append(struct time_index *index, uint64_t time)
     TG_CHECK(time > index->last);
     if (at == index->tail_capacity) {
         index->tail_capacity = at > 0 ? at * 2 : 4;
-        index->tail = state_realloc(index->tail, index->tail_capacity, sizeof *index->tail);
+        index->tail = tg_must_reallocarray(index->tail, index->tail_capacity, sizeof *index->tail);
     }
     index->tail[at] = index->last = time;
     if (at == TIMES - 1)

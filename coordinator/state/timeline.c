@@ -4,9 +4,9 @@
 
 #include <utlist.h>
 
+#include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/codec/msgpack.h"
-#include "coordinator/state/alloc.h"
 
 enum { PAGE_INSTANTS_MAX = TIMELINE_PAGE_BYTES / 16 /* no instant is shorter */ };
 
@@ -103,7 +103,7 @@ static struct timeline_log *find_or_add_log(struct timeline *timeline, timeline_
     struct timeline_log *log = timeline_log(timeline, id);
 
     if (log == NULL) {
-        log = state_alloc(1, sizeof *log);
+        log = tg_must_calloc(1, sizeof *log);
         log->open.timeline = id;
         HASH_ADD(hh, timeline->logs, open.timeline, sizeof id, log);
     }
@@ -112,7 +112,7 @@ static struct timeline_log *find_or_add_log(struct timeline *timeline, timeline_
 
 static void seal(struct timeline *timeline, struct timeline_log *log)
 {
-    struct timeline_page *page = state_alloc(1, sizeof *page);
+    struct timeline_page *page = tg_must_calloc(1, sizeof *page);
 
     *page = log->open;
     log->open = (struct timeline_page){
@@ -145,8 +145,9 @@ struct instant *timeline_add_pending(struct timeline *timeline, table_id table)
 {
     struct timeline_log *log = find_or_add_log(timeline, timeline_of_table(table));
 
-    log->pending = state_realloc(log->pending, log->pending_count + 1u, sizeof(struct instant *));
-    return log->pending[log->pending_count++] = state_alloc(1, sizeof(struct instant));
+    log->pending =
+        tg_must_reallocarray(log->pending, log->pending_count + 1u, sizeof(struct instant *));
+    return log->pending[log->pending_count++] = tg_must_calloc(1, sizeof(struct instant));
 }
 
 void timeline_remove_pending(struct timeline *timeline, struct instant *instant)
@@ -288,7 +289,7 @@ void timeline_decode(struct cursor *cursor, struct timeline *timeline, uint64_t 
     for (uint32_t n = mp_read_array(cursor, UINT32_MAX); n > 0 && cursor->err == 0; n--)
         decode_log(cursor, timeline, closed_us);
     for (uint32_t n = mp_read_array(cursor, UINT32_MAX); n > 0 && cursor->err == 0; n--) {
-        struct timeline_page *page = state_alloc(1, sizeof *page);
+        struct timeline_page *page = tg_must_calloc(1, sizeof *page);
 
         record_read(timeline_page_record, cursor, page);
         DL_APPEND(timeline->sealed, page);

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "coordinator/state/alloc.h"
 
 enum { CHUNK_TXNS = 256 };
 
@@ -29,7 +28,7 @@ void txn_chunks_add(struct txn_chunks *chunks, struct txn *txn)
     TG_CHECK(txn->chunk == NULL && txn->next == NULL);
     struct txn_chunk *chunk = chunks->last;
     if (chunk == NULL || chunk->added == CHUNK_TXNS) {
-        chunk = state_alloc(1, sizeof *chunk);
+        chunk = tg_must_calloc(1, sizeof *chunk);
         chunk->prev = chunks->last;
         *(chunk->prev != NULL ? &chunk->prev->next : &chunks->first) = chunk;
         chunks->last = chunk;

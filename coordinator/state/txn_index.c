@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/state/alloc.h"
 
 void txn_ids_close(struct txn_ids *ids)
 {
@@ -45,7 +44,7 @@ static void cover(struct txn_ids *ids, uint64_t from, uint64_t count)
         uint32_t capacity = ids->page_capacity > 0 ? ids->page_capacity : 16;
         while (capacity < count)
             capacity *= 2;
-        ids->pages = state_realloc(ids->pages, capacity, sizeof *ids->pages);
+        ids->pages = tg_must_reallocarray(ids->pages, capacity, sizeof *ids->pages);
         ids->page_capacity = capacity;
     }
     uint64_t front = ids->page_count > 0 ? ids->first_page - from : 0;
@@ -71,7 +70,7 @@ void txn_ids_add(struct txn_ids *ids, txn_id id, struct txn *txn)
 
     struct txn_page **at = &ids->pages[page - ids->first_page];
     if (*at == NULL)
-        *at = state_alloc(1, sizeof **at);
+        *at = tg_must_calloc(1, sizeof **at);
     TG_CHECK((*at)->txns[id % TXN_PAGE] == NULL);
     (*at)->txns[id % TXN_PAGE] = txn;
     (*at)->count++;
@@ -132,10 +131,11 @@ static void add_chain(struct txn_index *index)
     if (chain % INDEX_SEGMENT == 0) {
         if (segment >= index->segment_capacity) {
             uint32_t capacity = index->segment_capacity > 0 ? index->segment_capacity * 2 : 16;
-            index->segments = state_realloc(index->segments, capacity, sizeof *index->segments);
+            index->segments =
+                tg_must_reallocarray(index->segments, capacity, sizeof *index->segments);
             index->segment_capacity = capacity;
         }
-        index->segments[segment] = state_alloc(INDEX_SEGMENT, sizeof **index->segments);
+        index->segments[segment] = tg_must_calloc(INDEX_SEGMENT, sizeof **index->segments);
     }
     index->chains++;
     if (chain == 0)

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/state/alloc.h"
 #include "coordinator/state/catalog.h"
 
 /* A request that began a transaction or started a load in one. */
@@ -111,7 +110,7 @@ void txn_table_add_request(struct txn_table *txns, const struct request_key *key
 {
     if (request_key_is_zero(key))
         return;
-    struct txn_request *request = state_alloc(1, sizeof *request);
+    struct txn_request *request = tg_must_calloc(1, sizeof *request);
     request->key = *key;
     request->txn = txn;
     txn_index_add(&txns->by_request, &request->link, key_hash(key));
@@ -148,7 +147,7 @@ bool txn_table_is_fenced(const struct txn_table *txns, const struct request_key 
 void txn_table_add_fence(struct txn_table *txns, const struct request_key *key)
 {
     TG_CHECK(txns->fence_count < TXN_FENCES_MAX && !txn_table_is_fenced(txns, key));
-    struct txn_fence *fence = state_alloc(1, sizeof *fence);
+    struct txn_fence *fence = tg_must_calloc(1, sizeof *fence);
     fence->key = *key;
     fence->prev = txns->last_fence;
     *(fence->prev != NULL ? &fence->prev->next : &txns->first_fence) = fence;
@@ -188,7 +187,7 @@ const char *txn_table_user(struct txn_table *txns, const char *name)
 {
     struct txn_user **link = find_user(txns, name);
     if (*link == NULL) {
-        *link = state_alloc(1, sizeof **link);
+        *link = tg_must_calloc(1, sizeof **link);
         memcpy((*link)->name, name, strnlen(name, NAME_BYTES - 1));
     }
     (*link)->txn_count++;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/thread_pool.h"
 #include "common/operation/result.h"
 
@@ -14,13 +15,11 @@ static const struct thread_pool_options SQL_WORKERS = {
 int frontend_open(struct leader_link *link, const struct frontend_options *options,
                   struct random_source *random, struct frontend **frontend)
 {
-    struct frontend *f = calloc(1, sizeof *f);
+    struct frontend *f = tg_must_calloc(1, sizeof *f);
 
-    if (f == NULL || rpc_pool_init(&f->participants, link->loop, link->pool.secret, NULL) != 0 ||
-        thread_pool_open(&SQL_WORKERS, &f->sql_workers) != 0) {
-        free(f);
-        return TG_NOMEM;
-    }
+    /* The link has accepted the same secret. */
+    TG_CHECK(rpc_pool_init(&f->participants, link->loop, link->pool.secret, NULL) == 0);
+    f->sql_workers = thread_pool_open(&SQL_WORKERS);
     f->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
     f->link = link;
     f->options = *options;

@@ -27,7 +27,9 @@ int leader_link_open(struct leader_link *link, struct loop *loop, struct dispatc
 
     *link = (struct leader_link){.loop = loop, .dispatch = dispatch};
     int err = rpc_pool_init(&link->pool, loop, secret, msg);
-    return err != 0 ? err : leader_client_open_local(loop, &hooks, secret, &link->client, msg);
+    if (err == 0)
+        link->client = leader_client_open_local(loop, &hooks, secret);
+    return err;
 }
 
 void leader_link_close(struct leader_link *link)

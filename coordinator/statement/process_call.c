@@ -134,12 +134,7 @@ static void start_listing(struct process_call *call, struct frontend *frontend)
         (struct fan_out){.type = MSG_PROCESS_LIST, .add = add_reply, .done = end_listing};
     call->filter.limit =
         PROCESSES_LISTED_MAX / (consensus_state(dispatch->consensus)->participants.count + 1);
-    int err =
-        process_list_show(guard_processes(frontend->options.login.guard), &call->filter, &own);
-    if (err != 0) {
-        finish(call, err, tg_strerror(err));
-        return;
-    }
+    process_list_show(guard_processes(frontend->options.login.guard), &call->filter, &own);
     result_begin(&call->out, RESULT_COLUMNS(COLUMNS));
     print_rows(&call->out, &own, "coordinator", dispatch->self);
     msg_process_reply_close(&own);

@@ -82,14 +82,12 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
         memset(p->missing, 0, txn->publish_count);
         return p;
     }
-    p = calloc(1, sizeof *p);
-    TG_CHECK_MEMORY(p != NULL);
+    p = tg_must_calloc(1, sizeof *p);
     p->txn = txn->id;
     p->moves = moves;
     p->tablet_count = txn->publish_count;
-    p->bound = calloc(txn->publish_count + 1, 1);
-    p->missing = calloc(txn->publish_count + 1, 1);
-    TG_CHECK_MEMORY(p->bound != NULL && p->missing != NULL);
+    p->bound = tg_must_calloc(txn->publish_count + 1, 1);
+    p->missing = tg_must_calloc(txn->publish_count + 1, 1);
     for (uint32_t i = 0; i < txn->publish_count; i++)
         p->bound[i] = txn->publish[i].confirmed;
     HASH_ADD(hh, d->progress, txn, sizeof p->txn, p);
@@ -310,8 +308,8 @@ static void add_txn(struct proposal **q, enum command_type type, struct progress
     if (*q == NULL) {
         *q = tg_must_calloc(1, sizeof **q);
         (*q)->command.type = type;
-        (*q)->command.visible.txns = calloc(PUBLISH_VISIBLE_MAX, sizeof(struct visible_txn));
-        TG_CHECK_MEMORY((*q)->command.visible.txns != NULL);
+        (*q)->command.visible.txns =
+            tg_must_calloc(PUBLISH_VISIBLE_MAX, sizeof(struct visible_txn));
     }
     struct command_visible *visible = &(*q)->command.visible;
     struct visible_txn *v = &visible->txns[visible->count++];
@@ -319,8 +317,7 @@ static void add_txn(struct proposal **q, enum command_type type, struct progress
     v->txn = p->txn;
     v->tablet_count = p->tablet_count;
     v->one_is_enough = one_is_enough;
-    v->confirmed = calloc(p->tablet_count + 1, 1);
-    TG_CHECK_MEMORY(v->confirmed != NULL);
+    v->confirmed = tg_must_calloc(p->tablet_count + 1, 1);
     memcpy(v->confirmed, p->bound, p->tablet_count);
     p->proposed = true;
 }
@@ -341,8 +338,7 @@ static struct frontier *frontier_of(struct frontier **frontiers, const struct st
     if (r == NULL) {
         const struct table *table = catalog_table_by_id(&state->catalog, id);
 
-        r = calloc(1, sizeof *r);
-        TG_CHECK_MEMORY(r != NULL);
+        r = tg_must_calloc(1, sizeof *r);
         r->table = id;
         r->visible = table != NULL ? table->visible : 0;
         HASH_ADD(hh, *frontiers, table, sizeof r->table, r);

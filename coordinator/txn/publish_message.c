@@ -26,8 +26,7 @@ static uint32_t count_rowsets(const struct txn *txn, tablet_id tablet)
 
 static void add_rowsets(const struct txn *txn, uint32_t count, struct publish_bind *bind)
 {
-    bind->rowsets = calloc(count + (size_t)1, sizeof *bind->rowsets);
-    TG_CHECK_MEMORY(bind->rowsets != NULL);
+    bind->rowsets = tg_must_calloc(count + (size_t)1, sizeof *bind->rowsets);
     for (uint32_t i = 0; bind->rowset_count < count; i++) { /* in order of their rowset ids */
         const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], bind->tablet);
 
@@ -46,10 +45,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
 
     if ((message->bind_count & (message->bind_count - 1)) == 0) { /* grow at powers of two */
         size_t capacity = message->bind_count == 0 ? 1 : message->bind_count * 2u;
-        struct publish_bind *binds = realloc(message->binds, capacity * sizeof *binds);
-
-        TG_CHECK_MEMORY(binds != NULL);
-        message->binds = binds;
+        message->binds = tg_must_realloc(message->binds, capacity * sizeof *message->binds);
     }
     struct publish_bind *bind = &message->binds[message->bind_count++];
     *bind = (struct publish_bind){

@@ -20,10 +20,10 @@ static void run(struct daemon *daemon)
     const struct txn_sweeper_options options = {daemon->context->options.precommit_timeout_ms};
     struct txn_sweep sweep;
 
-    if (daemon->calls != NULL ||
-        txn_sweeper_plan(daemon_state(daemon), daemon->context->health, &options,
-                         daemon_elapsed_ms(daemon), daemon_now_ms(daemon), &sweep) != 0)
+    if (daemon->calls != NULL)
         return;
+    txn_sweeper_plan(daemon_state(daemon), daemon->context->health, &options,
+                     daemon_elapsed_ms(daemon), daemon_now_ms(daemon), &sweep);
     for (uint32_t i = 0; i < sweep.abort_count; i++) {
         const struct command command = {.type = COMMAND_TXN_ABORT, .finish = sweep.aborts[i]};
 

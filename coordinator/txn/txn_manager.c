@@ -57,20 +57,16 @@ struct txn_manager {
     struct txn_manager_stats stats;
 };
 
-int txn_manager_open(struct consensus *consensus, const struct health *health,
-                     struct archive_store *archive, struct clock *clock,
-                     struct txn_manager **manager)
+struct txn_manager *txn_manager_open(struct consensus *consensus, const struct health *health,
+                                     struct archive_store *archive, struct clock *clock)
 {
-    struct txn_manager *m = calloc(1, sizeof *m);
+    struct txn_manager *m = tg_must_calloc(1, sizeof *m);
 
-    if (m == NULL)
-        return TG_NOMEM;
     m->consensus = consensus;
     m->health = health;
     m->archive = archive;
     m->clock = clock;
-    *manager = m;
-    return 0;
+    return m;
 }
 
 /* Invokes the callback and frees the call. */
@@ -99,9 +95,8 @@ static void fail_call(struct txn_call *call, int err, const char *error_message)
 
 static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, void *data)
 {
-    struct txn_call *call = calloc(1, sizeof *call);
+    struct txn_call *call = tg_must_calloc(1, sizeof *call);
 
-    TG_CHECK_MEMORY(call != NULL);
     call->manager = m;
     call->done = done;
     call->data = data;
@@ -498,8 +493,7 @@ static void copy_report(const struct msg_load_done *from, struct msg_load_done *
     *to = *from;
     to->batch = (struct job_batch){0};
     to->auto_report = (struct auto_report){0};
-    to->tablets = calloc(from->tablet_count + 1, sizeof *to->tablets);
-    TG_CHECK_MEMORY(to->tablets != NULL);
+    to->tablets = tg_must_calloc(from->tablet_count + 1, sizeof *to->tablets);
     if (from->tablet_count > 0)
         memcpy(to->tablets, from->tablets, from->tablet_count * sizeof *to->tablets);
 }

@@ -22,10 +22,9 @@ struct txn_manager;
  * valid only during the callback and may be empty on error. */
 typedef void txn_manager_done(void *data, int err, const char *error_message, struct slice header);
 
-/* The arguments must outlive the manager. Returns 0 or TG_NOMEM. */
-int txn_manager_open(struct consensus *consensus, const struct health *health,
-                     struct archive_store *archive, struct clock *clock,
-                     struct txn_manager **manager);
+/* The arguments must outlive the manager. */
+struct txn_manager *txn_manager_open(struct consensus *consensus, const struct health *health,
+                                     struct archive_store *archive, struct clock *clock);
 /* Fails waiting calls with TG_NOT_LEADER and proposals in flight with TG_UNKNOWN_OUTCOME. */
 void txn_manager_close(struct txn_manager *manager);
 

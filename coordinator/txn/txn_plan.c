@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/rebucket.h"
 
@@ -47,11 +48,10 @@ static void add_tablet(const struct state *state, const struct tablet *tablet,
 static int fill_tablets(const struct state *state, const struct table *table, partition_id staged,
                         bool all, struct msg_txn_begin_reply *reply)
 {
-    reply->tablets = malloc((table->tablet_count + 1) * sizeof *reply->tablets);
-    reply->nodes = calloc(NODES_MAX, sizeof *reply->nodes);
-    reply->distribution = calloc(table->distribution_count + 1, sizeof *reply->distribution);
-    if (reply->tablets == NULL || reply->nodes == NULL || reply->distribution == NULL)
-        return TG_NOMEM;
+    reply->tablets = tg_must_malloc((table->tablet_count + 1) * sizeof *reply->tablets);
+    reply->nodes = tg_must_calloc(NODES_MAX, sizeof *reply->nodes);
+    reply->distribution =
+        tg_must_calloc(table->distribution_count + 1, sizeof *reply->distribution);
     /* A load that does not ask for the source of a rebucketing cannot conflict with it. */
     bool unpartitioned = table->partitions.kind == PARTITION_NONE;
     partition_id hidden = all || unpartitioned ? 0 : rebucket_source(table);

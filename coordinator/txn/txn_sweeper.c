@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
+
 #define REASON_TIMEOUT    "timeout by txn manager"
 #define REASON_DB_DROPPED "its database was dropped"
 #define REASON_LOAD_LOST  "coordinate BE is down or was restarted: its load did not finish"
@@ -30,14 +32,12 @@ static const char *reason_to_abort(const struct state *state, const struct healt
     return NULL;
 }
 
-int txn_sweeper_plan(const struct state *state, const struct health *health,
-                     const struct txn_sweeper_options *options, uint64_t elapsed_ms,
-                     uint64_t now_ms, struct txn_sweep *sweep)
+void txn_sweeper_plan(const struct state *state, const struct health *health,
+                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
+                      uint64_t now_ms, struct txn_sweep *sweep)
 {
     memset(sweep, 0, sizeof *sweep);
-    sweep->aborts = calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
-    if (sweep->aborts == NULL)
-        return TG_NOMEM;
+    sweep->aborts = tg_must_calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
     for (const struct txn *txn = state->txns.open.first;
          txn != NULL && sweep->abort_count < SWEEP_ABORTS_MAX; txn = txn->next) {
         const char *reason =
@@ -51,7 +51,6 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
         abort->expect_seq = txn->state_seq;
         snprintf(abort->reason, sizeof abort->reason, "%s", reason);
     }
-    return 0;
 }
 
 void txn_sweep_close(struct txn_sweep *sweep)

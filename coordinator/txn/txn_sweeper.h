@@ -22,11 +22,10 @@ struct txn_sweeper_options {
     uint64_t precommit_timeout_ms; /* measured from the precommit */
 };
 
-/* elapsed_ms is the replicated elapsed time; now_ms is the monotonic clock, for leases. Returns 0
- * or TG_NOMEM. */
-int txn_sweeper_plan(const struct state *state, const struct health *health,
-                     const struct txn_sweeper_options *options, uint64_t elapsed_ms,
-                     uint64_t now_ms, struct txn_sweep *sweep);
+/* elapsed_ms is the replicated elapsed time; now_ms is the monotonic clock, for leases. */
+void txn_sweeper_plan(const struct state *state, const struct health *health,
+                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
+                      uint64_t now_ms, struct txn_sweep *sweep);
 void txn_sweep_close(struct txn_sweep *sweep);
 
 #endif

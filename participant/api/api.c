@@ -122,8 +122,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
     buf_append_str(&message.text, http_exchange_request(exchange)->query);
     msg_query_encode(&message, &header);
     msg_query_close(&message);
-    call = calloc(1, sizeof *call);
-    TG_CHECK_MEMORY(call != NULL);
+    call = tg_must_calloc(1, sizeof *call);
     call->exchange = exchange;
     http_exchange_on_close(exchange, timeline_closed, call);
     leader_client_call(api->coordinators, MSG_QUERY, &header, TIMELINE_TIMEOUT_MS, 0, on_timeline,

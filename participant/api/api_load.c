@@ -531,12 +531,8 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal = {0};
     struct buf header = BUF_INIT;
-    struct txn_request *pending = calloc(1, sizeof *pending);
+    struct txn_request *pending = tg_must_calloc(1, sizeof *pending);
 
-    if (pending == NULL) {
-        http_exchange_abort(exchange);
-        return;
-    }
     http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,
                               &headers.error);
     if (!txn_2pc_request(params->value[0], params->user, &headers, &pending->message, &refusal)) {

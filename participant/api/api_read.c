@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/fair_share.h"
 #include "common/base/json.h"
@@ -161,19 +162,15 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
               enum read_kind kind, struct http_exchange *exchange, const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
-    struct http_read *read = malloc(sizeof *read);
+    struct http_read *read = tg_must_malloc(sizeof *read);
     struct tg_errmsg msg = {{0}};
 
-    if (read == NULL) {
-        api_respond_error(exchange, TG_NOMEM, tg_strerror(TG_NOMEM));
-        return;
-    }
     int err = read_request_parse(kind, params->value[0], params->count > 1 ? params->value[1] : "",
                                  lookup, (void *)http, &read->request, &msg);
     if (err == 0)
         err = check_parameters(http, kind, &msg);
-    if (err == 0 && (read->stream = read_stream_open(loop, exchange)) == NULL)
-        err = TG_NOMEM;
+    if (err == 0)
+        read->stream = read_stream_open(loop, exchange);
     if (err != 0) {
         api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_strerror(err));
         free_read(read);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
 #include "participant/api/api_read.h"
 #include "participant/store/rowset_list.h"
@@ -34,10 +35,8 @@ enum { STATUS_COUNT = sizeof status_names / sizeof status_names[0] };
 
 struct api_rowsets *api_rowsets_open(struct loop *loop, struct store *store)
 {
-    struct api_rowsets *rowsets = calloc(1, sizeof *rowsets);
+    struct api_rowsets *rowsets = tg_must_calloc(1, sizeof *rowsets);
 
-    if (rowsets == NULL)
-        return NULL;
     rowsets->loop = loop;
     rowsets->store = store;
     pthread_mutex_init(&rowsets->lock, NULL);
@@ -161,13 +160,9 @@ static void on_close(void *data)
 
 void api_rowsets_respond(struct api_rowsets *rowsets, struct http_exchange *exchange)
 {
-    struct listing *listing = calloc(1, sizeof *listing);
+    struct listing *listing = tg_must_calloc(1, sizeof *listing);
     char all[8] = "";
 
-    if (listing == NULL) {
-        api_respond_error(exchange, TG_NOMEM, tg_strerror(TG_NOMEM));
-        return;
-    }
     http_request_query(http_exchange_request(exchange), "all", 0, all, sizeof all);
     listing->rowsets = rowsets;
     listing->exchange = exchange;

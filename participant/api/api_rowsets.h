@@ -12,7 +12,6 @@ enum { API_ROWSETS_MAX = 10000 /* rowsets listed per response; the counts cover 
 
 struct api_rowsets;
 
-/* Returns NULL if out of memory. */
 struct api_rowsets *api_rowsets_open(struct loop *loop, struct store *store);
 /* Waits for running listings and rejects later ones. Must not be called on the loop. */
 void api_rowsets_close(struct api_rowsets *rowsets);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
 
 static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *scanned,
@@ -50,12 +51,10 @@ int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf 
     uint64_t scanned = 0;
     struct json_writer json;
     int err = take_after(query, &after);
-    tablet_id *ids = malloc(API_TABLETS_MAX * sizeof *ids);
 
-    if (err != 0 || ids == NULL) {
-        free(ids);
-        return err != 0 ? err : TG_NOMEM;
-    }
+    if (err != 0)
+        return err;
+    tablet_id *ids = tg_must_malloc(API_TABLETS_MAX * sizeof *ids);
     uint32_t count = tablet_set_list(tablets, after, ids, API_TABLETS_MAX);
     uint32_t printed = 0;
     json_writer_init(&json, out, 0);

@@ -104,10 +104,8 @@ static void on_close(void *data)
 
 struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *exchange)
 {
-    struct read_stream *s = calloc(1, sizeof *s);
+    struct read_stream *s = tg_must_calloc(1, sizeof *s);
 
-    if (s == NULL)
-        return NULL;
     s->loop = loop;
     s->exchange = exchange;
     atomic_init(&s->stop, false);
@@ -243,9 +241,8 @@ static void on_chunk(struct loop_call *post)
 
 static void post_chunk(struct read_stream *s, enum chunk_kind kind, int status, struct buf *text)
 {
-    struct chunk *chunk = calloc(1, sizeof *chunk);
+    struct chunk *chunk = tg_must_calloc(1, sizeof *chunk);
 
-    TG_CHECK_MEMORY(chunk != NULL);
     chunk->stream = s;
     chunk->kind = kind;
     chunk->status = status;

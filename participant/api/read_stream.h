@@ -21,7 +21,7 @@ enum {
 
 struct read_stream;
 
-/* Takes over the exchange's on_close callback. Returns NULL if out of memory. Loop only. */
+/* Takes over the exchange's on_close callback. Loop only. */
 struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *exchange);
 /* Lists the read until the exchange closes. If it is killed, `respond` sends the error, or the connection
  * is closed if output has begun. Copies the strings. Loop only. */

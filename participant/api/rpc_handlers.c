@@ -27,9 +27,8 @@ struct response {
 
 static struct response *new_response(struct rpc_handlers *handlers, struct rpc_request *request)
 {
-    struct response *response = calloc(1, sizeof *response);
+    struct response *response = tg_must_calloc(1, sizeof *response);
 
-    TG_CHECK_MEMORY(response != NULL);
     response->handlers = handlers;
     response->request = request;
     return response;
@@ -277,7 +276,7 @@ static void handle_processes(const struct rpc_handlers *handlers, struct rpc_req
     int err = msg_process_decode(rpc_request_header(request), &filter);
 
     if (err == 0 && rpc_request_type(request) == MSG_PROCESS_LIST)
-        err = process_list_show(handlers->processes, &filter, &reply);
+        process_list_show(handlers->processes, &filter, &reply);
     else if (err == 0)
         reply.selected = process_list_kill(handlers->processes, &filter, true);
     msg_process_reply_encode(&reply, &header);

@@ -37,10 +37,10 @@ struct block_window {
 
 struct block_decoder *block_decoder_open(void)
 {
-    struct block_decoder *decoder = malloc(sizeof *decoder);
+    struct block_decoder *decoder = tg_must_malloc(sizeof *decoder);
 
-    if (decoder != NULL) /* clearing the entries would cost more than decoding a small block */
-        memset(decoder, 0, offsetof(struct block_decoder, entry_at));
+    /* Clearing the entries would cost more than decoding a small block. */
+    memset(decoder, 0, offsetof(struct block_decoder, entry_at));
     return decoder;
 }
 

@@ -27,14 +27,8 @@
 
 struct block_encoder *block_encoder_open(void)
 {
-    struct block_encoder *encoder = calloc(1, sizeof *encoder);
-    if (encoder == NULL)
-        return NULL;
-    encoder->lz4_state = malloc((size_t)LZ4_sizeofState());
-    if (encoder->lz4_state == NULL) {
-        free(encoder);
-        return NULL;
-    }
+    struct block_encoder *encoder = tg_must_calloc(1, sizeof *encoder);
+    encoder->lz4_state = tg_must_malloc((size_t)LZ4_sizeofState());
     return encoder;
 }
 

@@ -10,6 +10,7 @@
 #include <sys/param.h>
 #include <utlist.h>
 
+#include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
@@ -79,13 +80,13 @@ struct compactor {
 
 /* ---- bookkeeping; requires the lock ---- */
 
-/* Returns NULL if out of memory. */
 static struct tablet_work *find_or_add(struct compactor *c, tablet_id id)
 {
     struct tablet_work *tablet;
 
     HASH_FIND(hh, c->tablets, &id, sizeof id, tablet);
-    if (tablet == NULL && (tablet = calloc(1, sizeof *tablet)) != NULL) {
+    if (tablet == NULL) {
+        tablet = tg_must_calloc(1, sizeof *tablet);
         tablet->id = tablet->report.tablet = id;
         HASH_ADD(hh, c->tablets, id, sizeof id, tablet);
     }
@@ -129,8 +130,6 @@ static void activate_changed(struct compactor *c)
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
         struct tablet_work *tablet = find_or_add(c, ids[i]);
 
-        if (tablet == NULL)
-            break; /* until their next change */
         tablet->changed_ms = clock_monotonic_ms(c->options.clock);
         activate(c, tablet);
     }
@@ -510,10 +509,8 @@ static uint64_t merge_round(void *data)
 int compactor_open(const struct compactor_options *options, struct compactor **compactor)
 {
     TG_CHECK(options->merge_runs >= 2 && options->block_rows > 0);
-    struct compactor *c = calloc(1, sizeof *c);
+    struct compactor *c = tg_must_calloc(1, sizeof *c);
 
-    if (c == NULL)
-        return TG_NOMEM;
     c->options = *options;
     pthread_mutex_init(&c->lock, NULL);
     const struct thread_pool_options pools[WORKERS] = {
@@ -521,12 +518,8 @@ int compactor_open(const struct compactor_options *options, struct compactor **c
         [WORKER_MERGE] = {.threads_min = 1, .threads_max = 1, .on_idle = merge_round, .data = c},
         [WORKER_LARGE] = {.threads_max = 1, .queue_max = 1}};
     /* The merge worker uses the last pool, which is therefore opened first and closed last. */
-    for (int worker = WORKERS; worker-- > 0;) {
-        if (thread_pool_open(&pools[worker], &c->pools[worker]) != 0) {
-            compactor_close(c);
-            return TG_NOMEM;
-        }
-    }
+    for (int worker = WORKERS; worker-- > 0;)
+        c->pools[worker] = thread_pool_open(&pools[worker]);
     *compactor = c;
     return 0;
 }
@@ -554,7 +547,7 @@ static void learn_key_model(struct compactor *c, tablet_id id)
 
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
-    bool wanted = tablet != NULL && !tablet->model_known;
+    bool wanted = !tablet->model_known;
     pthread_mutex_unlock(&c->lock);
     if (!wanted)
         return;
@@ -571,51 +564,46 @@ static void learn_key_model(struct compactor *c, tablet_id id)
     }
     tablet_state_close(&state);
     pthread_mutex_lock(&c->lock);
-    if (known && (tablet = find_or_add(c, id)) != NULL) {
+    if (known) {
+        tablet = find_or_add(c, id);
         tablet->model_known = true;
         tablet->keyed = keyed;
     }
     pthread_mutex_unlock(&c->lock);
 }
 
-static int report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
+static void report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
 {
-    struct replica_report usage = {.spans = calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
+    struct replica_report usage = {.spans = tg_must_calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
     struct tablet_state state;
 
-    if (usage.spans == NULL)
-        return TG_NOMEM;
     learn_key_model(c, id);
     /* Under the lock, so that a finished work item is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);
-    if (tablet != NULL) {
-        garbage_report(&state, tablet->keyed, &usage);
-        c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
-        c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
-        tablet->report.live_bytes = usage.live_bytes;
-        tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
-        tablet->report.retention_seq = state.manifest->retention.seq;
-        *report = tablet->report;
-        compaction_report_clustering(&state, report);
-    }
+    garbage_report(&state, tablet->keyed, &usage);
+    c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
+    c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
+    tablet->report.live_bytes = usage.live_bytes;
+    tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
+    tablet->report.retention_seq = state.manifest->retention.seq;
+    *report = tablet->report;
+    compaction_report_clustering(&state, report);
+
     pthread_mutex_unlock(&c->lock);
     tablet_state_close(&state);
     report->spans = usage.spans;
     report->span_count = usage.span_count;
-    return tablet != NULL ? 0 : TG_NOMEM;
 }
 
 int compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
 {
-    heartbeat->reports = calloc(heartbeat->tablet_count + 1, sizeof *heartbeat->reports);
-    int err = heartbeat->reports == NULL ? TG_NOMEM : 0;
+    heartbeat->reports = tg_must_calloc(heartbeat->tablet_count + 1, sizeof *heartbeat->reports);
 
-    for (uint32_t i = 0; i < heartbeat->tablet_count && err == 0; i++)
-        err =
-            report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
-    return err;
+    for (uint32_t i = 0; i < heartbeat->tablet_count; i++)
+        report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
+    return 0;
 }
 
 /* Requires the lock. An order that is lost for lack of memory is repeated. */
@@ -623,8 +611,6 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
 {
     struct tablet_work *tablet = find_or_add(c, order->tablet);
 
-    if (tablet == NULL)
-        return;
     if (order->retention.seq > tablet->offered.seq) {
         retention_close(&tablet->offered);
         (void)retention_copy(&tablet->offered, &order->retention);

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
@@ -95,17 +96,14 @@ static enum destination destination_of(const struct builder *b, struct image ima
 
 /* ---- setup ---- */
 
-static int rows_init(const struct builder *b, struct rows *rows)
+static void rows_init(const struct builder *b, struct rows *rows)
 {
-    rows->vectors = calloc(b->stored + 2, sizeof *rows->vectors);
-    if (rows->vectors == NULL)
-        return TG_NOMEM;
+    rows->vectors = tg_must_calloc(b->stored + 2, sizeof *rows->vectors);
     for (uint32_t i = 0; i < b->stored + 2; i++) {
         vector_init(&rows->vectors[i], i < b->stored ? schema_stored_type(&b->schema, i)
                                                      : (struct column_type){.kind = TYPE_BIGINT});
         rows->columns[i] = &rows->vectors[i];
     }
-    return 0;
 }
 
 static void rows_close(const struct builder *b, struct rows *rows)
@@ -153,13 +151,16 @@ static int builder_init(struct builder *b, struct manifest_edit *edit)
 
         w->part = i == TO_NEWEST ? &edit->run.newest : &edit->run.history;
         w->column_count = b->stored + (i == TO_NEWEST && edit->keyed ? 1 : 2);
-        if (rowset_writer_init(&w->writer, &b->schema) != 0 || rows_init(b, &w->block) != 0)
-            return TG_NOMEM;
+        if (rowset_writer_init(&w->writer, &b->schema) != 0)
+return TG_NOMEM;
+rows_init(b, &w->block);
         w->writer.meta.tablet = b->build->tablet;
         w->writer.meta.schema_id = b->schema.id;
     }
     b->encoder = block_encoder_open();
-    return b->encoder == NULL || rows_init(b, &b->batch) != 0 ? TG_NOMEM : rows_init(b, &b->carry);
+    rows_init(b, &b->batch);
+    rows_init(b, &b->carry);
+    return 0;
 }
 
 static void builder_free(struct builder *b)
@@ -187,8 +188,6 @@ static int write_block(struct builder *b, struct part_writer *w)
 {
     if (w->part->pin == NULL) {
         w->part->pin = tablet_set_new_part(b->build->tablets, b->build->tablet);
-        if (w->part->pin == NULL)
-            return TG_NOMEM;
         w->part->id = w->writer.meta.rowset = w->part->pin->key.part;
     }
     int err = rowset_writer_block(&w->writer, b->encoder, w->block.columns, b->ids, w->column_count,
@@ -386,10 +385,8 @@ static int find_columns(struct builder *b, struct tg_errmsg *msg)
 
 int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg)
 {
-    struct builder *b = calloc(1, sizeof *b);
+    struct builder *b = tg_must_calloc(1, sizeof *b);
 
-    if (b == NULL)
-        return TG_NOMEM;
     struct memory_account *account =
         memory_account_open(&(struct memory_account_options){.budget = build->memory,
                                                              .guaranteed_bytes = MEMORY_GUARANTEED,

@@ -507,7 +507,6 @@ int thrift_server_open(const struct connector_resources *node,
     if (err != 0)
         return err; /* on_listener_closed frees the server */
     server->sweep = loop_timer_open(node->sql.loop, sweep, server);
-    TG_CHECK_MEMORY(server->sweep != NULL);
     loop_timer_start(server->sweep, SWEEP_INTERVAL_MS, SWEEP_INTERVAL_MS);
     *out = server;
     return 0;

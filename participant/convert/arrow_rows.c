@@ -45,14 +45,13 @@ struct arrow_rows {
     struct source sources[];
 };
 
-int arrow_rows_open(const struct row_mapping *mapping, const struct load_options *options,
-                    size_t chunk_bytes, uint64_t text_bytes_max, struct arrow_rows **rows)
+struct arrow_rows *arrow_rows_open(const struct row_mapping *mapping,
+                                   const struct load_options *options, size_t chunk_bytes,
+                                   uint64_t text_bytes_max)
 {
-    struct arrow_rows *a = *rows = calloc(1, sizeof *a + mapping->field_count * sizeof *a->sources);
+    struct arrow_rows *a = tg_must_calloc(1, sizeof *a + mapping->field_count * sizeof *a->sources);
 
     TG_CHECK(mapping->field_count <= BATCH_FIELDS);
-    if (a == NULL)
-        return TG_NOMEM;
     a->mapping = mapping;
     a->options = options;
     a->chunk_bytes = chunk_bytes;
@@ -60,7 +59,7 @@ int arrow_rows_open(const struct row_mapping *mapping, const struct load_options
     if (a->batch_rows > BATCH_ROWS)
         a->batch_rows = BATCH_ROWS;
     a->text_bytes_max = text_bytes_max;
-    return 0;
+    return a;
 }
 
 void arrow_rows_close(struct arrow_rows *a)

@@ -11,9 +11,10 @@
 struct arrow_rows;
 
 /* `mapping` and `options` must outlive the result. text_bytes_max limits the text of all rows, which
- * can be far larger than the input. Returns 0 or TG_NOMEM. */
-int arrow_rows_open(const struct row_mapping *mapping, const struct load_options *options,
-                    size_t chunk_bytes, uint64_t text_bytes_max, struct arrow_rows **rows);
+ * can be far larger than the input. */
+struct arrow_rows *arrow_rows_open(const struct row_mapping *mapping,
+                                   const struct load_options *options, size_t chunk_bytes,
+                                   uint64_t text_bytes_max);
 /* Accepts NULL. */
 void arrow_rows_close(struct arrow_rows *rows);
 int arrow_rows_buffer(struct arrow_rows *rows, uint8_t **at, size_t *len);

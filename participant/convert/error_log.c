@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/utf8.h"
 
@@ -110,11 +111,8 @@ static void find_files(struct error_logs *logs, DIR *dir)
 int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
                     struct error_logs **logs, struct tg_errmsg *msg)
 {
-    struct error_logs *l = calloc(1, sizeof *l);
-    if (l == NULL || (l->dir = strdup(dir)) == NULL) {
-        free(l);
-        return tg_fail(msg, TG_NOMEM, "could not open the error log: out of memory");
-    }
+    struct error_logs *l = tg_must_calloc(1, sizeof *l);
+    l->dir = tg_must_strdup(dir);
     l->clock = clock;
     l->random = random;
     pthread_mutex_init(&l->lock, NULL);

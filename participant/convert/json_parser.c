@@ -50,9 +50,7 @@ struct json_parser {
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
                      size_t chunk_bytes, struct json_parser **parser)
 {
-    struct json_parser *p = calloc(1, sizeof *p);
-    if (p == NULL)
-        return TG_NOMEM;
+    struct json_parser *p = tg_must_calloc(1, sizeof *p);
     p->options = options;
     p->at_start = !options->framed;
     if (options->framed)
@@ -66,8 +64,7 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;
     p->data = memory_alloc(p->capacity + PADDING);
     p->pool = json_pool_open();
-    if (p->data == NULL || p->pool == NULL ||
-        json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
+    if (p->data == NULL || json_rows_open(mapping, options, p->capacity, &p->rows) != 0) {
         json_parser_close(p);
         return TG_NOMEM;
     }

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "participant/convert/json_flat.h"
 
 enum { MEMBERS_MAX = 2048, PADDING = 64, REASON_MAX = 4096 };
@@ -140,9 +141,7 @@ static void fill_fields(struct json_rows *r)
 int json_rows_open(const struct row_mapping *mapping, const struct load_options *options,
                    size_t text_bytes, struct json_rows **rows)
 {
-    struct json_rows *r = calloc(1, sizeof *r);
-    if (r == NULL)
-        return TG_NOMEM;
+    struct json_rows *r = tg_must_calloc(1, sizeof *r);
     r->mapping = mapping;
     r->options = options;
     r->columns = mapping->field_count;
@@ -159,20 +158,19 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
         r->slot_mask *= 2;
     r->slot_mask--;
     size_t entries = (size_t)r->rows_max * r->columns;
-    r->rules = calloc(r->columns, sizeof *r->rules);
+    r->rules = tg_must_calloc(r->columns, sizeof *r->rules);
     r->pool = json_pool_open();
-    r->seen = calloc(r->columns, sizeof *r->seen);
-    r->name_len = calloc(r->columns, sizeof *r->name_len);
-    r->slots = calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
+    r->seen = tg_must_calloc(r->columns, sizeof *r->seen);
+    r->name_len = tg_must_calloc(r->columns, sizeof *r->name_len);
+    r->slots = tg_must_calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
     r->begins = malloc(entries * sizeof *r->begins);
     r->ends = malloc(entries * sizeof *r->ends);
     r->lines = malloc(r->rows_max * sizeof *r->lines);
     r->line_at = malloc(r->rows_max * sizeof *r->line_at);
     r->bad = malloc(r->bad_max * sizeof *r->bad);
-    r->members = malloc(MEMBERS_MAX * sizeof *r->members);
-    if (r->rules == NULL || r->pool == NULL || r->seen == NULL || r->name_len == NULL ||
-        r->slots == NULL || r->begins == NULL || r->ends == NULL || r->lines == NULL ||
-        r->line_at == NULL || r->bad == NULL || r->members == NULL) {
+    r->members = tg_must_malloc(MEMBERS_MAX * sizeof *r->members);
+    if (r->begins == NULL || r->ends == NULL || r->lines == NULL || r->line_at == NULL ||
+        r->bad == NULL) {
         json_rows_close(r);
         return TG_NOMEM;
     }

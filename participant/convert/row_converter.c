@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_convert.h"
 #include "participant/convert/row_rules.h"
@@ -72,14 +73,8 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
 
     *c = (struct row_converter){.mapping = mapping, .options = options, .tally = tally};
     vector_init(&c->sign, SIGN);
-    c->columns = calloc(mapping->target_count + 1, sizeof *c->columns);
-    c->constants = calloc(mapping->target_count, sizeof *c->constants);
-    if (c->columns == NULL || c->constants == NULL) {
-        free(c->columns);
-        free(c->constants);
-        c->columns = c->constants = NULL; /* vectors are closed only if they were initialised */
-        return TG_NOMEM;
-    }
+    c->columns = tg_must_calloc(mapping->target_count + 1, sizeof *c->columns);
+    c->constants = tg_must_calloc(mapping->target_count, sizeof *c->constants);
     vector_init(rules_of(c), (struct column_type){.kind = TYPE_STRING});
     for (uint32_t i = 0; i < mapping->target_count; i++) {
         vector_init(&c->columns[i], mapping->targets[i].type);
@@ -94,10 +89,10 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
     }
     if (mapping->program == NULL)
         return 0;
-    c->texts = calloc(all_fields(mapping), sizeof *c->texts);
-    for (uint32_t i = 0; c->texts != NULL && i < all_fields(mapping); i++)
+    c->texts = tg_must_calloc(all_fields(mapping), sizeof *c->texts);
+    for (uint32_t i = 0; i < all_fields(mapping); i++)
         vector_init(&c->texts[i], (struct column_type){.kind = TYPE_STRING});
-    return c->texts != NULL ? 0 : TG_NOMEM;
+    return 0;
 }
 
 void row_converter_close(struct row_converter *converter)

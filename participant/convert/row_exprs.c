@@ -270,8 +270,7 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
         expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
     if (mapping->by_row)
         mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
-    int err = scope.values != NULL && mapping->program != NULL &&
-                      (mapping->reads != NULL || !mapping->by_row)
+    int err = scope.values != NULL && (mapping->reads != NULL || !mapping->by_row)
                   ? bind_all(&scope, msg)
                   : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     free(scope.values);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
 #include "participant/convert/path_row.h"
@@ -391,10 +392,9 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         options->path_columns.count + 1;
     mapping->long_key_count = row_key_may_be_too_long(schema) ? schema->key_count : 0;
     mapping->target_count = schema_stored_count(schema);
-    mapping->targets = calloc(mapping->target_count, sizeof *mapping->targets);
-    mapping->fields = calloc(capacity, sizeof *mapping->fields);
-    if (mapping->targets == NULL || mapping->fields == NULL ||
-        fill_targets(schema, options, now_us, mapping) != 0)
+    mapping->targets = tg_must_calloc(mapping->target_count, sizeof *mapping->targets);
+    mapping->fields = tg_must_calloc(capacity, sizeof *mapping->fields);
+    if (fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     int err = fill_fields(schema, options, mapping, msg);
     if (err == 0)

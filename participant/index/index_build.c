@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/memory_account.h"
 #include "common/expr/schema_program.h"
 #include "common/types/type_widen.h"
@@ -94,29 +95,26 @@ static int build_group(struct index_build *build, const struct schema *schema,
                                                              .stop = {build->stop}});
     struct memory_account *outer = memory_account_enter(account);
     struct summarizer s = {.index = index, .decoder = block_decoder_open()};
-    struct run_column *columns = calloc(schema->column_count, sizeof *columns);
+    struct run_column *columns = tg_must_calloc(schema->column_count, sizeof *columns);
     struct run_plan plan = {.columns = columns};
-    int err = columns == NULL || s.decoder == NULL
-                  ? TG_NOMEM
-                  : schema_program_open(&s.program, schema, &(struct expr_env){0});
+    schema_program_open(&s.program, schema, &(struct expr_env){0});
 
-    if (err == 0) {
-        expr_program_watch(s.program.program, build->stop);
-        s.term_count = schema_program_bind_index(&s.program, index, s.terms);
-        for (; plan.column_count < s.program.id_count; plan.column_count++) {
-            const struct schema_column *column =
-                &schema->columns[schema_find_id(schema, s.program.ids[plan.column_count])];
+    expr_program_watch(s.program.program, build->stop);
+    s.term_count = schema_program_bind_index(&s.program, index, s.terms);
+    for (; plan.column_count < s.program.id_count; plan.column_count++) {
+        const struct schema_column *column =
+            &schema->columns[schema_find_id(schema, s.program.ids[plan.column_count])];
 
-            columns[plan.column_count] = (struct run_column){
-                .id = column->id,
-                .type = column->type,
-                .is_sum = column->rule == RULE_SUM && type_is_exact_number(column->type),
-                .initial = column->has_initial ? &column->initial : NULL};
-        }
-        run_cursor_open(&s.run, reader, &plan, 0, 0, first, reader->meta->block_count);
-        err = write_summaries(build, &s, group, msg);
-        run_cursor_close(&s.run);
+        columns[plan.column_count] = (struct run_column){
+            .id = column->id,
+            .type = column->type,
+            .is_sum = column->rule == RULE_SUM && type_is_exact_number(column->type),
+            .initial = column->has_initial ? &column->initial : NULL};
     }
+    run_cursor_open(&s.run, reader, &plan, 0, 0, first, reader->meta->block_count);
+    int err = write_summaries(build, &s, group, msg);
+    run_cursor_close(&s.run);
+
     for (uint32_t i = 0; i < WRITE_BLOCKS; i++)
         buf_close(&s.summaries[i]);
     schema_program_close(&s.program);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
@@ -51,8 +52,8 @@ static struct shared_plan *acquire_plan(struct indexer *x, struct slice bytes)
 
     HASH_FIND(hh, x->plans, &digest, sizeof digest, shared);
     if (shared == NULL) {
-        shared = calloc(1, sizeof *shared);
-        if (shared == NULL || record_decode(index_plan_record, bytes, &shared->plan) != 0) {
+        shared = tg_must_calloc(1, sizeof *shared);
+        if (record_decode(index_plan_record, bytes, &shared->plan) != 0) {
             free(shared);
             return NULL;
         }
@@ -142,10 +143,8 @@ static uint64_t run_round(void *data)
 int indexer_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
                  struct indexer **indexer)
 {
-    struct indexer *x = calloc(1, sizeof *x);
+    struct indexer *x = tg_must_calloc(1, sizeof *x);
 
-    if (x == NULL)
-        return TG_NOMEM;
     x->build.store = store;
     x->build.tablets = tablets;
     x->build.stop = &x->stop;
@@ -153,12 +152,9 @@ int indexer_open(struct store *store, struct tablet_set *tablets, struct clock *
     pthread_mutex_init(&x->lock, NULL);
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .on_idle = run_round, .data = x};
-    int err = thread_pool_open(&options, &x->pool);
-    if (err != 0)
-        indexer_close(x);
-    else
-        *indexer = x;
-    return err;
+    x->pool = thread_pool_open(&options);
+    *indexer = x;
+    return 0;
 }
 
 void indexer_close(struct indexer *x)
@@ -200,11 +196,12 @@ static void accept_order(struct indexer *x, const struct replica_order *order)
 
     if (shared == NULL)
         return;
-    if (tablet == NULL && (tablet = calloc(1, sizeof *tablet)) != NULL) {
+    if (tablet == NULL) {
+        tablet = tg_must_calloc(1, sizeof *tablet);
         tablet->id = order->tablet;
         HASH_ADD(hh, x->tablets, id, sizeof tablet->id, tablet);
     }
-    if (tablet == NULL || tablet->plan == shared) {
+    if (tablet->plan == shared) {
         release_plan(x, shared);
         return;
     }

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "participant/index/block_summary.h"
 #include "participant/tablet/tablet_cursor.h"
 
@@ -41,9 +42,7 @@ static int plan_get(struct scan_plan *plan, const struct msg_read_tablet *reques
         if (index->method != INDEX_RECORD || index->column_count != request->schema.key_count ||
             !index_applies(index, &request->schema))
             continue;
-        struct buf *bounds = calloc(2, sizeof *bounds);
-        if (bounds == NULL)
-            return TG_NOMEM;
+        struct buf *bounds = tg_must_calloc(2, sizeof *bounds);
         buf_append(&bounds[0], request->from.data, request->from.len);
         buf_append(&bounds[1], request->to.data, request->to.len);
         add_probe(plan, index, &request->schema,
@@ -89,13 +88,14 @@ int scan_plan_open(struct scan_plan *plan, struct store *store, struct msg_read_
     int err = 0;
 
     *plan = (struct scan_plan){.store = store};
-    if (indexes > 0 && (plan->probes = calloc(indexes + 1, sizeof *plan->probes)) == NULL)
-        return TG_NOMEM;
+    if (indexes > 0)
+        plan->probes = tg_must_calloc(indexes + 1, sizeof *plan->probes);
     if (indexes > 0 && tablet_cursor_is_single_key(request))
         err = plan_get(plan, request);
-    if (err == 0 && where != NULL &&
-        (err = schema_program_open(&program, &request->schema, env)) == 0)
+    if (err == 0 && where != NULL) {
+        schema_program_open(&program, &request->schema, env);
         err = plan_condition(plan, request, &program, where);
+    }
     schema_program_close(&program);
     return err;
 }

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/expr/sql_parse.h"
 #include "participant/block/rowset_block.h"
 #include "participant/index/scan_plan.h"
@@ -77,9 +78,7 @@ static int open_stream(struct tablet_scan *s, struct stream *stream, struct tabl
     struct msg_read_tablet request = s->request;
     uint32_t leading = raw ? request.schema.key_count : request.column_count;
 
-    stream->ids = calloc(leading + s->program.id_count + 1, sizeof *stream->ids);
-    if (stream->ids == NULL)
-        return TG_NOMEM;
+    stream->ids = tg_must_calloc(leading + s->program.id_count + 1, sizeof *stream->ids);
     for (uint32_t i = 0; i < leading; i++)
         stream->ids[stream->column_count++] =
             raw ? request.schema.columns[i].id : request.columns[i];
@@ -96,8 +95,7 @@ static int open_stream(struct tablet_scan *s, struct stream *stream, struct tabl
                                           &stream->cursor, msg);
     if (err != 0)
         return err;
-    if ((stream->vectors = calloc(stream->column_count + 1, sizeof *stream->vectors)) == NULL)
-        return TG_NOMEM;
+    stream->vectors = tg_must_calloc(stream->column_count + 1, sizeof *stream->vectors);
     for (uint32_t i = 0; i < stream->column_count; i++)
         vector_init(&stream->vectors[i], tablet_cursor_type(stream->cursor, i));
     vector_init(&stream->vectors[stream->column_count], (struct column_type){.kind = TYPE_BIGINT});
@@ -367,9 +365,8 @@ static int bind_condition(struct tablet_scan *s, struct store *store, const stru
     if (condition->time_zone[0] != '\0' && time_zone_open(condition->time_zone, &s->zone) != 0)
         return tg_fail(msg, TG_IO, "could not read time zone '%s'; install tzdata",
                        condition->time_zone);
-    int err = schema_program_open(&s->program, schema, &env);
-    if (err != 0)
-        return err;
+    schema_program_open(&s->program, schema, &env);
+    int err = 0;
     s->condition =
         expr_bind_predicate(s->program.program, where, schema_program_resolve, &s->program);
     if ((err = expr_program_error(s->program.program, msg)) != 0)
@@ -413,11 +410,9 @@ int tablet_scan_open(struct store *store, struct tablet_set *tablets,
                      const struct msg_read_tablet *request, struct tablet_scan **scan,
                      struct tg_errmsg *msg)
 {
-    struct tablet_scan *s = malloc(sizeof *s);
+    struct tablet_scan *s = tg_must_malloc(sizeof *s);
     int err;
 
-    if (s == NULL)
-        return TG_NOMEM;
     *s = (struct tablet_scan){.request = *request,
                               .merged.filter = {.excludes = excludes_merged, .data = s},
                               .candidates.filter = {.excludes = excludes_candidates, .data = s}};

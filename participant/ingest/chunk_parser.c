@@ -9,6 +9,7 @@
 
 #include <utlist.h>
 
+#include "common/base/check.h"
 #include "common/format/csv_splitter.h"
 #include "participant/convert/arrow_rows.h"
 #include "participant/convert/json_parser.h"
@@ -81,8 +82,10 @@ static int open_reader(const struct chunk_parser_options *o, const struct row_ma
         chunk = (size_t)hint + CHUNK_SLACK;
     if (format == LOAD_JSON)
         return json_parser_open(mapping, o->load, chunk, &lane->json);
-    if (format == LOAD_ARROW)
-        return arrow_rows_open(mapping, o->load, chunk, o->text_bytes_max, &lane->arrow);
+    if (format == LOAD_ARROW) {
+        lane->arrow = arrow_rows_open(mapping, o->load, chunk, o->text_bytes_max);
+        return 0;
+    }
     struct csv_format csv = row_mapping_csv_format(mapping, o->load);
     return csv_splitter_open(&csv, chunk, &lane->csv);
 }
@@ -92,11 +95,9 @@ static int open_lane(struct chunk_parser *p, struct lane **opened)
 {
     const struct chunk_parser_options *o = &p->options;
     const struct row_mapping *mapping = o->mapping;
-    struct lane *lane = *opened = calloc(1, sizeof *lane);
+    struct lane *lane = *opened = tg_must_calloc(1, sizeof *lane);
     int err = 0;
 
-    if (lane == NULL)
-        return TG_NOMEM;
     /* A program holds its results, so lanes cannot share one. */
     if (p->lane_count++ > 0 && mapping->program != NULL) {
         mapping = &lane->own_mapping;
@@ -264,10 +265,8 @@ void chunk_parser_filled(struct chunk_parser *parser, size_t n)
 
 int chunk_parser_open(const struct chunk_parser_options *options, struct chunk_parser **parser)
 {
-    struct chunk_parser *p = *parser = calloc(1, sizeof *p);
+    struct chunk_parser *p = *parser = tg_must_calloc(1, sizeof *p);
 
-    if (p == NULL)
-        return TG_NOMEM;
     p->options = *options;
     return open_lane(p, &p->current);
 }

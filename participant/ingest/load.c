@@ -107,7 +107,6 @@ static void start_timer(struct load *load, uint64_t ms)
 {
     if (load->timer == NULL)
         load->timer = loop_timer_open(load->pipeline.context->loop, on_timer, load);
-    TG_CHECK_MEMORY(load->timer != NULL);
     loop_timer_start(load->timer, ms, 0);
 }
 
@@ -733,7 +732,7 @@ void load_cancel(struct load *load)
     load_input_ready(load);
 }
 
-int load_context_open(struct load_context *context)
+void load_context_open(struct load_context *context)
 {
     /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
      * between a worker's last post and its return to the pool. */
@@ -741,13 +740,10 @@ int load_context_open(struct load_context *context)
         context->loads_max + (unsigned)fair_share_reserve(context->loads_max) + SYSTEM_LOADS_MAX;
     struct thread_pool_options options = {
         .threads_max = loads, .queue_max = loads, .stack_bytes = WORKER_STACK_BYTES};
-    int err = thread_pool_open(&options, &context->workers);
+    context->workers = thread_pool_open(&options);
 
-    if (err == 0) {
-        pthread_mutex_init(&context->lock, NULL);
-        pthread_cond_init(&context->idle, NULL);
-    }
-    return err;
+    pthread_mutex_init(&context->lock, NULL);
+    pthread_cond_init(&context->idle, NULL);
 }
 
 void load_context_close(struct load_context *context)

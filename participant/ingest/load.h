@@ -151,8 +151,8 @@ struct load_request {
 
 struct load;
 
-/* Completes a context whose settings the caller has filled in. Returns 0 or TG_NOMEM. */
-int load_context_open(struct load_context *context);
+/* Completes a context whose settings the caller has filled in. */
+void load_context_open(struct load_context *context);
 /* Stops all loads and waits for them. Call from another thread while the loop runs, and shut down
  * the leader client first, or loads may keep retrying until their deadlines. */
 void load_context_close(struct load_context *context);

@@ -356,9 +356,8 @@ static int seal(struct load_pipeline *pipeline)
         return pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
     if (router->touched_count == 0)
         return 0;
-    const struct rowset_meta **metas = calloc(router->touched_count, sizeof(struct rowset_meta *));
-    if (metas == NULL)
-        return internal_error(pipeline, TG_NOMEM);
+    const struct rowset_meta **metas =
+        tg_must_calloc(router->touched_count, sizeof(struct rowset_meta *));
     for (uint32_t i = 0; i < router->touched_count; i++)
         metas[i] = tablet_router_meta(router, router->touched[i]);
     err = replicator_seal(pipeline->replicator, router->touched, metas, router->touched_count,
@@ -507,17 +506,15 @@ static int copy_rows(struct load_pipeline *pipeline)
     return seal(pipeline);
 }
 
-static int make_report(struct load_pipeline *pipeline, struct msg_load_done *message)
+static void make_report(struct load_pipeline *pipeline, struct msg_load_done *message)
 {
     struct tablet_router *router = &pipeline->router;
 
     message->rows = router->rows;
     message->auto_used = pipeline->tally.auto_values.next - pipeline->plan.auto_first;
     message->bytes = pipeline->source->received;
-    message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
-    if (message->tablets == NULL ||
-        auto_values_report(&pipeline->tally.auto_values, &message->auto_report) != 0)
-        return internal_error(pipeline, TG_NOMEM);
+    message->tablets = tg_must_calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
+    auto_values_report(&pipeline->tally.auto_values, &message->auto_report);
     for (uint32_t i = 0; i < router->touched_count; i++) {
         uint32_t bucket = router->touched[i];
         const struct rowset_meta *meta = tablet_router_meta(router, bucket);
@@ -528,7 +525,6 @@ static int make_report(struct load_pipeline *pipeline, struct msg_load_done *mes
                                         .bytes = meta->bytes,
                                         .digest = meta->digest};
     }
-    return 0;
 }
 
 int load_body_run(struct load_pipeline *pipeline)
@@ -553,7 +549,7 @@ int load_body_run(struct load_pipeline *pipeline)
     if (memory_account_explain(account, err, &pipeline->msg))
         load_pipeline_no_memory(pipeline);
     if (err == 0)
-        err = make_report(pipeline, &pipeline->report);
+        make_report(pipeline, &pipeline->report);
 
     const char *file = error_log_finish(&pipeline->log);
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/period.h"
 #include "common/catalog/row_key.h"
@@ -23,9 +24,7 @@ int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg 
     struct tg_errmsg reason;
 
     if (names != NULL) {
-        p->named = calloc(map->count + 1, sizeof *p->named);
-        if (p->named == NULL)
-            return TG_NOMEM;
+        p->named = tg_must_calloc(map->count + 1, sizeof *p->named);
         if (partition_map_select(map, names, p->named, &reason) != 0)
             return tg_fail(msg, TG_INVALID,
                            "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = %.400s",
@@ -206,13 +205,11 @@ static int define_missing(struct partitioner *p, const struct row_batch *batch,
 
 /* ---- Extending the plan ---- */
 
-static int merge_nodes(struct msg_txn_begin_reply *plan, const struct msg_txn_begin_reply *fetched)
+static void merge_nodes(struct msg_txn_begin_reply *plan, const struct msg_txn_begin_reply *fetched)
 {
-    struct load_plan_node *nodes =
-        realloc(plan->nodes, ((size_t)plan->node_count + fetched->node_count + 1) * sizeof *nodes);
+    struct load_plan_node *nodes = tg_must_realloc(
+        plan->nodes, ((size_t)plan->node_count + fetched->node_count + 1) * sizeof *nodes);
 
-    if (nodes == NULL)
-        return TG_NOMEM;
     plan->nodes = nodes;
     for (uint32_t i = 0; i < fetched->node_count; i++) {
         uint32_t at = 0;
@@ -221,17 +218,14 @@ static int merge_nodes(struct msg_txn_begin_reply *plan, const struct msg_txn_be
         if (at == plan->node_count)
             nodes[plan->node_count++] = fetched->nodes[i];
     }
-    return 0;
 }
 
 /* Known tablets keep their replicas, which may already have received rows. */
-static int merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_reply *fetched)
+static void merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_reply *fetched)
 {
-    struct load_plan_tablet *tablets = realloc(
+    struct load_plan_tablet *tablets = tg_must_realloc(
         plan->tablets, ((size_t)plan->tablet_count + fetched->tablet_count + 1) * sizeof *tablets);
 
-    if (tablets == NULL)
-        return TG_NOMEM;
     plan->tablets = tablets;
     for (uint32_t i = 0; i < fetched->partitions.count; i++) {
         struct partition *partition = &fetched->partitions.list[i];
@@ -252,7 +246,7 @@ static int merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_rep
     plan->partitions.list = fetched->partitions.list;
     plan->has_more_partitions = false;
     fetched->partitions = old;
-    return merge_nodes(plan, fetched);
+    merge_nodes(plan, fetched);
 }
 
 static int extend_plan(struct partitioner *p, const struct partition_map *create)
@@ -262,7 +256,7 @@ static int extend_plan(struct partitioner *p, const struct partition_map *create
 
     partition_index_close(&p->index);
     if (err == 0)
-        err = merge_plan(p->plan, &fetched);
+        merge_plan(p->plan, &fetched);
     msg_txn_begin_reply_close(&fetched);
     return err != 0 ? err : partition_index_open(&p->index, &p->plan->partitions);
 }

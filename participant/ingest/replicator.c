@@ -92,10 +92,8 @@ static void shared_release(struct shared *shared)
 
 static struct shared *shared_open(void)
 {
-    struct shared *shared = calloc(1, sizeof *shared);
+    struct shared *shared = tg_must_calloc(1, sizeof *shared);
 
-    if (shared == NULL)
-        return NULL;
     pthread_mutex_init(&shared->lock, NULL);
     cond_init(&shared->changed);
     shared->refcount = 1;
@@ -155,15 +153,11 @@ static uint32_t find_link(const struct shared *shared, node_id node)
     return UINT32_MAX;
 }
 
-/* Returns the array with zeroed elements appended. On failure sets *err and returns it unchanged. */
-static void *extend(void *array, size_t count, size_t new_count, size_t size, int *err)
+/* Returns the array with zeroed elements appended. */
+static void *extend(void *array, size_t count, size_t new_count, size_t size)
 {
-    uint8_t *extended = realloc(array, (new_count + 1) * size);
+    uint8_t *extended = tg_must_realloc(array, (new_count + 1) * size);
 
-    if (extended == NULL) {
-        *err = TG_NOMEM;
-        return array;
-    }
     memset(extended + count * size, 0, (new_count - count) * size);
     return extended;
 }
@@ -192,13 +186,13 @@ int replicator_follow_plan(struct replicator *replicator)
 
     if (r->tablet_count == plan->tablet_count)
         return 0;
-    r->link_of = extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX, &err);
-    r->touched = extend(r->touched, r->tablet_count, plan->tablet_count, sizeof *r->touched, &err);
+    r->link_of = extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX);
+    r->touched = extend(r->touched, r->tablet_count, plan->tablet_count, sizeof *r->touched);
     pthread_mutex_lock(&shared->lock);
-    shared->sealed = extend(shared->sealed, r->tablet_count, plan->tablet_count, 1, &err);
+    shared->sealed = extend(shared->sealed, r->tablet_count, plan->tablet_count, 1);
     shared->links =
-        extend(shared->links, shared->link_count, plan->node_count, sizeof(struct link), &err);
-    for (uint32_t i = shared->link_count; err == 0 && i < plan->node_count; i++) {
+        extend(shared->links, shared->link_count, plan->node_count, sizeof(struct link));
+    for (uint32_t i = shared->link_count; i < plan->node_count; i++) {
         struct link *link = &shared->links[shared->link_count++];
         link->node = plan->nodes[i].node;
         link->local = link->node == r->options.node;
@@ -219,16 +213,14 @@ void replicator_limit_backlog(struct replicator *r, size_t bytes)
 
 int replicator_open(const struct replicator_options *options, struct replicator **replicator)
 {
-    struct replicator *r = calloc(1, sizeof *r);
+    struct replicator *r = tg_must_calloc(1, sizeof *r);
 
-    if (r == NULL)
-        return TG_NOMEM;
     r->options = *options;
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
     r->shared = shared_open();
     r->backlog_bytes = r->options.backlog_bytes;
-    int err = r->shared != NULL ? replicator_follow_plan(r) : TG_NOMEM;
+    int err = replicator_follow_plan(r);
     if (err != 0)
         replicator_close(r);
     else
@@ -370,22 +362,14 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
 static struct request *new_request(struct replicator *r, uint32_t link_index,
                                    const uint32_t *buckets, uint32_t seal_count)
 {
-    struct request *request = calloc(1, sizeof *request);
+    struct request *request = tg_must_calloc(1, sizeof *request);
 
-    if (request == NULL)
-        return NULL;
     request->shared = r->shared;
     request->link = link_index;
     request->bytes = r->shared->links[link_index].payload.len;
     request->seal_count = seal_count;
-    request->buckets = calloc((size_t)seal_count + 1, sizeof *request->buckets);
-    request->bits = calloc((size_t)seal_count + 1, 1);
-    if (request->buckets == NULL || request->bits == NULL) {
-        free(request->buckets);
-        free(request->bits);
-        free(request);
-        return NULL;
-    }
+    request->buckets = tg_must_calloc((size_t)seal_count + 1, sizeof *request->buckets);
+    request->bits = tg_must_calloc((size_t)seal_count + 1, 1);
     for (uint32_t s = 0; s < seal_count; s++) {
         uint32_t bucket = buckets[s];
         request->buckets[s] = bucket;
@@ -397,16 +381,14 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
 }
 
 /* Sends the link's buffered pieces together with the given seals. */
-static int send_message(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
-                        struct rowset_meta *seals, uint32_t seal_count)
+static void send_message(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
+                         struct rowset_meta *seals, uint32_t seal_count)
 {
     struct shared *shared = r->shared;
     struct link *link = &shared->links[link_index];
     const struct msg_txn_begin_reply *plan = r->options.plan;
     struct request *request = new_request(r, link_index, buckets, seal_count);
 
-    if (request == NULL)
-        return TG_NOMEM;
     struct msg_replicate message = {.sender = r->options.node,
                                     .sender_epoch = r->options.epoch,
                                     .receiver = link->node,
@@ -431,7 +413,7 @@ static int send_message(struct replicator *r, uint32_t link_index, const uint32_
                                 slice_of(payload.data, payload.len), on_store_done, request);
         buf_clear(&payload);
         link->payload = payload; /* reuse the allocation */
-        return 0;
+        return;
     }
     request->call = (struct peer_call){.node = link->node,
                                        .type = MSG_REPLICATE,
@@ -446,10 +428,9 @@ static int send_message(struct replicator *r, uint32_t link_index, const uint32_
         buf_close(&request->call.header);
         buf_close(&request->call.payload);
         complete_request(request, TG_NOMEM);
-        return 0;
+        return;
     }
     r->options.calls->peer(r->options.calls->ctx, &request->call);
-    return 0;
 }
 
 static bool link_is_healthy(struct replicator *r, uint32_t link)
@@ -494,8 +475,7 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     if (link->payload.len < REPLICATOR_MESSAGE_BYTES && link->piece_count < REPLICATE_PIECES_MAX)
         return 0;
-    if (send_message(r, link_index, NULL, NULL, 0) != 0)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    send_message(r, link_index, NULL, NULL, 0);
     return 0;
 }
 
@@ -523,16 +503,15 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
 /* ---- Sealing ---- */
 
 /* Sends a node its seals in as few messages as possible. The first carries the remaining pieces. */
-static int send_seals(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
-                      const struct rowset_meta *const *metas, uint32_t count)
+static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
+                       const struct rowset_meta *const *metas, uint32_t count)
 {
-    uint32_t *seal_buckets = calloc((size_t)count + 1, sizeof *seal_buckets);
-    struct rowset_meta *seals = calloc((size_t)count + 1, sizeof *seals);
+    uint32_t *seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *seal_buckets);
+    struct rowset_meta *seals = tg_must_calloc((size_t)count + 1, sizeof *seals);
     uint32_t n = 0;
     size_t bytes = 0;
-    int err = seal_buckets == NULL || seals == NULL ? TG_NOMEM : 0;
 
-    for (uint32_t b = 0; b < count && err == 0; b++) {
+    for (uint32_t b = 0; b < count; b++) {
         const struct load_plan_tablet *tablet = &r->options.plan->tablets[buckets[b]];
         bool on_node = false;
         for (uint32_t i = 0; i < tablet->replica_count; i++)
@@ -543,7 +522,7 @@ static int send_seals(struct replicator *r, uint32_t link_index, const uint32_t 
         size_t size = (size_t)metas[b]->block_count * BLOCK_REF_BYTES + metas[b]->rules.len +
                       metas[b]->columns.len;
         if (n > 0 && (bytes + size > SEAL_HEAD_BYTES || n == REPLICATE_SEALS_MAX)) {
-            err = send_message(r, link_index, seal_buckets, seals, n);
+            send_message(r, link_index, seal_buckets, seals, n);
             n = 0;
             bytes = 0;
         }
@@ -551,11 +530,10 @@ static int send_seals(struct replicator *r, uint32_t link_index, const uint32_t 
         seals[n++] = *metas[b]; /* borrowed, not closed */
         bytes += size;
     }
-    if (err == 0 && n > 0)
-        err = send_message(r, link_index, seal_buckets, seals, n);
+    if (n > 0)
+        send_message(r, link_index, seal_buckets, seals, n);
     free(seal_buckets);
     free(seals);
-    return err;
 }
 
 enum seal_progress { SEAL_PENDING, SEAL_QUORUM /* stragglers remain */, SEAL_COMPLETE };
@@ -581,11 +559,9 @@ int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
     struct shared *shared = r->shared;
     int err = 0;
 
-    for (uint32_t i = 0; i < shared->link_count && err == 0; i++)
+    for (uint32_t i = 0; i < shared->link_count; i++)
         if (link_is_healthy(r, i))
-            err = send_seals(r, i, buckets, metas, count);
-    if (err != 0)
-        return tg_fail(msg, err, "[INTERNAL_ERROR]out of memory");
+            send_seals(r, i, buckets, metas, count);
     uint64_t began = clock_monotonic_ms(r->options.clock);
     uint64_t deadline = began + REPLICATOR_SEAL_MS;
     bool quorum = false;

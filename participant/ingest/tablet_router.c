@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/catalog/row_key.h"
 
 enum {
@@ -21,8 +22,8 @@ int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_
     struct tablet_router *r = router;
 
     *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
-    r->distribution = calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
-    return r->distribution != NULL ? 0 : TG_NOMEM;
+    r->distribution = tg_must_calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
+    return 0;
 }
 
 static void close_flush(struct tablet_flush *f)
@@ -68,9 +69,7 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
 {
     if (r->touched_count == LOAD_TABLETS_MAX)
         return TG_LIMIT;
-    struct tablet_output *output = r->outputs[bucket] = malloc(sizeof *output);
-    if (output == NULL)
-        return TG_NOMEM;
+    struct tablet_output *output = r->outputs[bucket] = tg_must_malloc(sizeof *output);
     r->touched[r->touched_count++] = bucket;
     output->flushing = false;
     memtable_init(&output->memtable, &r->plan->schema);
@@ -97,8 +96,6 @@ static int encode_segment(void *data)
         f->scratch = memtable_scratch_open();
     if (f->encoder == NULL)
         f->encoder = block_encoder_open();
-    if (f->scratch == NULL || f->encoder == NULL)
-        return TG_NOMEM;
     buf_clear(&f->content);
     int err = memtable_sort(&f->memtable, f->scratch, &columns, &rows);
     if (err != 0)
@@ -218,25 +215,20 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
     return err;
 }
 
-static int follow_plan(struct tablet_router *r)
+static void follow_plan(struct tablet_router *r)
 {
     size_t count = r->plan->tablet_count;
 
     if (count == r->bucket_count)
-        return 0;
-    struct tablet_output **outputs = realloc(r->outputs, count * sizeof(struct tablet_output *));
-    if (outputs == NULL)
-        return TG_NOMEM;
+        return;
+    struct tablet_output **outputs =
+        tg_must_realloc(r->outputs, count * sizeof(struct tablet_output *));
     r->outputs = outputs;
     while (r->bucket_count < count)
         outputs[r->bucket_count++] = NULL;
-    uint32_t *touched = realloc(r->touched, count * sizeof *touched);
-    if (touched == NULL)
-        return TG_NOMEM;
-    r->touched = touched;
+    r->touched = tg_must_realloc(r->touched, count * sizeof *r->touched);
     free(r->starts);
-    r->starts = malloc((count + 1) * sizeof *r->starts);
-    return r->starts != NULL ? 0 : TG_NOMEM;
+    r->starts = tg_must_malloc((count + 1) * sizeof *r->starts);
 }
 
 static int reserve(struct tablet_router *r, uint32_t rows)
@@ -336,7 +328,7 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
     while (err == 0 && r->flush_count > 0 && load_task_is_done(&r->flushes[r->first_flush].task))
         err = complete_oldest(r);
     if (err == 0)
-        err = follow_plan(r);
+        follow_plan(r);
     if (err != 0 || batch->count == 0)
         return err;
     if (r->plan->tablet_count == 1) {

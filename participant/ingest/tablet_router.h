@@ -64,7 +64,6 @@ struct tablet_router {
     const struct vector **distribution;
 };
 
-/* Returns 0 or TG_NOMEM. The router must be closed in either case. */
 int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
                        tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);

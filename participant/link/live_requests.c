@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <utlist.h>
 
+#include "common/base/check.h"
 #include "common/proto/msg_register.h"
 
 struct live_requests {
@@ -18,10 +19,9 @@ struct live_requests {
 
 struct live_requests *live_requests_open(void)
 {
-    struct live_requests *requests = calloc(1, sizeof *requests);
+    struct live_requests *requests = tg_must_calloc(1, sizeof *requests);
 
-    if (requests != NULL)
-        pthread_mutex_init(&requests->lock, NULL);
+    pthread_mutex_init(&requests->lock, NULL);
     return requests;
 }
 

@@ -23,7 +23,7 @@ struct live_request {
     struct live_request *next, *prev; /* private */
 };
 
-struct live_requests *live_requests_open(void); /* NULL if out of memory */
+struct live_requests *live_requests_open(void);
 void live_requests_close(struct live_requests *requests);
 /* Assigns the next id and registers the request. Call before sending anything under that id. Fails
  * with TG_LIMIT above HEARTBEAT_LIVE_MAX and TG_CLOSED after live_requests_stop_all(). */

@@ -19,11 +19,9 @@ struct peer_clients {
 int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients **peers,
                       struct tg_errmsg *msg)
 {
-    struct peer_clients *p = calloc(1, sizeof *p);
+    struct peer_clients *p = tg_must_calloc(1, sizeof *p);
     int err;
 
-    if (p == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not create peer connections: out of memory");
     p->loop = loop;
     atomic_init(&p->refcount, 1);
     err = rpc_pool_init(&p->pool, loop, secret, msg);
@@ -116,9 +114,8 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                    struct tg_errmsg *msg)
 {
-    struct blocking_call *w = calloc(1, sizeof *w);
+    struct blocking_call *w = tg_must_calloc(1, sizeof *w);
 
-    TG_CHECK_MEMORY(w != NULL);
     w->call.node = node;
     snprintf(w->call.address, sizeof w->call.address, "%s", address);
     w->call.type = type;

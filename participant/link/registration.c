@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/uuid.h"
 #include "common/proto/message.h"
@@ -44,21 +45,15 @@ static void save_then(struct registration *m, void (*then)(struct loop_work *wor
 static void send_registration(struct registration *m);
 static void on_timer(void *data);
 
-int registration_open(struct loop *loop, struct leader_client *coordinators,
-                      const struct registration_options *options,
-                      const struct registration_record *record,
-                      const struct registration_hooks *hooks, struct random_source *random,
-                      struct node_identity *identity, struct registration **registration)
+struct registration *registration_open(struct loop *loop, struct leader_client *coordinators,
+                                       const struct registration_options *options,
+                                       const struct registration_record *record,
+                                       const struct registration_hooks *hooks,
+                                       struct random_source *random, struct node_identity *identity)
 {
-    struct registration *m = calloc(1, sizeof *m);
+    struct registration *m = tg_must_calloc(1, sizeof *m);
 
-    if (m == NULL)
-        return TG_NOMEM;
     m->timer = loop_timer_open(loop, on_timer, m);
-    if (m->timer == NULL) {
-        free(m);
-        return TG_NOMEM;
-    }
     m->loop = loop;
     m->coordinators = coordinators;
     m->options = *options;
@@ -68,8 +63,7 @@ int registration_open(struct loop *loop, struct leader_client *coordinators,
     m->identity = identity;
     if (m->record.node_uuid[0] == 0)
         uuid_generate(random, m->record.node_uuid);
-    *registration = m;
-    return 0;
+    return m;
 }
 
 /* Ends the current step. If a close was pending, frees m and returns true. */

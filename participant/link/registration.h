@@ -55,12 +55,13 @@ struct registration_options {
 struct registration;
 
 /* record is the saved identity; a node_uuid is generated if it has none. *identity is set once the
- * node is registered. Returns 0 or TG_NOMEM. */
-int registration_open(struct loop *loop, struct leader_client *coordinators,
-                      const struct registration_options *options,
-                      const struct registration_record *record,
-                      const struct registration_hooks *hooks, struct random_source *random,
-                      struct node_identity *identity, struct registration **registration);
+ * node is registered. */
+struct registration *registration_open(struct loop *loop, struct leader_client *coordinators,
+                                       const struct registration_options *options,
+                                       const struct registration_record *record,
+                                       const struct registration_hooks *hooks,
+                                       struct random_source *random,
+                                       struct node_identity *identity);
 /* Starts registering. Loop only. */
 void registration_start(struct registration *registration);
 /* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */

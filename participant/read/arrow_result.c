@@ -6,13 +6,15 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+
 enum { BATCH_BYTES_MIN = 128 * 1024, BATCH_BYTES_MAX = 256 * 1024 /* as vectors, approximately */ };
 
 int arrow_result_open(struct arrow_result *r, const struct result_column *columns, uint32_t count,
                       struct buf *out)
 {
-    *r = (struct arrow_result){.out = out, .pending = calloc(count, sizeof *r->pending)};
-    if (r->pending == NULL || arrow_writer_open(columns, count, ARROW_NATURAL, &r->writer) != 0)
+    *r = (struct arrow_result){.out = out, .pending = tg_must_calloc(count, sizeof *r->pending)};
+    if (arrow_writer_open(columns, count, ARROW_NATURAL, &r->writer) != 0)
         return TG_NOMEM;
     r->column_count = count;
     for (uint32_t i = 0; i < count; i++)

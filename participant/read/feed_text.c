@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/rowset.h"
@@ -249,10 +250,8 @@ void feed_text_image(struct feed_text *t, const struct read_point_version *v, co
 static int open_arrow(struct feed_text *t)
 {
     uint32_t count = ARROW_METADATA_COUNT + t->terms->output_count;
-    struct result_column *columns = calloc(count, sizeof *columns);
+    struct result_column *columns = tg_must_calloc(count, sizeof *columns);
 
-    if (columns == NULL)
-        return TG_NOMEM;
     for (uint32_t i = 0; i < count; i++)
         columns[i] = i < ARROW_METADATA_COUNT ? ARROW_METADATA[i]
                                               : t->terms->output[i - ARROW_METADATA_COUNT];

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
+
 struct cached_point {
     atomic_uint refs;
     struct msg_read_point request;
@@ -66,9 +68,9 @@ struct cached_point *point_cache_add(struct point_cache *cache,
     if (point->lease.us == 0)
         return NULL;
     take_lease(cache, point->lease, asked_us);
-    if (last < first || bytes > POINT_CACHE_POINT_BYTES ||
-        (cached = malloc(sizeof *cached)) == NULL)
+    if (last < first || bytes > POINT_CACHE_POINT_BYTES)
         return NULL;
+    cached = tg_must_malloc(sizeof *cached);
     *cached = (struct cached_point){.refs = 2, .request = *request, .point = *point};
     cached->request.bound.value = first; /* finds an entry that knows fewer times of the version */
     struct point_cache_entry *entry = find(cache, &cached->request);

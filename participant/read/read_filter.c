@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/catalog/rowset.h"
 
 struct read_filter {
@@ -51,16 +52,12 @@ int read_filter_open(const struct read_request *request, const struct schema *sc
     *filter = NULL;
     if (request->where.root == NULL)
         return 0;
-    struct read_filter *f = *filter =
-        calloc(1, sizeof *f + (terms->column_count + schema->column_count) * sizeof(struct expr *));
-    if (f == NULL)
-        return TG_NOMEM;
+    struct read_filter *f = *filter = tg_must_calloc(
+        1, sizeof *f + (terms->column_count + schema->column_count) * sizeof(struct expr *));
     f->schema = schema;
     f->terms = terms;
     f->msg = msg;
     f->program = expr_program_open(&(struct expr_env){&terms->zone, request->now_us, NULL});
-    if (f->program == NULL)
-        return TG_NOMEM;
     expr_program_watch(f->program, stop);
     f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
     return check(f);

@@ -350,10 +350,11 @@ static void start_batch(struct read_service *service)
 /* Returns false if gets cannot wait for the batch. */
 static bool wait_for(struct batch *batch)
 {
-    if (batch != NULL && batch->timer == NULL &&
-        (batch->timer = loop_timer_open(batch->service->loop, stop_waiting, batch)) != NULL)
+    if (batch != NULL && batch->timer == NULL) {
+        batch->timer = loop_timer_open(batch->service->loop, stop_waiting, batch);
         loop_timer_start(batch->timer, BATCH_WAIT_MS, 0);
-    return batch != NULL && batch->timer != NULL;
+    }
+    return batch != NULL;
 }
 
 /* They may be slow, and must not delay a batch of gets or the loop. A row TTL is a condition too, and
@@ -415,10 +416,7 @@ static void poll_later(struct read_work *work)
 {
     discard_point(work);
     work->poll_timer = loop_timer_open(work->service->loop, on_poll_timer, work);
-    if (work->poll_timer == NULL)
-        finish(work, TG_NOMEM, "");
-    else
-        loop_timer_start(work->poll_timer, POLL_MS, 0);
+    loop_timer_start(work->poll_timer, POLL_MS, 0);
 }
 
 static bool pin(struct read_work *work)
@@ -581,31 +579,24 @@ void read_snapshot_close(struct read_snapshot *snapshot)
 
 /* ---- Lifecycle ---- */
 
-int read_service_open(struct loop *loop, struct leader_client *leader,
-                      const struct table_reader_context *context, struct read_pins *pins,
-                      unsigned threads, struct read_service **service)
+struct read_service *read_service_open(struct loop *loop, struct leader_client *leader,
+                                       const struct table_reader_context *context,
+                                       struct read_pins *pins, unsigned threads)
 {
     struct thread_pool_options options = {.threads_min = 1,
                                           .threads_max = EXPRESS_THREADS,
                                           .queue_max = READ_QUEUE_MAX,
                                           .stack_bytes = STACK_BYTES};
-    struct read_service *s = malloc(sizeof *s);
+    struct read_service *s = tg_must_malloc(sizeof *s);
 
-    if (s == NULL)
-        return TG_NOMEM;
     *s = (struct read_service){.loop = loop, .leader = leader, .context = *context, .pins = pins};
     s->express_work = (struct thread_pool_item){.run = run_express, .data = s};
     s->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = s};
     atomic_init(&s->refs, 1);
-    int err = thread_pool_open(&options, &s->express_pool);
+    s->express_pool = thread_pool_open(&options);
     options.threads_max = options.spares_max = threads;
-    if (err == 0)
-        err = thread_pool_open(&options, &s->main_pool);
-    if (err == 0)
-        *service = s;
-    else
-        read_service_close(s);
-    return err;
+    s->main_pool = thread_pool_open(&options);
+    return s;
 }
 
 void read_service_close(struct read_service *service)

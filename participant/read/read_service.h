@@ -21,10 +21,10 @@ struct read_work;
 typedef void read_done(void *data, int err, const char *message, struct buf *rest);
 
 /* threads limits the reads running at once; as many again may be blocked on their sinks. Copies
- * context and borrows pins. Returns 0 or TG_NOMEM. */
-int read_service_open(struct loop *loop, struct leader_client *leader,
-                      const struct table_reader_context *context, struct read_pins *pins,
-                      unsigned threads, struct read_service **service);
+ * context and borrows pins. */
+struct read_service *read_service_open(struct loop *loop, struct leader_client *leader,
+                                       const struct table_reader_context *context,
+                                       struct read_pins *pins, unsigned threads);
 /* Waits for running reads and frees the service. Every read's stop flag must be set first. Reads
  * still on the loop complete later without using the service. Any thread; accepts NULL. */
 void read_service_close(struct read_service *service);

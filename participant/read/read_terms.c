@@ -4,6 +4,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/catalog/key_prefix.h"
 #include "common/catalog/row_key.h"
 #include "participant/read/read_request.h"
@@ -115,8 +116,8 @@ static int select_tablets(const struct msg_read_point_reply *point, const struct
     bool has_hash = from == to && hash_key(point, from, &hash);
 
     key_prefix_partition_range(map, from, to, &low, &high);
-    terms->tablets = malloc((point->tablet_count + 1) * sizeof *terms->tablets);
-    int err = terms->tablets == NULL || low.err != 0 || high.err != 0 ? TG_NOMEM : 0;
+    terms->tablets = tg_must_malloc((point->tablet_count + 1) * sizeof *terms->tablets);
+    int err = low.err != 0 || high.err != 0 ? TG_NOMEM : 0;
     for (uint32_t i = 0; err == 0 && i < map->count; i++) {
         const struct partition *partition = &map->list[i];
 
@@ -139,9 +140,8 @@ static int select_partitions(const struct read_request *request, const struct pa
 {
     if (request->partitions == NULL)
         return 0;
-    terms->named = calloc(map->count + 1, sizeof *terms->named);
-    return terms->named == NULL ? TG_NOMEM
-                                : partition_map_select(map, request->partitions, terms->named, msg);
+    terms->named = tg_must_calloc(map->count + 1, sizeof *terms->named);
+    return partition_map_select(map, request->partitions, terms->named, msg);
 }
 
 /* A get is the range [key, key + 0xFF), which also covers a key prefix: no column encoding

@@ -55,9 +55,7 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
     memset(writer, 0, sizeof *writer);
     writer->format = format;
     writer->columns = columns;
-    writer->slots = calloc((size_t)column_count + 1, sizeof *writer->slots);
-    if (writer->slots == NULL)
-        return TG_NOMEM;
+    writer->slots = tg_must_calloc((size_t)column_count + 1, sizeof *writer->slots);
     writer->column_count = column_count;
     writer->row_bytes = COPY_BYTES;
     for (uint32_t i = 0; i < column_count; i++) {

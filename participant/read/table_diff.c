@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "participant/block/rowset_block.h"
 #include "participant/read/row_tally.h"
 
@@ -135,8 +136,8 @@ static int seek(const struct merge *m, struct side *s, struct slice key)
     return err != 0 ? err : load_row(m, s);
 }
 
-static int side_open(struct side *s, const struct table_diff *diff, version_t version,
-                     const bool *only_written)
+static void side_open(struct side *s, const struct table_diff *diff, version_t version,
+                      const bool *only_written)
 {
     const struct schema *schema = &diff->read.point->schema;
 
@@ -149,11 +150,9 @@ static int side_open(struct side *s, const struct table_diff *diff, version_t ve
     s->read.written_after = diff->before;
     s->read.written_until = diff->after;
     s->read.tablet_count = 0;
-    s->read.tablets = s->tablets = calloc(diff->read.tablet_count + 1, sizeof *s->tablets);
-    s->columns = calloc(s->read.column_count, sizeof *s->columns);
-    s->keys = calloc(schema->key_count, sizeof(struct vector *));
-    if (s->tablets == NULL || s->columns == NULL || s->keys == NULL)
-        return TG_NOMEM;
+    s->read.tablets = s->tablets = tg_must_calloc(diff->read.tablet_count + 1, sizeof *s->tablets);
+    s->columns = tg_must_calloc(s->read.column_count, sizeof *s->columns);
+    s->keys = tg_must_calloc(schema->key_count, sizeof(struct vector *));
     for (uint32_t i = 0; i < s->read.column_count; i++) {
         uint32_t at = (uint32_t)schema_find_id(schema, s->read.columns[i]);
 
@@ -161,7 +160,6 @@ static int side_open(struct side *s, const struct table_diff *diff, version_t ve
         if (at < schema->key_count)
             s->keys[at] = &s->columns[i];
     }
-    return 0;
 }
 
 static void side_close(struct side *s)
@@ -370,15 +368,13 @@ int table_diff_run(const struct table_reader_context *context, const struct tabl
                       .change = change,
                       .data = data,
                       .msg = msg,
-                      .only_written = calloc(diff->read.point->tablet_count + 1, sizeof(bool)),
+                      .only_written =
+                          tg_must_calloc(diff->read.point->tablet_count + 1, sizeof(bool)),
                       .tally.entries_max = ROW_TALLY_ENTRIES_MAX};
-    int err = m.only_written == NULL ? TG_NOMEM
-                                     : side_open(&m.before, diff, diff->before, m.only_written);
+    side_open(&m.before, diff, diff->before, m.only_written);
 
-    if (err == 0)
-        err = side_open(&m.after, diff, diff->after, m.only_written);
-    if (err == 0)
-        err = merge_sides(&m);
+    side_open(&m.after, diff, diff->after, m.only_written);
+    int err = merge_sides(&m);
     side_close(&m.before);
     side_close(&m.after);
     row_tally_close(&m.tally);

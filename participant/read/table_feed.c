@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "participant/read/feed_text.h"
 #include "participant/read/table_diff.h"
 
@@ -145,10 +146,10 @@ static int find_written(struct table_feed *f)
     version_t version = f->version->version;
 
     if (f->lookaheads == NULL) {
-        f->lookaheads = calloc(terms->tablet_count + 1, sizeof *f->lookaheads);
-        f->written = calloc(terms->tablet_count + 1, sizeof *f->written);
+        f->lookaheads = tg_must_calloc(terms->tablet_count + 1, sizeof *f->lookaheads);
+        f->written = tg_must_calloc(terms->tablet_count + 1, sizeof *f->written);
     }
-    int err = f->lookaheads == NULL || f->written == NULL ? TG_NOMEM : feed_page_may_block(f->page);
+    int err = feed_page_may_block(f->page);
     f->written_count = 0;
     for (uint32_t i = 0; i < terms->tablet_count && err == 0; i++) {
         struct lookahead *ahead = &f->lookaheads[i];
@@ -422,10 +423,8 @@ static void view_close(struct view *view)
 int table_feed_open(struct feed_context *context, const struct msg_read_point_reply *point,
                     const char *name, struct table_feed **feed)
 {
-    struct table_feed *f = *feed = malloc(sizeof *f);
+    struct table_feed *f = *feed = tg_must_malloc(sizeof *f);
 
-    if (f == NULL)
-        return TG_NOMEM;
     *f = (struct table_feed){
         .context = context,
         .request = context->request,

@@ -76,24 +76,21 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
     return columns->count++;
 }
 
-static int columns_open(struct columns *columns, const struct table_read *read)
+static void columns_open(struct columns *columns, const struct table_read *read)
 {
     const struct schema *schema = &read->point->schema;
     size_t capacity = read->column_count + schema->key_count + 1;
 
     memset(columns, 0, sizeof *columns);
-    columns->ids = calloc(capacity, sizeof *columns->ids);
-    columns->types = calloc(capacity, sizeof *columns->types);
-    columns->keys = calloc(capacity, sizeof *columns->keys);
-    if (columns->ids == NULL || columns->types == NULL || columns->keys == NULL)
-        return TG_NOMEM;
+    columns->ids = tg_must_calloc(capacity, sizeof *columns->ids);
+    columns->types = tg_must_calloc(capacity, sizeof *columns->types);
+    columns->keys = tg_must_calloc(capacity, sizeof *columns->keys);
     for (uint32_t i = 0; i < read->column_count; i++)
         columns_add(columns, schema, read->columns[i]);
     if (read->in_key_order)
         for (; columns->key_count < schema->key_count; columns->key_count++)
             columns->keys[columns->key_count] =
                 columns_add(columns, schema, schema_stored_id(schema, columns->key_count));
-    return 0;
 }
 
 enum { OPEN_INPUTS_MAX = BUCKETS_MAX /* that keep their cursors between batches */ };
@@ -132,10 +129,8 @@ struct reader {
 
 static struct vector *new_vectors(const struct columns *columns)
 {
-    struct vector *vectors = calloc(columns->count + 1, sizeof *vectors);
+    struct vector *vectors = tg_must_calloc(columns->count + 1, sizeof *vectors);
 
-    if (vectors == NULL)
-        return NULL;
     for (uint32_t i = 0; i < columns->count; i++)
         vector_init(&vectors[i], columns->types[i]);
     vector_init(&vectors[columns->count], (struct column_type){.kind = TYPE_BIGINT});
@@ -192,8 +187,6 @@ static int run_unordered(struct reader *r, struct tg_errmsg *msg)
         int err;
 
         input->vectors = new_vectors(&r->columns);
-        if (input->vectors == NULL)
-            return TG_NOMEM;
         do {
             err = refill(r, input, r->left < BLOCK_ROWS ? (uint32_t)r->left : BLOCK_ROWS, msg);
             if (err == 0 && input->rows > 0)
@@ -277,13 +270,11 @@ static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
     uint64_t skip = r->read->skip_rows;
 
     r->merged = new_vectors(&r->columns);
-    r->heap = calloc(r->input_count + 1, sizeof(struct input *));
-    if (r->merged == NULL || r->heap == NULL)
-        return TG_NOMEM;
+    r->heap = tg_must_calloc(r->input_count + 1, sizeof(struct input *));
     for (uint32_t i = 0; i < r->input_count; i++) {
         r->inputs[i].source.message.skip_rows = skip;
         r->inputs[i].vectors = new_vectors(&r->columns);
-        int err = r->inputs[i].vectors == NULL ? TG_NOMEM : refill(r, &r->inputs[i], batch, msg);
+        int err = refill(r, &r->inputs[i], batch, msg);
 
         if (err != 0)
             return err;
@@ -410,10 +401,9 @@ static int reader_open(struct reader *r, const struct table_reader_context *cont
 
     *r = (struct reader){
         .context = context, .read = read, .left = read->limit != 0 ? read->limit : UINT64_MAX};
-    int err = columns_open(&r->columns, read);
-    r->inputs = calloc(count + 1, sizeof *r->inputs);
-    if (r->inputs == NULL)
-        err = TG_NOMEM;
+    columns_open(&r->columns, read);
+    int err = 0;
+    r->inputs = tg_must_calloc(count + 1, sizeof *r->inputs);
     for (uint32_t i = 0; i < count && err == 0; i++)
         err = tablet_source_open(
             &r->inputs[r->input_count++].source, context, read,
@@ -457,8 +447,8 @@ int table_cursor_open(const struct table_reader_context *context, const struct t
                       struct table_cursor **cursor)
 {
     TG_CHECK(read->in_key_order || read->mode == READ_TABLET_CHANGES);
-    *cursor = malloc(sizeof **cursor);
-    return *cursor != NULL ? reader_open(&(*cursor)->reader, context, read) : TG_NOMEM;
+    *cursor = tg_must_malloc(sizeof **cursor);
+    return reader_open(&(*cursor)->reader, context, read);
 }
 
 void table_cursor_close(struct table_cursor *cursor)

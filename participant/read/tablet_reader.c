@@ -201,18 +201,16 @@ static int read_block(struct tablet_scan *cursor, const struct msg_read_tablet *
 
     if (message->row_limit != 0 && message->row_limit < max)
         max = (uint32_t)message->row_limit;
-    struct vector *vectors = calloc((size_t)columns + 1, sizeof *vectors);
-    uint32_t *ids = calloc((size_t)columns + 1, sizeof *ids);
-    int err = vectors == NULL || ids == NULL ? TG_NOMEM : 0;
-    if (err == 0) {
-        for (uint32_t i = 0; i < columns; i++)
-            vector_init(&vectors[i], tablet_scan_type(cursor, i));
-        vector_init(&vectors[columns], (struct column_type){.kind = TYPE_BIGINT});
-        err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, &reply->digest,
+    struct vector *vectors = tg_must_calloc((size_t)columns + 1, sizeof *vectors);
+    uint32_t *ids = tg_must_calloc((size_t)columns + 1, sizeof *ids);
+    for (uint32_t i = 0; i < columns; i++)
+        vector_init(&vectors[i], tablet_scan_type(cursor, i));
+    vector_init(&vectors[columns], (struct column_type){.kind = TYPE_BIGINT});
+    int err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, &reply->digest,
                           payload, msg);
-        for (uint32_t i = 0; i <= columns; i++)
-            vector_close(&vectors[i]);
-    }
+    for (uint32_t i = 0; i <= columns; i++)
+        vector_close(&vectors[i]);
+
     if (err == 0) {
         reply->rows = rows;
         reply->done = tablet_scan_is_done(cursor);
@@ -317,27 +315,21 @@ static void run_work(void *data)
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
                             struct memory_budget *memory, struct tablet_reader_pool **pool)
 {
-    struct tablet_reader_pool *p = calloc(1, sizeof *p);
+    struct tablet_reader_pool *p = tg_must_calloc(1, sizeof *p);
 
     TG_CHECK(TABLET_READER_THREADS + fair_share_reserve(TABLET_READER_THREADS) <= RUNNING_MAX);
-    if (p == NULL)
-        return TG_NOMEM;
     p->store = store;
     p->tablets = tablets;
     p->memory = memory;
     pthread_mutex_init(&p->lock, NULL);
-    while (p->encoder_count < RUNNING_MAX &&
-           (p->encoders[p->encoder_count] = block_encoder_open()) != NULL)
-        p->encoder_count++;
+    while (p->encoder_count < RUNNING_MAX)
+        p->encoders[p->encoder_count++] = block_encoder_open();
     struct thread_pool_options options = {.threads_min = TABLET_READER_THREADS,
                                           .threads_max = TABLET_READER_THREADS,
                                           .queue_max = TABLET_READER_QUEUE_MAX,
                                           .on_idle = cache_expire,
                                           .data = p};
-    if (p->encoder_count < RUNNING_MAX || thread_pool_open(&options, &p->threads) != 0) {
-        tablet_reader_pool_close(p);
-        return TG_NOMEM;
-    }
+    p->threads = thread_pool_open(&options);
     *pool = p;
     return 0;
 }
@@ -363,27 +355,26 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
 void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet *message,
                          tablet_reader_done *done, void *data)
 {
-    struct work *work = calloc(1, sizeof *work);
+    struct work *work = tg_must_calloc(1, sizeof *work);
 
-    if (work != NULL) {
-        *work = (struct work){.work = {.run = run_work, .data = work, .user = message->user},
-                              .pool = pool,
-                              .message = *message,
-                              .done = done,
-                              .data = data,
-                              .call = message->call};
-        memset(message, 0, sizeof *message);
-        pthread_mutex_lock(&pool->lock);
-        DL_APPEND(pool->items, work);
-        pthread_mutex_unlock(&pool->lock);
-        if (thread_pool_submit(pool->threads, &work->work) == 0)
-            return;
-        pthread_mutex_lock(&pool->lock);
-        DL_DELETE(pool->items, work);
-        pthread_mutex_unlock(&pool->lock);
-        *message = work->message;
-        free(work);
-    }
+    *work = (struct work){.work = {.run = run_work, .data = work, .user = message->user},
+                          .pool = pool,
+                          .message = *message,
+                          .done = done,
+                          .data = data,
+                          .call = message->call};
+    memset(message, 0, sizeof *message);
+    pthread_mutex_lock(&pool->lock);
+    DL_APPEND(pool->items, work);
+    pthread_mutex_unlock(&pool->lock);
+    if (thread_pool_submit(pool->threads, &work->work) == 0)
+        return;
+    pthread_mutex_lock(&pool->lock);
+    DL_DELETE(pool->items, work);
+    pthread_mutex_unlock(&pool->lock);
+    *message = work->message;
+    free(work);
+
     msg_read_tablet_close(message);
     done(data, TG_BUSY, "too many reads from other nodes are waiting", NULL, NULL);
 }

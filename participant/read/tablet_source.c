@@ -136,8 +136,8 @@ static int decode_block(struct tablet_source *source, struct slice payload, stru
     struct block block;
     int err = block_open(&block, payload.data, payload.len, msg);
 
-    if (err == 0 && source->decoder == NULL && (source->decoder = block_decoder_open()) == NULL)
-        err = TG_NOMEM;
+    if (err == 0 && source->decoder == NULL)
+        source->decoder = block_decoder_open();
     if (err != 0)
         return err;
     for (uint32_t i = 0; i < columns && err == 0; i++) {

@@ -134,10 +134,10 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
     if (where == NULL)
         return 0;
     memcpy(terms->condition.time_zone, terms->zone.name, sizeof terms->condition.time_zone);
-    int err = schema_program_open(&program, &point->schema,
-                                  &(struct expr_env){&terms->zone, request->now_us, NULL});
-    if (err == 0 && (err = prune(&program, where, request, point, terms)) != 0 &&
-        expr_program_error(program.program, msg) != 0)
+    schema_program_open(&program, &point->schema,
+                        &(struct expr_env){&terms->zone, request->now_us, NULL});
+    int err = prune(&program, where, request, point, terms);
+    if (err != 0 && expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
     schema_program_close(&program);
     return err != 0 ? err : print_condition(where, request, &terms->condition, msg);

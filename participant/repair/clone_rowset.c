@@ -23,10 +23,8 @@ struct clone_batch {
 
 struct clone_batch *clone_batch_open(void)
 {
-    struct clone_batch *batch = calloc(1, sizeof *batch);
+    struct clone_batch *batch = tg_must_calloc(1, sizeof *batch);
 
-    if (batch == NULL)
-        return NULL;
     pthread_mutex_init(&batch->lock, NULL);
     pthread_cond_init(&batch->ended, NULL);
     return batch;
@@ -184,8 +182,6 @@ static int verify_remote(struct fetch *f)
     uint64_t offset = 0;
     int err;
 
-    if (stream == NULL)
-        return TG_NOMEM;
     while ((err = fetch_piece(f, offset, CLONE_READ_BYTES_MAX)) == 0) {
         digest_stream_add(stream, f->piece.data, f->piece.len);
         if ((offset += f->piece.len) >= f->meta.bytes)

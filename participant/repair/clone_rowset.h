@@ -7,7 +7,7 @@
 
 /* A group of in-flight seals, which share syncs. */
 struct clone_batch;
-struct clone_batch *clone_batch_open(void); /* NULL if out of memory */
+struct clone_batch *clone_batch_open(void);
 /* Waits for all seals and frees the batch. A failed seal surfaces when its version is bound. */
 void clone_batch_close(struct clone_batch *batch);
 

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/repair/clone_rowset.h"
@@ -113,8 +114,9 @@ static struct part_copy *find_or_add_part(struct transfer *t, const struct rowse
 
     while (part != NULL && !digest_equal(&part->digest, &meta->digest))
         part = part->next;
-    if (part != NULL || (part = malloc(sizeof *part)) == NULL)
+    if (part != NULL)
         return part;
+    part = tg_must_malloc(sizeof *part);
     *part = (struct part_copy){.next = t->copy->parts,
                                .pin = pin_local_part(t, meta),
                                .digest = meta->digest,
@@ -173,9 +175,8 @@ static int copy_part(struct transfer *t, struct run_part *part)
     if (reply.meta.tablet != t->clone->request.tablet || reply.meta.rowset != part->id ||
         reply.meta.rows != part->rows || reply.meta.bytes != part->bytes)
         err = tg_fail(t->msg, TG_DIGEST, "a part of the source differs from its manifest");
-    else if ((copy = find_or_add_part(t, &reply.meta)) == NULL)
-        err = TG_NOMEM;
-    else if (copy->verified || (err = fetch_content(t, &reply.meta, copy)) == 0) {
+    else if ((copy = find_or_add_part(t, &reply.meta))->verified ||
+             (err = fetch_content(t, &reply.meta, copy)) == 0) {
         part->id = copy->pin->key.part;
         part->pin = copy->pin;
         atomic_fetch_add(&part->pin->refs, 1);
@@ -264,12 +265,10 @@ int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *
 {
     struct transfer t = {.clone = clone,
                          .copy = clone->unfinished != NULL ? clone->unfinished
-                                                           : calloc(1, sizeof *t.copy),
+                                                           : tg_must_calloc(1, sizeof *t.copy),
                          .verifier = {clone->store, clone->tablets, clone_progress, clone, 0},
                          .msg = msg};
 
-    if (t.copy == NULL)
-        return TG_NOMEM;
     int err = copy_all(&t, complete);
     bool resumable = err != 0 && err != TG_NOMEM && err != TG_NOSPACE && !clone_peer_lacks(err);
     if (err == 0) {

@@ -135,9 +135,7 @@ static int fill_binds(const struct tablet_state *state, version_t after,
     uint32_t total = 0;
     int err = 0;
 
-    reply->binds = calloc(CLONE_LIST_VERSIONS_MAX, sizeof *reply->binds);
-    if (reply->binds == NULL)
-        return TG_NOMEM;
+    reply->binds = tg_must_calloc(CLONE_LIST_VERSIONS_MAX, sizeof *reply->binds);
     changelog_open(&cursor, state, after, UINT64_MAX);
     while (err == 0 && reply->count < CLONE_LIST_VERSIONS_MAX && total < CLONE_LIST_ROWSETS_MAX &&
            changelog_next(&cursor)) {
@@ -321,23 +319,18 @@ static void handle_request(void *data)
 int clone_source_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
                       struct clone_source **source)
 {
-    struct clone_source *s = calloc(1, sizeof *s);
+    struct clone_source *s = tg_must_calloc(1, sizeof *s);
     const struct thread_pool_options options = {.threads_min = 1,
                                                 .threads_max = CLONE_SOURCE_THREADS,
                                                 .queue_max = CLONE_SOURCE_QUEUE_MAX,
                                                 .on_idle = on_idle,
                                                 .data = s};
 
-    if (s == NULL)
-        return TG_NOMEM;
     s->store = store;
     s->tablets = tablets;
     s->clock = clock;
     pthread_mutex_init(&s->lock, NULL);
-    if (thread_pool_open(&options, &s->pool) != 0) {
-        clone_source_close(s);
-        return TG_NOMEM;
-    }
+    s->pool = thread_pool_open(&options);
     *source = s;
     return 0;
 }
@@ -357,13 +350,8 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
                         struct slice header, clone_source_done *done, void *data)
 {
     TG_CHECK(message_is_for_clone_source(type));
-    struct request *r = malloc(sizeof *r);
-    struct buf none = BUF_INIT;
+    struct request *r = tg_must_malloc(sizeof *r);
 
-    if (r == NULL) {
-        done(data, TG_NOMEM, &none, &none);
-        return;
-    }
     *r = (struct request){.work = {.run = handle_request, .data = r},
                           .source = source,
                           .type = type,

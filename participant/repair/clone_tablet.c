@@ -143,7 +143,7 @@ static int clone_versions(struct clone_tablet *clone, const struct publish_bind 
     struct clone_batch *batch = clone_batch_open();
     enum publish_status status;
     uint32_t bound = 0;
-    int err = batch == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
+    int err = 0;
 
     for (uint32_t i = 0; i < count && err == 0; i++) {
         for (uint32_t j = 0; j < binds[i].rowset_count && err == 0; j++)

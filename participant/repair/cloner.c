@@ -305,22 +305,17 @@ static uint64_t on_idle(void *data)
 
 int cloner_open(const struct cloner_options *options, struct cloner **cloner)
 {
-    struct cloner *c = calloc(1, sizeof *c);
+    struct cloner *c = tg_must_calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
                                                      .threads_max = CLONER_THREADS,
                                                      .queue_max = CLONER_WORK_MAX,
                                                      .on_idle = on_idle,
                                                      .data = c};
 
-    if (c == NULL)
-        return TG_NOMEM;
     c->options = *options;
     throttle_init(&c->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&c->lock, NULL);
-    if (thread_pool_open(&pool_options, &c->pool) != 0) {
-        cloner_close(c);
-        return TG_NOMEM;
-    }
+    c->pool = thread_pool_open(&pool_options);
     *cloner = c;
     return 0;
 }

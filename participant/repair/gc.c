@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
@@ -63,12 +64,9 @@ int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc)
 {
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .queue_max = GC_QUEUE_MAX};
-    struct gc *g = calloc(1, sizeof *g);
+    struct gc *g = tg_must_calloc(1, sizeof *g);
 
-    if (g == NULL || thread_pool_open(&options, &g->pool) != 0) {
-        free(g);
-        return TG_NOMEM;
-    }
+    g->pool = thread_pool_open(&options);
     g->store = store;
     g->tablets = tablets;
     pthread_mutex_init(&g->lock, NULL);
@@ -100,7 +98,7 @@ static bool enqueue(struct gc *gc, bool tablet, uint64_t id)
 {
     pthread_mutex_lock(&gc->lock);
     bool queued = is_pending(gc, tablet, id);
-    struct drop *drop = queued ? NULL : malloc(sizeof *drop);
+    struct drop *drop = queued ? NULL : tg_must_malloc(sizeof *drop);
     if (drop != NULL) {
         *drop = (struct drop){
             .work = {.run = run_drop, .data = drop}, .gc = gc, .tablet = tablet, .id = id};

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/catalog/column_set.h"
 #include "participant/rowset/input_schema.h"
@@ -79,8 +80,7 @@ static int open_page(struct page *p, const struct tablet_state *state,
     }
     p->selected = calloc(r->block_rows, sizeof *p->selected);
     p->encoder = block_encoder_open();
-    if (p->selected == NULL || p->encoder == NULL ||
-        rowset_writer_init(&p->writer, &p->schema) != 0)
+    if (p->selected == NULL || rowset_writer_init(&p->writer, &p->schema) != 0)
         return TG_NOMEM;
     p->writer.meta.schema_id = p->schema.id;
     /* Even for the first schema: the page may share a run with pages that have other columns. */
@@ -182,11 +182,9 @@ int image_read(const struct tablet_state *state, const struct buf *inputs,
 {
     const struct merge_input *list = (const void *)inputs->data;
     uint32_t count = (uint32_t)(inputs->len / sizeof *list);
-    struct page *p = calloc(1, sizeof *p);
+    struct page *p = tg_must_calloc(1, sizeof *p);
 
     *reply = (struct msg_clone_images_reply){.done = true};
-    if (p == NULL)
-        return TG_NOMEM;
     p->request = request;
     int err = input_schema(state->store, state->tablet, list, count, &state->manifest->retention,
                            &p->schema, NULL);

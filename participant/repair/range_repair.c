@@ -286,15 +286,13 @@ static int rebuild_run(struct repair *r, struct run run, version_t version)
 {
     struct part_pin *pin = tablet_set_new_part(r->clone->tablets, r->state.tablet);
     struct output out = {.meta.tablet = r->state.tablet, .digest = digest_stream_open()};
-    int err = TG_NOMEM;
 
     r->request.version = version == r->flushed ? r->request.chain_version : version;
     r->request.first = run.base ? 0 : run.first; /* restored rows are older than their base */
     r->request.last = run.last;
-    if (pin != NULL && out.digest != NULL) {
-        out.meta.rowset = pin->key.part;
-        err = write_part(r, &out);
-    }
+    out.meta.rowset = pin->key.part;
+    int err = write_part(r, &out);
+
     if (out.meta.rows > 0)
         run.newest = (struct run_part){
             .id = out.meta.rowset, .rows = out.meta.rows, .bytes = out.meta.bytes, .pin = pin};

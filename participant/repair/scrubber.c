@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/cond.h"
 #include "common/base/log.h"
 #include "participant/repair/tablet_verify.h"
@@ -126,21 +127,13 @@ static void *scrubber_main(void *data)
 
 int scrubber_open(const struct scrubber_options *options, struct scrubber **scrubber)
 {
-    struct scrubber *s = calloc(1, sizeof *s);
+    struct scrubber *s = tg_must_calloc(1, sizeof *s);
 
-    if (s == NULL)
-        return TG_NOMEM;
     s->options = *options;
     throttle_init(&s->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&s->lock, NULL);
     cond_init(&s->wake);
-    if (pthread_create(&s->thread, NULL, scrubber_main, s) != 0) {
-        pthread_cond_destroy(&s->wake);
-        pthread_mutex_destroy(&s->lock);
-        throttle_close(&s->throttle);
-        free(s);
-        return TG_NOMEM;
-    }
+    TG_CHECK_MEMORY(pthread_create(&s->thread, NULL, scrubber_main, s) == 0);
     *scrubber = s;
     return 0;
 }

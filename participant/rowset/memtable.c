@@ -69,9 +69,7 @@ int memtable_append(struct memtable *memtable, const struct vector *from, const 
     struct memtable *m = memtable;
 
     if (m->columns == NULL) {
-        m->columns = calloc(m->column_count, sizeof *m->columns);
-        if (m->columns == NULL)
-            return TG_NOMEM;
+        m->columns = tg_must_calloc(m->column_count, sizeof *m->columns);
         for (uint32_t i = 0; i < m->column_count; i++)
             vector_init(&m->columns[i], schema_stored_type(m->schema, i));
     }
@@ -89,7 +87,7 @@ int memtable_append(struct memtable *memtable, const struct vector *from, const 
 
 struct memtable_scratch *memtable_scratch_open(void)
 {
-    return calloc(1, sizeof(struct memtable_scratch));
+    return tg_must_calloc(1, sizeof(struct memtable_scratch));
 }
 
 static void free_items(struct memtable_scratch *scratch)
@@ -226,18 +224,15 @@ static uint32_t keep_newest(uint32_t *order, uint32_t rows, const struct vector 
     return kept;
 }
 
-static int use_columns(struct memtable_scratch *s, const struct memtable *m)
+static void use_columns(struct memtable_scratch *s, const struct memtable *m)
 {
     if (s->pointer_count < m->column_count) {
         free(s->pointers);
-        s->pointers = calloc(m->column_count, sizeof *s->pointers);
-        s->pointer_count = s->pointers != NULL ? m->column_count : 0;
-        if (s->pointers == NULL)
-            return TG_NOMEM;
+        s->pointers = tg_must_calloc(m->column_count, sizeof *s->pointers);
+        s->pointer_count = m->column_count;
     }
     for (uint32_t i = 0; i < m->column_count; i++)
         s->pointers[i] = &m->columns[i];
-    return 0;
 }
 
 /* Copies the rows into the scratch columns in the order s->order. */
@@ -245,10 +240,8 @@ static int permute(struct memtable_scratch *s, const struct memtable *m, uint32_
 {
     if (s->column_count != m->column_count) {
         close_columns(s->columns, s->column_count);
-        s->columns = calloc(m->column_count, sizeof *s->columns);
-        s->column_count = s->columns != NULL ? m->column_count : 0;
-        if (s->columns == NULL)
-            return TG_NOMEM;
+        s->columns = tg_must_calloc(m->column_count, sizeof *s->columns);
+        s->column_count = m->column_count;
         for (uint32_t i = 0; i < m->column_count; i++)
             vector_init(&s->columns[i], m->columns[i].type);
     }
@@ -273,16 +266,14 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     int err = scratch_reserve(scratch, count);
 
     if (err == 0)
-        err = use_columns(scratch, memtable);
+        use_columns(scratch, memtable);
     if (err != 0)
         return err;
     const struct vector *const *keys = (const struct vector *const *)scratch->pointers;
     struct key_order order = key_order_check(keys, key_count, count, scratch->ties);
     if (!order.sorted) {
         if (scratch->counts == NULL)
-            scratch->counts = malloc(DIGITS * sizeof *scratch->counts);
-        if (scratch->counts == NULL)
-            return TG_NOMEM;
+            scratch->counts = tg_must_malloc(DIGITS * sizeof *scratch->counts);
         sort_rows(scratch, keys, key_count, count);
     } else if (unique && order.duplicates) {
         for (uint32_t i = 0; i < count; i++)

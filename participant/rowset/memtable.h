@@ -35,7 +35,7 @@ int memtable_append(struct memtable *memtable, const struct vector *from, const 
 
 /* Sort buffers, reusable across memtables of the same schema. */
 struct memtable_scratch;
-struct memtable_scratch *memtable_scratch_open(void); /* NULL if out of memory */
+struct memtable_scratch *memtable_scratch_open(void);
 void memtable_scratch_close(struct memtable_scratch *scratch);
 
 /* Sorts stably by key. The result has column_count columns of *rows rows and is valid until the

@@ -40,8 +40,8 @@ static bool prefixes_are_exact(const struct run_plan *plan)
 /* Runs hold sums that their column's type may not. The merge must not lose their digits. */
 static int plan_sum(struct merge_cursor *c, uint32_t output, const struct schema_column *column)
 {
-    if (c->sums == NULL && (c->sums = calloc(c->options.column_count, sizeof *c->sums)) == NULL)
-        return TG_NOMEM;
+    if (c->sums == NULL)
+        c->sums = tg_must_calloc(c->options.column_count, sizeof *c->sums);
     struct merge_sum *sum = &c->sums[c->sum_count++];
     struct run_column *planned = &c->columns[c->wanted[output]];
 
@@ -61,10 +61,8 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     uint32_t stored = schema_stored_count(schema);
     bool keys = c->options.merge || c->options.from.len > 0 || c->options.to.len > 0;
 
-    c->columns = calloc(stored + 1, sizeof *c->columns);
-    c->wanted = calloc(c->options.column_count + 1, sizeof *c->wanted);
-    if (c->columns == NULL || c->wanted == NULL)
-        return TG_NOMEM;
+    c->columns = tg_must_calloc(stored + 1, sizeof *c->columns);
+    c->wanted = tg_must_calloc(c->options.column_count + 1, sizeof *c->wanted);
     for (uint32_t i = 0; keys && i < schema->key_count; i++)
         add_column(c, schema_stored_id(schema, i), schema_stored_type(schema, i));
     c->plan.key_count = keys ? schema->key_count : 0;
@@ -120,10 +118,8 @@ static int plan_image(struct merge_cursor *c, bool has_row_rules)
     c->image.delete_sign =
         add_column(c, COLUMN_ID_DELETE_SIGN, schema_stored_type(schema, schema->column_count));
     c->columns[c->image.delete_sign].only_if_deletes = false;
-    c->image.values = calloc(c->plan.column_count, sizeof *c->image.values);
-    c->loaded = calloc(c->plan.column_count, sizeof *c->loaded);
-    if (c->image.values == NULL || c->loaded == NULL)
-        return TG_NOMEM;
+    c->image.values = tg_must_calloc(c->plan.column_count, sizeof *c->image.values);
+    c->loaded = tg_must_calloc(c->plan.column_count, sizeof *c->loaded);
     c->image.column_count = c->plan.column_count;
     for (uint32_t i = 0; i < c->image.column_count; i++)
         vector_init(&c->image.values[i], c->columns[i].type);
@@ -389,13 +385,12 @@ static int allocate(struct merge_cursor *c, const struct merge_input *inputs, ui
     c->decoder = block_decoder_open();
     c->inputs = calloc((size_t)input_count + 1, sizeof *c->inputs);
     c->readers = calloc(readers, sizeof *c->readers);
-    c->a_keys = calloc(options->schema->key_count + 1, sizeof *c->a_keys);
-    c->b_keys = calloc(options->schema->key_count + 1, sizeof *c->b_keys);
-    if (c->from.err != 0 || c->to.err != 0 || c->decoder == NULL || c->inputs == NULL ||
-        c->readers == NULL || c->a_keys == NULL || c->b_keys == NULL)
+    c->a_keys = tg_must_calloc(options->schema->key_count + 1, sizeof *c->a_keys);
+    c->b_keys = tg_must_calloc(options->schema->key_count + 1, sizeof *c->b_keys);
+    if (c->from.err != 0 || c->to.err != 0 || c->inputs == NULL || c->readers == NULL)
         return TG_NOMEM;
-    if (!options->merge && (c->runs = calloc(1, sizeof *c->runs)) == NULL)
-        return TG_NOMEM;
+    if (!options->merge)
+        c->runs = tg_must_calloc(1, sizeof *c->runs);
     c->input_count = input_count;
     for (uint32_t i = 0; i < input_count; i++) {
         TG_CHECK(options->merge || i == 0 || inputs[i - 1].version <= inputs[i].version);
@@ -408,10 +403,8 @@ int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_
                       uint32_t input_count, const struct merge_options *options,
                       struct slice position, struct merge_cursor **cursor, struct tg_errmsg *msg)
 {
-    struct merge_cursor *c = calloc(1, sizeof *c);
+    struct merge_cursor *c = tg_must_calloc(1, sizeof *c);
 
-    if (c == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not read tablet %lu: out of memory", tablet);
     c->store = store;
     c->tablet = tablet;
     c->options = *options;

@@ -45,8 +45,6 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
     writer->digest = digest_stream_open();
     if (needs_column_set(schema))
         column_set_encode(schema, &writer->meta.columns);
-    if (writer->digest == NULL)
-        return TG_NOMEM;
     return writer->meta.columns.err != 0 ? writer->meta.columns.err
                                          : list_rules(schema, &writer->meta.rules);
 }
@@ -142,9 +140,7 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
     TG_CHECK(rows > 0 && !w->finished);
     if (w->segments == ROWSET_SEGMENTS_MAX)
         return TG_LIMIT;
-    uint32_t *ids = malloc(column_count * sizeof *ids);
-    if (ids == NULL)
-        return TG_NOMEM;
+    uint32_t *ids = tg_must_malloc(column_count * sizeof *ids);
     for (uint32_t i = 0; i < column_count; i++)
         ids[i] = schema_stored_id(w->schema, i);
     for (uint32_t begin = 0; begin < rows && err == 0;) {

@@ -381,19 +381,16 @@ static int wrap_error(const struct run_cursor *run, int err, struct tg_errmsg *m
                               meta->rowset, run->block);
 }
 
-static int make_vectors(struct run_cursor *run)
+static void make_vectors(struct run_cursor *run)
 {
     if (run->vectors != NULL)
-        return 0;
-    run->vectors = calloc(vector_count(run) + 1, sizeof *run->vectors);
-    if (run->vectors == NULL)
-        return TG_NOMEM;
+        return;
+    run->vectors = tg_must_calloc(vector_count(run) + 1, sizeof *run->vectors);
     for (uint32_t i = 0; i < run->plan->column_count; i++)
         vector_init(&run->vectors[i], run->plan->columns[i].type);
     run->hidden = run->vectors + run->plan->column_count;
     for (uint32_t i = run->plan->column_count; i < vector_count(run); i++)
         vector_init(&run->vectors[i], (struct column_type){.kind = TYPE_BIGINT});
-    return 0;
 }
 
 static int fill(struct run_cursor *run, struct row_set rows, struct block_decoder *decoder,
@@ -534,16 +531,15 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     TG_CHECK(!run->loaded && run->block < run->block_end);
     const struct rowset_meta *meta = run->reader->meta;
     struct slice bytes;
-    int err = make_vectors(run);
+    make_vectors(run);
 
     if (run->plan->filter != NULL)
         run->plan->filter->read++;
     run->filled = false;
-    if (err == 0) {
-        err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
-        if (err != 0)
-            tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
-    }
+    int err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
+    if (err != 0)
+        tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
+
     if (err == 0)
         err = block_open(&run->bytes, bytes.data, bytes.len, msg);
     if (err == 0 && run->bytes.rows != meta->blocks[run->block].rows)

@@ -9,14 +9,14 @@
 enum { QUEUE_MAX = 256, MEMORY_WAIT_MS = 10000, STACK_BYTES = 2 * 1024 * 1024 };
 enum { STALL_MS = 2000 /* as for an HTTP read */, STALL_POLL_MS = 250 };
 
-int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool)
+struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting)
 {
     const struct thread_pool_options options = {.threads_max = running,
                                                 .spares_max = waiting,
                                                 .queue_max = QUEUE_MAX,
                                                 .stack_bytes = STACK_BYTES};
 
-    return thread_pool_open(&options, pool);
+    return thread_pool_open(&options);
 }
 
 /* A stopped work item's chunk is dropped, because it ends with an error anyway. */
@@ -118,8 +118,7 @@ static void on_chunk(struct loop_call *post)
         return;
     if (c->stall == NULL)
         c->stall = loop_timer_open(c->work.node->loop, on_stall, c);
-    if (c->stall != NULL)
-        loop_timer_start(c->stall, STALL_MS, STALL_POLL_MS);
+    loop_timer_start(c->stall, STALL_MS, STALL_POLL_MS);
 }
 
 void sql_cursor_yield(struct sql_cursor *c)

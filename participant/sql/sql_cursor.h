@@ -40,7 +40,7 @@ struct sql_cursor {
 };
 
 /* `running` workers compute at once, and `waiting` more may wait for slow clients. */
-int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool);
+struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting);
 
 /* Borrows the arguments. Fails as thread_pool_submit does, without calling any of `ops`. */
 int sql_cursor_start(struct sql_cursor *cursor, const struct sql_cursor_ops *ops,

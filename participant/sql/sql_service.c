@@ -179,15 +179,13 @@ static void run_statement(struct sql_cursor *base)
 static int open_cursor(struct sql_service *service, struct slice header, struct rpc_cursor **cursor)
 {
     static const struct sql_cursor_ops OPS = {run_statement, send_output, destroy, describe};
-    struct rpc_cursor *c = calloc(1, sizeof *c);
+    struct rpc_cursor *c = tg_must_calloc(1, sizeof *c);
 
-    if (c == NULL)
-        return TG_NOMEM;
     c->service = service;
     c->encoder =
         (struct result_encoder){.ctx = &c->base.work.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);
-    int err = c->timer != NULL ? msg_sql_open_decode(header, &c->open) : TG_NOMEM;
+    int err = msg_sql_open_decode(header, &c->open);
     if (err == 0 && !charge_text(c, service->node.memory, header.len))
         err = TG_BUSY;
     if (err == 0)
@@ -251,17 +249,12 @@ int sql_service_open(const struct sql_resources *node, unsigned threads,
                      struct sql_service **service)
 {
     const struct thread_pool_options helpers = {.threads_max = thread_pool_cpus() - 1};
-    struct sql_service *s = calloc(1, sizeof *s);
+    struct sql_service *s = tg_must_calloc(1, sizeof *s);
 
-    if (s == NULL || sql_cursor_pool_open(threads, WAITING_THREADS_MAX, &s->pool) != 0) {
-        free(s);
-        return TG_NOMEM;
-    }
+    s->pool = sql_cursor_pool_open(threads, WAITING_THREADS_MAX);
     s->node = *node;
-    if (helpers.threads_max > 0 && thread_pool_open(&helpers, &s->node.reader.helpers) != 0) {
-        sql_service_close(s);
-        return TG_NOMEM;
-    }
+    if (helpers.threads_max > 0)
+        s->node.reader.helpers = thread_pool_open(&helpers);
     *service = s;
     return 0;
 }

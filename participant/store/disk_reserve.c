@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 
 enum {
@@ -84,19 +85,13 @@ static void refill(struct disk_reserve *reserve, uint64_t free_bytes)
     pthread_mutex_unlock(&reserve->lock);
 }
 
-int disk_reserve_open(const char *dir, uint64_t reserve_bytes, struct disk_reserve **reserve,
-                      struct tg_errmsg *msg)
+struct disk_reserve *disk_reserve_open(const char *dir, uint64_t reserve_bytes)
 {
-    struct disk_reserve *self = calloc(1, sizeof *self);
+    struct disk_reserve *self = tg_must_calloc(1, sizeof *self);
     size_t size = strlen(dir) + sizeof "/reserve";
-    if (self != NULL) {
-        self->dir = strdup(dir);
-        self->path = malloc(size);
-    }
-    if (self == NULL || self->dir == NULL || self->path == NULL) {
-        disk_reserve_close(self);
-        return tg_fail(msg, TG_NOMEM, "out of memory");
-    }
+    self->dir = tg_must_strdup(dir);
+    self->path = tg_must_malloc(size);
+
     (void)snprintf(self->path, size, "%s/reserve", dir);
     self->floor_bytes = reserve_bytes / 2;
     self->file_bytes = reserve_bytes / FILE_SHARE;
@@ -107,8 +102,7 @@ int disk_reserve_open(const char *dir, uint64_t reserve_bytes, struct disk_reser
         atomic_store(&self->held, true);
     else
         refill(self, disk_reserve_free_bytes(self));
-    *reserve = self;
-    return 0;
+    return self;
 }
 
 void disk_reserve_close(struct disk_reserve *reserve)

@@ -26,9 +26,8 @@ enum {
 struct disk_reserve;
 
 /* `dir` is the store's directory; reserve_bytes 0 disables the reserve. Succeeds without a reserve
- * file if there is no space for one. Returns 0 or TG_NOMEM. */
-int disk_reserve_open(const char *dir, uint64_t reserve_bytes, struct disk_reserve **reserve,
-                      struct tg_errmsg *msg);
+ * file if there is no space for one. */
+struct disk_reserve *disk_reserve_open(const char *dir, uint64_t reserve_bytes);
 /* Keeps the file for the next start. Accepts NULL. */
 void disk_reserve_close(struct disk_reserve *reserve);
 

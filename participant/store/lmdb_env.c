@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
 #include "participant/store/lmdb_guard.h"
@@ -242,10 +243,7 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
     env->page_bytes = (uint32_t)sysconf(_SC_PAGESIZE);
     env->map_bytes = map_bytes - map_bytes % env->page_bytes;
     size_t size = strlen(dir) + strlen(name) + 2;
-    env->path = malloc(size);
-    if (env->path == NULL)
-        return tg_fail(msg, TG_NOMEM, "could not open LMDB environment \"%s\": out of memory",
-                       name);
+    env->path = tg_must_malloc(size);
     (void)snprintf(env->path, size, "%s/%s", dir, name);
     int code = open_environment(env, dir);
     if (code == 0) {

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/base/err.h"
 #include "participant/store/key_filter.h"
 
 enum {
@@ -24,22 +23,17 @@ struct rowset_cache {
     struct rowset_cached *buckets[CACHE_BUCKETS];
 };
 
-int rowset_cache_init(uint64_t bytes_max, struct rowset_cache **cache)
+struct rowset_cache *rowset_cache_init(uint64_t bytes_max)
 {
-    struct rowset_cache *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct rowset_cache *self = tg_must_calloc(1, sizeof *self);
     pthread_mutex_init(&self->lock, NULL);
     self->bytes_max = bytes_max;
-    *cache = self;
-    return 0;
+    return self;
 }
 
 struct rowset_cached *rowset_cached_new(void)
 {
-    struct rowset_cached *cached = calloc(1, sizeof *cached);
-    if (cached == NULL)
-        return NULL;
+    struct rowset_cached *cached = tg_must_calloc(1, sizeof *cached);
     atomic_init(&cached->refs, 1);
     rowset_meta_init(&cached->meta);
     return cached;

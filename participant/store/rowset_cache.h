@@ -23,11 +23,11 @@ struct rowset_cached {
     _Atomic(uint64_t *) key_filter; /* set at most once; see key_filter.h */
 };
 
-int rowset_cache_init(uint64_t bytes_max, struct rowset_cache **cache);
+struct rowset_cache *rowset_cache_init(uint64_t bytes_max);
 /* All references must have been released. */
 void rowset_cache_free(struct rowset_cache *cache);
 
-/* Returns an empty entry with one reference, or NULL if out of memory. */
+/* Returns an empty entry with one reference. */
 struct rowset_cached *rowset_cached_new(void);
 void rowset_cached_release(struct rowset_cached *cached);
 

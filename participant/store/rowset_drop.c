@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/store/rowset_cache.h"
@@ -261,9 +262,7 @@ static int apply_barrier(void *data, struct lmdb_txn *txn)
 
 int rowset_drop_txn(struct store *store, txn_id txn)
 {
-    struct drop *drop = malloc(sizeof *drop);
-    if (drop == NULL)
-        return TG_NOMEM;
+    struct drop *drop = tg_must_malloc(sizeof *drop);
     drop->store = store;
     /* Reject new pieces, then flush the writer: every in-flight write is now visible or
      * rejected. */
@@ -313,9 +312,7 @@ static int apply_mark_one(void *data, struct lmdb_txn *txn)
 
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset)
 {
-    struct drop *drop = malloc(sizeof *drop);
-    if (drop == NULL)
-        return TG_NOMEM;
+    struct drop *drop = tg_must_malloc(sizeof *drop);
     drop->store = store;
     drop->count = 1;
     drop->victims[0] =
@@ -471,9 +468,7 @@ static int drop_rowsets(struct tablet_drop *self)
 
 int rowset_drop_tablet(struct store *store, tablet_id tablet)
 {
-    struct tablet_drop self = {.drop = malloc(sizeof(struct drop)), .tablet = tablet};
-    if (self.drop == NULL)
-        return TG_NOMEM;
+    struct tablet_drop self = {.drop = tg_must_malloc(sizeof(struct drop)), .tablet = tablet};
     self.drop->store = store;
     pthread_mutex_lock(&store->drop_lock);
     int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_tablet, &self);

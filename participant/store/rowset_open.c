@@ -44,15 +44,12 @@ struct open_table {
 
 /* ---- the table ---- */
 
-int open_table_init(struct memory_budget *memory, struct open_table **table)
+struct open_table *open_table_init(struct memory_budget *memory)
 {
-    struct open_table *created = calloc(1, sizeof *created);
-    if (created == NULL)
-        return TG_NOMEM;
+    struct open_table *created = tg_must_calloc(1, sizeof *created);
     created->memory = memory;
     pthread_mutex_init(&created->lock, NULL);
-    *table = created;
-    return 0;
+    return created;
 }
 
 static void count_tail(struct open_table *table, size_t before, size_t after)
@@ -107,20 +104,13 @@ struct open_rowset *open_table_find(struct open_table *table, tablet_id tablet, 
 static struct open_rowset *new_rowset(struct open_table *table, txn_id txn, rowset_id rowset,
                                       table_id of_table, tablet_id tablet)
 {
-    struct open_rowset *open = calloc(1, sizeof *open);
-    struct digest_stream *digest = digest_stream_open();
-    if (open == NULL || digest == NULL) {
-        if (digest != NULL)
-            digest_stream_close(digest);
-        free(open);
-        return NULL;
-    }
+    struct open_rowset *open = tg_must_calloc(1, sizeof *open);
     open->table = table;
     open->tablet = tablet;
     open->rowset = rowset;
     open->txn = txn;
     open->table_id = of_table;
-    open->digest = digest;
+    open->digest = digest_stream_open();
     atomic_init(&open->refs, 2); /* one for the table, one for the caller */
     pthread_mutex_init(&open->lock, NULL);
     pthread_cond_init(&open->staged_changed, NULL);
@@ -176,8 +166,6 @@ int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table
                    tablet_id tablet, struct open_rowset **open)
 {
     struct open_rowset *created = new_rowset(table, txn, rowset, of_table, tablet);
-    if (created == NULL)
-        return TG_NOMEM;
     int err = 0;
     pthread_mutex_lock(&table->lock);
     struct open_rowset **link = find_link(table, tablet, rowset);
@@ -352,9 +340,7 @@ static int submit_staged(struct store *store, struct open_rowset *open)
 {
     if (open->staged != STAGED_UNWRITTEN)
         return 0;
-    struct staged_work *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct staged_work *self = tg_must_calloc(1, sizeof *self);
     self->work = (struct store_work){
         .bytes = STAGED_RECORD_BYTES, .apply = staged_apply, .done = staged_done};
     self->store = store;
@@ -432,8 +418,8 @@ static void extent_done(struct store_work *work, int err)
 static int submit_extent(struct store *store, struct open_rowset *open, struct buf *bytes)
 {
     TG_CHECK(bytes->len > 0 && bytes->len <= EXTENT_256K_BYTES);
-    struct extent_work *self = calloc(1, sizeof *self);
-    int err = self == NULL ? TG_NOMEM : submit_staged(store, open);
+    struct extent_work *self = tg_must_calloc(1, sizeof *self);
+    int err = submit_staged(store, open);
     if (err != 0) {
         buf_close(bytes);
         free(self);

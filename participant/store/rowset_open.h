@@ -48,7 +48,7 @@ struct open_rowset {
     int err; /* sticky: a write failed, or the transaction is dead */
 };
 
-int open_table_init(struct memory_budget *memory, struct open_table **table);
+struct open_table *open_table_init(struct memory_budget *memory);
 void open_table_free(struct open_table *table);
 
 /* Returns a new reference, or NULL. */

@@ -63,8 +63,6 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
     struct rowset_cached *cached = rowset_cache_find(store->cache, tablet, rowset);
     if (cached == NULL) {
         cached = rowset_cached_new();
-        if (cached == NULL)
-            return TG_NOMEM;
         int err = load(store, tablet, rowset, cached);
         if (err != 0) {
             rowset_cached_release(cached);
@@ -88,8 +86,6 @@ static int unpack(struct store *store, const struct pack_entry *entry, rowset_id
                                      .content =
                                          slice_of(packed->content.data, packed->content.len)};
         struct rowset_cached *cached = rowset_cached_new();
-        if (cached == NULL)
-            return TG_NOMEM;
         err = fill_cached(value, entry->bind.tablet, entry->bind.rowsets[i].rowset, cached);
         if (err == 0)
             rowset_cache_put(store->cache, cached);
@@ -144,8 +140,6 @@ int rowset_reader_open_uncached(struct store *store, tablet_id tablet, rowset_id
 {
     memset(reader, 0, sizeof *reader);
     struct rowset_cached *cached = rowset_cached_new();
-    if (cached == NULL)
-        return TG_NOMEM;
     int err = load(store, tablet, rowset, cached);
     if (err != 0) {
         rowset_cached_release(cached);
@@ -205,8 +199,6 @@ static bool find_extent(struct rowset_reader *reader, struct lmdb_txn *txn, MDB_
 static int missing_extent_error(struct rowset_reader *reader, uint64_t offset)
 {
     struct rowset_cached *again = rowset_cached_new();
-    if (again == NULL)
-        return TG_NOMEM;
     int err = load(reader->store, reader->meta->tablet, reader->meta->rowset, again);
     rowset_cached_release(again);
     if (err != 0)
@@ -306,8 +298,6 @@ int rowset_reader_verify_progress(struct rowset_reader *reader,
 {
     struct buf step = BUF_INIT;
     struct digest_stream *stream = digest_stream_open();
-    if (stream == NULL)
-        return TG_NOMEM;
     uint64_t at = 0;
     int err = 0;
     while (err == 0 && at < reader->meta->bytes) {

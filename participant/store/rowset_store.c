@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
@@ -118,11 +119,7 @@ static void send_ack(struct store_waiter *waiter)
 
 static void ack_pieces(struct store *store, rowset_store_done done, void *data)
 {
-    struct delayed_ack *call = malloc(sizeof *call);
-    if (call == NULL) {
-        done(data, TG_NOMEM);
-        return;
-    }
+    struct delayed_ack *call = tg_must_malloc(sizeof *call);
     *call = (struct delayed_ack){.waiter = {.ready = send_ack}, .done = done, .data = data};
     for (int i = BLOCK_CLASSES - 1; i >= 0; i--) {
         if (store_writer_wait_capacity(store->block_writer[i], &call->waiter))

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
@@ -202,13 +203,12 @@ static int initialize(struct store *store)
     return lmdb_txn_commit(&txn);
 }
 
-static int start_writers(struct store *store)
+static void start_writers(struct store *store)
 {
     uint64_t queue = store->options.writer_queue_bytes;
-    int err = store_writer_start(&store->meta, queue, &store->meta_writer);
-    for (int i = 0; i < BLOCK_CLASSES && err == 0; i++)
-        err = store_writer_start(&store->blocks[i], queue, &store->block_writer[i]);
-    return err;
+    store->meta_writer = store_writer_start(&store->meta, queue);
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        store->block_writer[i] = store_writer_start(&store->blocks[i], queue);
 }
 
 /* Finds up to RESUME_TABLETS_MAX tablets whose drop was interrupted by a crash. */
@@ -306,7 +306,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     if (err == 0)
         err = check_format(store, &is_new, msg);
     if (err == 0)
-        err = disk_reserve_open(store->dir, store->options.disk_reserve_bytes, &store->disk, msg);
+        store->disk = disk_reserve_open(store->dir, store->options.disk_reserve_bytes);
     for (int i = 0; i < BLOCK_CLASSES && err == 0; i++) {
         if (is_new)
             discard_lone_header(store, block_names[i]);
@@ -322,14 +322,12 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     err = open_databases(store);
     if (err == 0 && is_new)
         err = initialize(store);
-    if (err == 0)
-        err = open_table_init(store->options.memory, &store->open);
-    if (err == 0)
-        err = rowset_cache_init(store->options.cache_bytes, &store->cache);
-    if (err == 0)
-        err = start_writers(store);
-    if (err == 0)
+    if (err == 0) {
+        store->open = open_table_init(store->options.memory);
+        store->cache = rowset_cache_init(store->options.cache_bytes);
+        start_writers(store);
         err = resume_drops(store);
+    }
     if (err == 0)
         resume_leak_drops(store);
     return err == 0 ? 0
@@ -342,14 +340,12 @@ int store_open(const char *dir, const struct store_options *options, struct stor
 {
     if (options->writer_queue_bytes == 0)
         return tg_fail(msg, TG_INVALID, "writer_queue_bytes must be positive");
-    struct store *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return tg_fail(msg, TG_NOMEM, "out of memory");
+    struct store *self = tg_must_calloc(1, sizeof *self);
     self->options = *options;
     self->lock_fd = -1;
     pthread_mutex_init(&self->drop_lock, NULL);
-    self->dir = strdup(dir);
-    int err = self->dir == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : open_parts(self, msg);
+    self->dir = tg_must_strdup(dir);
+    int err = open_parts(self, msg);
     if (err != 0) {
         store_close(self);
         return err;

@@ -247,11 +247,9 @@ static void *writer_main(void *data)
     return NULL;
 }
 
-int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_writer **writer)
+struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_bytes)
 {
-    struct store_writer *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct store_writer *self = tg_must_calloc(1, sizeof *self);
     self->env = env;
     self->queue_bytes = queue_bytes;
     self->last = &self->first;
@@ -260,14 +258,8 @@ int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_
                                              &metric_buckets_latency, NULL, 0);
     pthread_mutex_init(&self->lock, NULL);
     cond_init(&self->work);
-    if (pthread_create(&self->thread, NULL, writer_main, self) != 0) {
-        pthread_cond_destroy(&self->work);
-        pthread_mutex_destroy(&self->lock);
-        free(self);
-        return TG_NOMEM;
-    }
-    *writer = self;
-    return 0;
+    TG_CHECK_MEMORY(pthread_create(&self->thread, NULL, writer_main, self) == 0);
+    return self;
 }
 
 void store_writer_stop(struct store_writer *writer)

@@ -36,7 +36,7 @@ struct store_work {
 struct store_writer;
 
 /* queue_bytes is the backpressure threshold of store_writer_wait_capacity. */
-int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_writer **writer);
+struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_bytes);
 /* Completes all queued work items and joins the thread. Accepts NULL. */
 void store_writer_stop(struct store_writer *writer);
 

@@ -256,9 +256,7 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data)
 {
-    struct bind_work *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct bind_work *self = tg_must_calloc(1, sizeof *self);
     /* The transaction is already committed, so binding may use the reserves. */
     self->work = (struct store_work){.essential = true, .apply = bind_apply, .done = bind_done};
     self->store = store;
@@ -427,9 +425,7 @@ version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, table
 
 static int walk_open(struct store *store, struct walk **walk)
 {
-    struct walk *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct walk *self = tg_must_calloc(1, sizeof *self);
     self->store = store;
     int err = lmdb_txn_read(&store->meta, &self->txn);
     if (err == 0 && !lmdb_cursor_open(&self->tablets, &self->txn, store->db_tablet)) {

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/store/rowset_store.h"
 
@@ -301,8 +302,7 @@ int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t 
     *pack = (struct pack){0};
     if (c->err != 0 || c->after >= until)
         return c->err;
-    if ((pack->entries = calloc(PACK_ENTRIES_MAX, sizeof *pack->entries)) == NULL)
-        return TG_NOMEM;
+    pack->entries = tg_must_calloc(PACK_ENTRIES_MAX, sizeof *pack->entries);
     if (sparse)
         c->until = pack->trimmed = c->start;
     int err = changelog_find(c->state, sparse ? c->start : c->after, &pack->prev, &pack->chain);

@@ -10,9 +10,8 @@
 
 struct part_pin *part_pin_new(struct part_registry *registry, struct run_key key)
 {
-    struct part_pin *pin = malloc(sizeof *pin);
-    if (pin != NULL)
-        *pin = (struct part_pin){.key = key, .refs = 1, .registry = registry};
+    struct part_pin *pin = tg_must_malloc(sizeof *pin);
+    *pin = (struct part_pin){.key = key, .refs = 1, .registry = registry};
     return pin;
 }
 
@@ -133,8 +132,8 @@ void manifest_encode(const struct manifest *manifest, struct buf *out)
 
 int manifest_decode(struct slice bytes, struct manifest **manifest)
 {
-    struct manifest *m = malloc(sizeof *m);
-    int err = m == NULL ? TG_NOMEM : record_decode(manifest_record, bytes, m);
+    struct manifest *m = tg_must_malloc(sizeof *m);
+    int err = record_decode(manifest_record, bytes, m);
     if (err != 0) {
         free(m);
         return err;
@@ -346,9 +345,7 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
         (old->run_count == MANIFEST_ITEMS_MAX || inherited_max > MANIFEST_ITEMS_MAX ||
          old->span_count + edit->span_count > MANIFEST_ITEMS_MAX))
         return TG_LIMIT;
-    struct manifest *m = malloc(sizeof *m);
-    if (m == NULL)
-        return TG_NOMEM;
+    struct manifest *m = tg_must_malloc(sizeof *m);
     *m =
         (struct manifest){.flushed = flush ? edit->flushed : old->flushed,
                           .chain = flush ? edit->chain : old->chain,

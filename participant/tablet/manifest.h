@@ -23,7 +23,7 @@ struct part_pin {
     struct part_registry *registry;
     struct part_pin *next; /* in the garbage list */
 };
-/* Returns a pin with one reference, or NULL if out of memory. */
+/* Returns a pin with one reference. */
 struct part_pin *part_pin_new(struct part_registry *registry, struct run_key key);
 /* The last release adds the pin to the garbage list. Accepts NULL. */
 void part_pin_release(struct part_pin *pin);

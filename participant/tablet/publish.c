@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 
@@ -100,13 +101,7 @@ static void on_bound(void *data, int err)
 void publish_apply(struct store *store, struct tablet_set *set, struct clock *clock,
                    struct msg_publish *message, publish_done done, void *data)
 {
-    struct publish_call *call = calloc(1, sizeof *call);
-    if (call == NULL) {
-        struct msg_publish_reply none = {0};
-        msg_publish_close(message);
-        done(data, TG_NOMEM, &none);
-        return;
-    }
+    struct publish_call *call = tg_must_calloc(1, sizeof *call);
     call->set = set;
     call->clock = clock;
     call->message = *message;

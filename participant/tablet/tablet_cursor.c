@@ -439,10 +439,8 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
                                 const struct msg_read_tablet *request, struct block_filter *filter,
                                 bool raw, struct tablet_cursor **cursor, struct tg_errmsg *msg)
 {
-    struct tablet_cursor *c = malloc(sizeof *c);
+    struct tablet_cursor *c = tg_must_malloc(sizeof *c);
 
-    if (c == NULL)
-        return TG_NOMEM;
     *c = (struct tablet_cursor){
         .store = store, .tablets = tablets, .request = *request, .filter = filter, .raw = raw};
     buf_init(&c->request.position);

@@ -23,9 +23,8 @@ struct reader_group {
 
 static struct reader_group *reader_group_new(void)
 {
-    struct reader_group *group = malloc(sizeof *group);
-    if (group != NULL)
-        *group = (struct reader_group){.refs = 1};
+    struct reader_group *group = tg_must_malloc(sizeof *group);
+    *group = (struct reader_group){.refs = 1};
     return group;
 }
 
@@ -88,15 +87,10 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
 {
     if (set->count == set->capacity) {
         uint32_t capacity = set->capacity < TABLETS_MIN ? TABLETS_MIN : set->capacity * 2;
-        struct tablet *tablets = realloc(set->tablets, capacity * sizeof *tablets);
-        if (tablets == NULL)
-            return NULL;
-        set->tablets = tablets;
+        set->tablets = tg_must_realloc(set->tablets, capacity * sizeof *set->tablets);
         set->capacity = capacity;
     }
     struct reader_group *readers = reader_group_new();
-    if (readers == NULL)
-        return NULL;
     uint32_t at = lower_bound(set, id);
     TG_CHECK(at == set->count || set->tablets[at].id > id);
     memmove(&set->tablets[at + 1], &set->tablets[at], (set->count - at) * sizeof *set->tablets);
@@ -170,7 +164,7 @@ int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
 {
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *tablet = find_or_insert(set, bind->tablet);
-    int err = tablet == NULL ? TG_NOMEM : version_map_append(&tablet->map, bind);
+    int err = version_map_append(&tablet->map, bind);
     if (err == 0 && bind->version <= tablet->visible)
         mark_changed(set, tablet);
     pthread_rwlock_unlock(&set->lock);
@@ -189,8 +183,6 @@ static int load_version(void *data, const struct version_record *record)
 {
     struct tablet_set *set = data;
     struct tablet *tablet = find_or_insert(set, record->tablet);
-    if (tablet == NULL)
-        return TG_NOMEM;
     if (record->checkpoint != NULL) {
         tablet->map.checkpoint = *record->checkpoint;
         return 0;
@@ -238,8 +230,8 @@ static void reserve_part_id(struct tablet_set *set, rowset_id id)
 }
 
 /* A missing part is treated like a corrupt one, since the other runs may be irreplaceable. */
-static int pin_part(struct tablet_set *set, const struct stored_parts *stored,
-                    struct tablet *tablet, struct run_part *part)
+static void pin_part(struct tablet_set *set, const struct stored_parts *stored,
+                     struct tablet *tablet, struct run_part *part)
 {
     const struct run_key key = {tablet->id, part->id};
     struct part_pin **pin = bsearch(&key, stored->pins, stored->count, sizeof *pin, compare_part);
@@ -249,10 +241,8 @@ static int pin_part(struct tablet_set *set, const struct stored_parts *stored,
     } else if (part->id != 0) {
         reserve_part_id(set, part->id);
         suspect(set, tablet);
-        if ((part->pin = part_pin_new(&set->parts, key)) == NULL)
-            return TG_NOMEM;
+        part->pin = part_pin_new(&set->parts, key);
     }
-    return 0;
 }
 
 /* Packed versions change only in the same transaction as the manifest, so they need no comparison. */
@@ -287,14 +277,15 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     bool usable = err == 0 && tablet != NULL &&
                   (matches_changelog(&tablet->map, manifest) || awaits_repair(tablet, manifest));
     bool obsolete = err == 0 && !usable;
-    for (uint32_t i = 0; usable && err == 0 && i < manifest->run_count; i++)
-        if ((err = pin_part(set, stored, tablet, &manifest->runs[i].newest)) == 0)
-            err = pin_part(set, stored, tablet, &manifest->runs[i].history);
-    if (usable && err == 0)
+    for (uint32_t i = 0; usable && i < manifest->run_count; i++) {
+        pin_part(set, stored, tablet, &manifest->runs[i].newest);
+        pin_part(set, stored, tablet, &manifest->runs[i].history);
+    }
+    if (usable)
         set_manifest(set, tablet, manifest);
     manifest_release(manifest);
     if (usable)
-        return err;
+        return 0;
     log_warn("tablet", "manifest_discarded tablet=%lu reason=%s", id,
              obsolete ? "obsolete" : "corrupt");
     set->stats.discards += !obsolete;
@@ -312,7 +303,6 @@ static int load_runs(struct tablet_set *set)
         err = TG_NOMEM;
     for (size_t i = 0; i < count && err == 0; i++) {
         stored.pins[stored.count++] = part_pin_new(&set->parts, keys[i]);
-        err = stored.pins[i] == NULL ? TG_NOMEM : 0;
         reserve_part_id(set, keys[i].part);
     }
     tablet_id tablet = 0;
@@ -331,9 +321,7 @@ static int load_runs(struct tablet_set *set)
 
 int tablet_set_open(struct store *store, struct tablet_set **set)
 {
-    struct tablet_set *self = calloc(1, sizeof *self);
-    if (self == NULL)
-        return TG_NOMEM;
+    struct tablet_set *self = tg_must_calloc(1, sizeof *self);
     pthread_rwlock_init(&self->lock, NULL);
     pthread_mutex_init(&self->commit_lock, NULL);
     self->store = store;
@@ -590,7 +578,8 @@ int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss
     if (loss_generation == 0)
         return 0;
     pthread_rwlock_wrlock(&set->lock);
-    int err = find_or_insert(set, tablet) == NULL ? TG_NOMEM : 0;
+    int err = 0;
+    find_or_insert(set, tablet);
     pthread_rwlock_unlock(&set->lock);
     tablet_set_state(set, tablet, &state);
     if (err == 0 && state.manifest->loss_generation < loss_generation)
@@ -660,8 +649,6 @@ int tablet_set_oldest_state(struct tablet_set *set, tablet_id tablet, struct tab
     struct reader_group *next = reader_group_new();
     struct reader_group *closed = NULL;
 
-    if (next == NULL)
-        return TG_NOMEM;
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *found = find(set, tablet);
     if (found != NULL && found->earlier_readers == NULL) {

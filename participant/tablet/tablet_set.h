@@ -66,7 +66,7 @@ void tablet_state_close(struct tablet_state *state);
  * the last call. The caller closes the buffer. */
 void tablet_set_take_changed(struct tablet_set *set, struct buf *tablets);
 
-/* Allocates the id of a new part. Returns NULL if out of memory. */
+/* Allocates the id of a new part. */
 struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet);
 /* Durably applies an edit that was computed from `state`. Blocks. Returns TG_STALE if the generation
  * has changed. A tablet may have one flush and one merge in progress. */

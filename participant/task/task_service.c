@@ -134,7 +134,6 @@ static struct entry *start(struct task_service *service, struct msg_task *order)
     DL_APPEND(service->entries, entry);
     if (service->timer == NULL) {
         service->timer = loop_timer_open(service->loads->loop, on_timer, service);
-        TG_CHECK_MEMORY(service->timer != NULL);
         loop_timer_start(service->timer, TASK_POLL_MS, TASK_POLL_MS);
     }
     return entry;
@@ -170,21 +169,16 @@ void task_service_handle(struct task_service *service, struct rpc_request *reque
     msg_task_close(&order);
 }
 
-int task_service_open(struct load_context *loads, const struct task_source sources[2],
-                      unsigned running_max, struct task_service **service)
+struct task_service *task_service_open(struct load_context *loads,
+                                       const struct task_source sources[2], unsigned running_max)
 {
-    struct task_service *s = calloc(1, sizeof *s);
+    struct task_service *s = tg_must_calloc(1, sizeof *s);
 
-    if (s == NULL || thread_pool_open(&(struct thread_pool_options){.threads_max = running_max,
-                                                                    .queue_max = WAITING_MAX},
-                                      &s->threads) != 0) {
-        free(s);
-        return TG_NOMEM;
-    }
+    s->threads = thread_pool_open(
+        &(struct thread_pool_options){.threads_max = running_max, .queue_max = WAITING_MAX});
     s->loads = loads;
     memcpy(s->sources, sources, sizeof s->sources);
-    *service = s;
-    return 0;
+    return s;
 }
 
 void task_service_set_address(struct task_service *service, const char *address, bool https)

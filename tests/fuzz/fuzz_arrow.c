@@ -41,7 +41,7 @@ static void load(struct slice input)
     struct field_rows rows = {0};
     struct arrow_rows *arrow;
 
-    TG_CHECK(arrow_rows_open(&mapping, &options, 16 + input.len % 300, 10000, &arrow) == 0);
+    arrow = arrow_rows_open(&mapping, &options, 16 + input.len % 300, 10000);
     while (input.len > 0 && !rows.broken) {
         uint8_t *to;
         size_t n;

@@ -20,7 +20,8 @@ static void check_snapshot(const struct state *state)
     struct buf bytes = BUF_INIT;
     struct state again;
     state_encode(state, &bytes);
-    TG_CHECK(bytes.err == 0 && state_init(&again) == 0);
+    TG_CHECK(bytes.err == 0);
+    state_init(&again);
     TG_CHECK(state_decode(&again, slice_of(bytes.data, bytes.len), NULL) == 0);
     TG_CHECK(state_hash(&again) == state_hash(state));
     state_close(&again);
@@ -58,7 +59,7 @@ static void apply_commands(struct cursor *cursor)
 static void read_snapshot(struct slice bytes)
 {
     struct state state;
-    TG_CHECK(state_init(&state) == 0);
+    state_init(&state);
     if (state_decode(&state, bytes, NULL) == 0)
         check_snapshot(&state);
     state_close(&state);

@@ -15,7 +15,8 @@ static void check_again(const struct state *state)
     struct buf bytes = BUF_INIT;
     struct state again;
     uint64_t index = 0;
-    TG_CHECK(raft_fsm_encode_snapshot(state, 7, &bytes) == 0 && state_init(&again) == 0);
+    TG_CHECK(raft_fsm_encode_snapshot(state, 7, &bytes) == 0);
+    state_init(&again);
     TG_CHECK(raft_fsm_decode_snapshot(slice_of(bytes.data, bytes.len), &again, &index, NULL) == 0);
     TG_CHECK(index == 7 && state_hash(&again) == state_hash(state));
     state_close(&again);
@@ -29,7 +30,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint64_t index;
     if (size == 0)
         return 0;
-    TG_CHECK(state_init(&state) == 0);
+    state_init(&state);
     struct slice bytes = slice_of(data + 1, size - 1);
     int err = data[0] == 'f' ? raft_fsm_decode_snapshot(bytes, &state, &index, &msg)
                              : state_decode(&state, bytes, &msg);

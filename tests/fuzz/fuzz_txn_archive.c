@@ -44,7 +44,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     static char label[] = "a";
     struct archive_store store = {&ops};
 
-    TG_CHECK(state_init(&state) == 0);
+    state_init(&state);
     state.next_txn = 100;
     label_filter_add(&state.txns.evicted_labels, &(struct txn){.id = 1, .db = 1, .label = label}, 1,
                      1);

@@ -31,7 +31,7 @@ void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_b
         .consensus = scene->consensus, .clock = &scene->clock.clock, .random = random_system()};
     state_close(fake_consensus_state(scene->fake));
     *fake_consensus_state(scene->fake) = builder->state;
-    TG_CHECK(state_init(&builder->state) == 0);
+    state_init(&builder->state);
     state_builder_close(builder);
 }
 

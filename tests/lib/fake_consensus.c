@@ -111,7 +111,7 @@ struct fake_consensus *fake_consensus_open(struct clock *clock)
     TG_CHECK(fake != NULL);
     fake->consensus.ops = &fake_ops;
     fake->clock = clock;
-    TG_CHECK(state_init(&fake->state) == 0);
+    state_init(&fake->state);
     proposer_init(&fake->proposer, 1);
     fake->term = 1;
     proposer_become_leader(&fake->proposer, fake->state.timestamp_us, fake_time(fake));

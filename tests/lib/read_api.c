@@ -152,8 +152,8 @@ void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned
     fake_coordinator_handle(&api->coordinator, on_call, api);
     fake_coordinator_follow(&api->coordinator, &api->coordinator);
     loop_thread_call(&api->thread, open_on_loop, api);
-    TG_CHECK(read_service_open(api->thread.loop, api->client, &api->nodes[0].context, &api->pins,
-                               threads, &api->api) == 0);
+    api->api = read_service_open(api->thread.loop, api->client, &api->nodes[0].context, &api->pins,
+                                 threads);
 }
 
 struct closing {

@@ -88,7 +88,7 @@ void state_builder_restore(struct state_builder *builder)
     state_encode(&builder->state, &bytes);
     struct state restored;
     struct tg_errmsg msg;
-    TG_CHECK(state_init(&restored) == 0);
+    state_init(&restored);
     int err = state_decode(&restored, slice_of(bytes.data, bytes.len), &msg);
     if (err != 0)
         fprintf(stderr, "%s\n", msg.text);
@@ -106,7 +106,7 @@ void state_builder_init(struct state_builder *builder)
 void state_builder_init_at(struct state_builder *builder, uint32_t feature_level)
 {
     memset(builder, 0, sizeof *builder);
-    TG_CHECK(state_init(&builder->state) == 0);
+    state_init(&builder->state);
     builder->now_us = BUILDER_START_US;
     builder->next_request = 1;
     builder->next_nonce = 1;
@@ -486,7 +486,7 @@ void state_builder_verify(struct state_builder *builder)
     uint32_t lagging = builder->state.catalog.lagging_count;
 
     state_builder_check(&builder->state);
-    TG_CHECK(state_init(&copy) == 0);
+    state_init(&copy);
     state_builder_replay(slice_of(builder->log.data, builder->log.len), &copy);
     TG_CHECK(state_hash(&copy) == hash);
     state_close(&copy);

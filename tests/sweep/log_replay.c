@@ -62,8 +62,9 @@ int main(int argc, char **argv)
         return 2;
     }
     uint64_t until = strtoull(argv[2], NULL, 10);
-    if (uv_loop_init(&loop) != 0 || state_init(&state) != 0 ||
-        raft_uv_init(&io, &loop, argv[1], &transport) != 0 || io.init(&io, 1, "127.0.0.1:1") != 0 ||
+    state_init(&state);
+    if (uv_loop_init(&loop) != 0 || raft_uv_init(&io, &loop, argv[1], &transport) != 0 ||
+        io.init(&io, 1, "127.0.0.1:1") != 0 ||
         io.load(&io, &term, &voted_for, &snapshot, &first, &entries, &count) != 0) {
         fprintf(stderr, "could not read %s: %s\n", argv[1], io.errmsg);
         return 1;

@@ -55,15 +55,14 @@ static int run_state(void *data)
     struct state state;
     struct state again;
     struct buf bytes = BUF_INIT;
-    int err = state_init(&state);
-    if (err != 0)
-        return err;
-    err = replay(slice_of(b->log.data, b->log.len), &state);
+    state_init(&state);
+    int err = replay(slice_of(b->log.data, b->log.len), &state);
     if (err == 0) {
         state_encode(&state, &bytes);
         err = bytes.err;
     }
-    if (err == 0 && (err = state_init(&again)) == 0) {
+    if (err == 0) {
+        state_init(&again);
         err = state_decode(&again, slice_of(bytes.data, bytes.len), NULL);
         if (err == 0 && state_hash(&again) != state_hash(&b->state))
             err = TG_CORRUPT;

@@ -219,8 +219,8 @@ static int run_pipeline(void *data)
     int err = tablet_router_init(&p->router, &p->plan, discard_segment, NULL);
 
     if (err == 0)
-        err = thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2},
-                               &p->helpers);
+        p->helpers =
+            thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2});
     if (err == 0)
         err = tablet_router_set_helpers(&p->router, p->helpers);
     if (err == 0)

@@ -115,24 +115,18 @@ static void expire_clients(void *ctx)
     pthread_mutex_unlock(&source->lock);
 }
 
-int kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
-                      struct task_source *source)
+void kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
+                       struct task_source *source)
 {
     const struct thread_pool_options closer = {.threads_max = IDLE_MAX};
-    struct kafka_source *kafka = malloc(sizeof *kafka);
+    struct kafka_source *kafka = tg_must_malloc(sizeof *kafka);
 
-    if (kafka == NULL)
-        return TG_NOMEM;
     *kafka = (struct kafka_source){.hosts = hosts, .lock = PTHREAD_MUTEX_INITIALIZER};
     memory_budget_init(&kafka->prefetch, memory,
                        MAX(memory->limit / 4, KAFKA_PREFETCH_BYTES / 2 * 3), "Routine Loads", NULL);
-    if (thread_pool_open(&closer, &kafka->closer) != 0) {
-        free(kafka);
-        return TG_NOMEM;
-    }
+    kafka->closer = thread_pool_open(&closer);
     *source =
         (struct task_source){.probe = probe, .load = load, .tick = expire_clients, .ctx = kafka};
-    return 0;
 }
 
 void kafka_source_close(struct task_source *source)

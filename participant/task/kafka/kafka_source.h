@@ -6,9 +6,9 @@
 #include "common/source/host_policy.h"
 #include "participant/task/task.h"
 
-/* Borrows `hosts` and `memory`, the node's root budget. Returns 0 or TG_NOMEM. */
-int kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
-                      struct task_source *source);
+/* Borrows `hosts` and `memory`, the node's root budget. */
+void kafka_source_open(const struct host_policy *hosts, struct memory_budget *memory,
+                       struct task_source *source);
 /* Blocks. Call after the last task and tick. Accepts a zeroed source. */
 void kafka_source_close(struct task_source *source);
 

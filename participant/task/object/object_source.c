@@ -52,10 +52,9 @@ static int add_object(struct probe *p, const char *url, const struct object_info
         reply->objects = tg_must_realloc(reply->objects, p->capacity * sizeof *reply->objects);
     }
     struct job_object *object = &reply->objects[reply->object_count++];
-    *object = (struct job_object){.url = strdup(url),
-                                  .version = strdup(info->version),
+    *object = (struct job_object){.url = tg_must_strdup(url),
+                                  .version = tg_must_strdup(info->version),
                                   .bytes = info->bytes != OBJECT_SIZE_UNKNOWN ? info->bytes : 0};
-    TG_CHECK_MEMORY(object->url != NULL && object->version != NULL);
     return broker_check_format(&p->task->order.target, url, msg);
 }
 

@@ -22,7 +22,7 @@ static void open_pool(struct thread_pool_options options)
     sem_init(&started, 0, 0);
     sem_init(&release, 0, 0);
     finished = 0;
-    assert_int_equal(thread_pool_open(&options, &pool), 0);
+    pool = thread_pool_open(&options);
 }
 
 static void release_and_close(int items)

@@ -80,8 +80,7 @@ static int open_fixture(void **state, bool strict)
     coordinator_scene_open(&f->scene);
     health_init(&f->health, 5000, clock_monotonic_ms(&f->scene.clock.clock));
     assert_int_equal(loop_open(&f->loop, &msg), 0);
-    assert_int_equal(
-        txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock, &f->txns), 0);
+    f->txns = txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock);
     fake_consensus_set_observer(f->scene.fake,
                                 &(struct consensus_observer){.applied = applied, .data = f});
     f->dispatch = (struct dispatch){.consensus = f->scene.consensus,

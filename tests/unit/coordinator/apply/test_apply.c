@@ -70,7 +70,7 @@ static void test_replay_with_abort(void **unused)
     txn_id c = state_builder_load(&b, "d", "t", "C");
 
     struct state follower;
-    assert_int_equal(state_init(&follower), 0);
+    state_init(&follower);
     state_builder_replay(slice_of(b.log.data, b.log.len), &follower);
     assert_int_equal(state_hash(&follower), state_hash(&b.state));
     struct database *database = catalog_database(&follower.catalog, "d");
@@ -344,7 +344,7 @@ static void run_history(uint64_t seed, uint64_t *moves)
         }
     }
     struct state replayed;
-    assert_int_equal(state_init(&replayed), 0);
+    state_init(&replayed);
     replayed.limits.label_keep_ms = 5000;
     struct slice log = slice_of(straight.builder.log.data, straight.builder.log.len);
     state_builder_replay(log, &replayed);

@@ -289,7 +289,7 @@ static void test_undecodable_entry_stops_apply(void **unused)
         struct state state;
         struct tg_errmsg msg;
         uint32_t count;
-        assert_int_equal(state_init(&state), 0);
+        state_init(&state);
         assert_int_equal(
             batch_apply(&state, slice_of(bytes.data, bytes.len), NULL, 0, &count, &msg),
             cases[i].err);
@@ -325,7 +325,7 @@ static void test_command_out_of_range_from_the_first_release_is_refused(void **u
     (void)unused;
     struct apply_result results[3];
     struct state state;
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     assert_int_equal(apply_unchecked_batch(&state, results, NULL), 0);
     assert_int_equal(results[1].err, TG_INVALID);
     assert_string_equal(results[1].msg.text, "the value of default_scale is 7, not in 0..6");
@@ -340,7 +340,7 @@ static void test_command_out_of_range_stops_apply_once_leaders_check(void **unus
     struct apply_result results[3];
     struct tg_errmsg msg;
     struct state state;
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     state.feature_level = 2;
     assert_int_equal(apply_unchecked_batch(&state, results, &msg), TG_CORRUPT);
     assert_string_equal(msg.text, "could not decode command 2 of 3 (type 115, ALTER_COLUMNS): the "

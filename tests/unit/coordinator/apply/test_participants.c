@@ -195,7 +195,7 @@ static void test_register_before_cluster_init_fails(void **state)
 {
     struct state_builder *b = *state;
     struct state empty;
-    assert_int_equal(state_init(&empty), 0);
+    state_init(&empty);
     struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
     strcpy(command.participant.message.node_uuid, "a");
     command.participant.message.new_nonce = 1;

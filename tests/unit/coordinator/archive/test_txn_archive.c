@@ -41,8 +41,7 @@ static int setup(void **state)
     f->next_key = 1000;
     health_init(&f->health, 60000, clock_monotonic_ms(clock));
     memory_archive_init(&f->archive);
-    assert_int_equal(
-        txn_manager_open(f->scene.consensus, &f->health, &f->archive.store, clock, &f->txns), 0);
+    f->txns = txn_manager_open(f->scene.consensus, &f->health, &f->archive.store, clock);
     f->scene.context.archive = &f->archive.store;
     f->archiver = daemon_open(&txn_archiver, &f->scene.context);
     *state = f;

@@ -56,7 +56,7 @@ static struct fixture *fixture_open(uint32_t window)
 {
     struct fixture *fixture = calloc(1, sizeof *fixture);
     proposer_init(&fixture->proposer, window);
-    assert_int_equal(state_init(&fixture->state), 0);
+    state_init(&fixture->state);
     fixture->now = (struct proposer_time){10000000, 50000};
     turns = 0;
     return fixture;
@@ -444,7 +444,7 @@ static void test_corrupt_or_unknown_batch_fails(void **state)
     proposer_failed(&f->proposer, batch);
     for (size_t len = 0; len + 8 < f->bytes.len; len += 8) {
         struct state fresh;
-        assert_int_equal(state_init(&fresh), 0);
+        state_init(&fresh);
         assert_int_not_equal(
             batch_apply(&fresh, slice_of(f->bytes.data, len), NULL, 0, &count, NULL), 0);
         state_close(&fresh);

@@ -30,7 +30,7 @@ static void test_snapshot_round_trip(void **state)
     uint64_t index = 0;
     build(&builder);
     assert_int_equal(raft_fsm_encode_snapshot(&builder.state, 4711, &bytes), 0);
-    assert_int_equal(state_init(&copy), 0);
+    state_init(&copy);
     assert_int_equal(raft_fsm_decode_snapshot(slice_of(bytes.data, bytes.len), &copy, &index, NULL),
                      0);
     assert_int_equal(index, 4711);
@@ -119,7 +119,7 @@ static void test_replay_after_snapshot_is_idempotent(void **state)
     state_builder_elapse(&builder, 1000);
     uint64_t hash = state_hash(&builder.state);
     assert_int_equal(raft_fsm_encode_snapshot(&builder.state, 7, &bytes), 0);
-    assert_int_equal(state_init(&copy), 0);
+    state_init(&copy);
     assert_int_equal(raft_fsm_decode_snapshot(slice_of(bytes.data, bytes.len), &copy, &index, NULL),
                      0);
     for (size_t at = from; at < builder.log.len;) {

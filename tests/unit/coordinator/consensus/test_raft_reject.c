@@ -121,7 +121,7 @@ static void test_replay_starts_from_the_snapshot_and_skips_marked_entries(void *
     struct raft_marks marks = {0};
 
     (void)state;
-    assert_int_equal(state_init(&empty), 0);
+    state_init(&empty);
     assert_int_equal(raft_fsm_encode_snapshot(&empty, 1, &snapshot), 0);
     log.snapshot_index = 1;
     log.snapshot = buf_slice(&snapshot);
@@ -176,8 +176,9 @@ static void test_crash_names_the_entry(void **unused)
     if (child == 0) {
         signal(SIGABRT, SIG_DFL);
         raft_fsm_report_crashes();
-        if (dup2(ends[1], STDERR_FILENO) < 0 || state_init(&state) != 0)
+        if (dup2(ends[1], STDERR_FILENO) < 0)
             _exit(1);
+        state_init(&state);
         raft_fsm_init(&shell, &state, 1);
         shell.raft = &raft;
         shell.results = no_results;

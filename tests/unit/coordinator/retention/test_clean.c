@@ -252,7 +252,7 @@ static void fail_over(struct fixture *f)
 
     state_encode(state, &bytes);
     state_close(state);
-    assert_int_equal(state_init(state), 0);
+    state_init(state);
     assert_int_equal(state_decode(state, slice_of(bytes.data, bytes.len), NULL), 0);
     state_builder_check(state);
     buf_close(&bytes);

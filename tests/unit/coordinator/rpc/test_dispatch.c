@@ -35,8 +35,7 @@ static int setup(void **state)
 
     coordinator_scene_open(&f->scene);
     health_init(&f->health, 5000, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(
-        txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock, &f->txns), 0);
+    f->txns = txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock);
     f->dispatch = (struct dispatch){.consensus = f->scene.consensus,
                                     .txns = f->txns,
                                     .health = &f->health,

@@ -249,7 +249,7 @@ static void check_log(const struct state_builder *b, const char *file)
     struct slice log = read_golden(file, &b->log, bytes);
     assert_true(slice_equal(log, slice_of(b->log.data, b->log.len)));
     struct state state;
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     state_builder_replay(log, &state);
     assert_int_equal(state_hash(&state), state_hash(&b->state));
     state_close(&state);
@@ -276,7 +276,7 @@ static void check_snapshot(const struct state_builder *b, const char *file)
     struct slice snapshot = read_golden(file, &fresh, bytes);
     assert_true(slice_equal(snapshot, slice_of(fresh.data, fresh.len)));
     struct state state;
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     assert_int_equal(state_decode(&state, snapshot, NULL), 0);
     state_builder_check(&state);
     assert_int_equal(state_hash(&state), state_hash(&b->state));

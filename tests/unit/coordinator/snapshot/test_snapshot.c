@@ -79,10 +79,10 @@ static int decode(const uint8_t *bytes, size_t len)
 {
     struct state state;
     struct tg_errmsg msg;
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     int err = state_decode(&state, slice_of(bytes, len), &msg);
     state_close(&state);
-    assert_int_equal(state_init(&state), 0);
+    state_init(&state);
     assert_int_equal(state_decode_stripped(&state, slice_of(bytes, len), &msg), err);
     state_close(&state);
     return err;
@@ -98,7 +98,7 @@ static void test_stripped_state_is_small(void **unused)
     struct table *table = state_builder_find(&b, "d", "t");
     table->comment = memset(calloc(1, TABLE_COMMENT_MAX + 1), 'x', TABLE_COMMENT_MAX);
     state_encode(&b.state, &bytes);
-    assert_int_equal(state_init(&stripped), 0);
+    state_init(&stripped);
     assert_int_equal(state_decode_stripped(&stripped, buf_slice(&bytes), NULL), 0);
     assert_in_range(state_bytes(&stripped), 1, bytes.len / 4);
     assert_int_equal(stripped.txns.publishing.first->publish_count, 0);
@@ -216,12 +216,12 @@ static void test_incompatible_snapshot_is_refused(void **unused)
         struct state state;
         struct tg_errmsg msg;
         struct buf bytes = BUF_INIT;
-        assert_int_equal(state_init(&state), 0);
+        state_init(&state);
         state.feature_level = cases[i].level;
         state_encode(&state, &bytes);
         bytes.data[1] = cases[i].format;
         state_close(&state);
-        assert_int_equal(state_init(&state), 0);
+        state_init(&state);
         assert_int_equal(state_decode(&state, slice_of(bytes.data, bytes.len), &msg),
                          TG_UNSUPPORTED);
         assert_non_null(strstr(msg.text, cases[i].message));

@@ -284,7 +284,7 @@ static int call_script(struct fixture *f, int first, int rest)
     struct leader_hooks hooks = {always_local, dispatch_script, &script};
 
     leader_client_close(f->link.client);
-    assert_int_equal(leader_client_open_local(f->loop, &hooks, "s", &f->link.client, NULL), 0);
+    f->link.client = leader_client_open_local(f->loop, &hooks, "s");
     f->responses = 0;
     call(f, 100);
     run(f);

@@ -66,8 +66,7 @@ static int setup(void **state)
 
     coordinator_scene_open(&f->scene);
     health_init(&f->health, 60000, clock_monotonic_ms(&f->scene.clock.clock));
-    assert_int_equal(
-        txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock, &f->txns), 0);
+    f->txns = txn_manager_open(f->scene.consensus, &f->health, NULL, &f->scene.clock.clock);
     fake_consensus_set_observer(f->scene.fake,
                                 &(struct consensus_observer){
                                     .leadership = on_leadership, .applied = on_applied, .data = f});

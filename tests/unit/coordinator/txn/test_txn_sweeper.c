@@ -52,9 +52,7 @@ static const struct txn_sweep *plan(struct fixture *f, uint64_t now_ms)
     struct txn_sweeper_options options = {.precommit_timeout_ms = HOUR_MS};
 
     txn_sweep_close(&f->sweep);
-    assert_int_equal(txn_sweeper_plan(&f->b.state, &f->health, &options, f->b.state.elapsed_ms,
-                                      now_ms, &f->sweep),
-                     0);
+    txn_sweeper_plan(&f->b.state, &f->health, &options, f->b.state.elapsed_ms, now_ms, &f->sweep);
     return &f->sweep;
 }
 

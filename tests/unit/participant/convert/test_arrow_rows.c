@@ -46,7 +46,7 @@ static void expect(struct buf stream, const char *expected)
     uint8_t *to;
     size_t n;
 
-    assert_int_equal(arrow_rows_open(&mapping, &options, stream.len, TEXT_MAX, &arrow), 0);
+    arrow = arrow_rows_open(&mapping, &options, stream.len, TEXT_MAX);
     assert_int_equal(arrow_rows_buffer(arrow, &to, &n), 0);
     memcpy(to, stream.data, n);
     arrow_rows_filled(arrow, n);

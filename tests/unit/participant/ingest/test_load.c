@@ -72,7 +72,7 @@ static void setup(struct fixture *f, uint8_t key_model, uint32_t keys, const cha
                                        .publish_wait_ms = 10};
     assert_int_equal(loop_open(&f->context.loop, NULL), 0);
     f->context.loads_max = 1;
-    assert_int_equal(load_context_open(&f->context), 0);
+    load_context_open(&f->context);
     f->world.loop = f->context.loop;
     f->world.clock = &f->clock;
     f->piece = 1000;
@@ -689,7 +689,7 @@ static bool compare_with_helpers(struct fixture *f, const char *headers, const c
     struct buf parallel = BUF_INIT;
 
     describe_load(f, headers, body, &serial);
-    assert_int_equal(thread_pool_open(&options, &f->context.helpers), 0);
+    f->context.helpers = thread_pool_open(&options);
     describe_load(f, headers, body, &parallel);
     const bool used = thread_pool_threads(f->context.helpers) > 0;
     thread_pool_close(f->context.helpers);
@@ -893,10 +893,8 @@ static void test_timeout_with_helpers(void **state)
     struct fixture f;
     (void)state;
     setup(&f, KEY_DUPLICATE, 1, "k INT, v INT", 2);
-    assert_int_equal(
-        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 8},
-                         &f.context.helpers),
-        0);
+    f.context.helpers =
+        thread_pool_open(&(struct thread_pool_options){.threads_max = 1, .queue_max = 8});
     f.context.chunk_bytes = 100;
     f.ms_per_read = 100;
     assert_int_equal(load(&f, "timeout: 3", buf_cstr(&body)), LOAD_FAIL);

@@ -203,9 +203,8 @@ static inline void open_all(void *data)
     assert_int_equal(leader_client_open(f->thread.loop, f->coordinator.address,
                                         FAKE_COORDINATOR_SECRET, &f->client, NULL),
                      0);
-    assert_int_equal(registration_open(f->thread.loop, f->client, &options, &f->record, &hooks,
-                                       &f->random.source, &f->identity, &f->registration),
-                     0);
+    f->registration = registration_open(f->thread.loop, f->client, &options, &f->record, &hooks,
+                                        &f->random.source, &f->identity);
     registration_start(f->registration);
 }
 

@@ -42,7 +42,7 @@ static uint64_t file_bytes(void)
 static struct disk_reserve *opened(uint64_t bytes)
 {
     struct disk_reserve *reserve;
-    assert_int_equal(disk_reserve_open(dir.path, bytes, &reserve, NULL), 0);
+    reserve = disk_reserve_open(dir.path, bytes);
     return reserve;
 }
 

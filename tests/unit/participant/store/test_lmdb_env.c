@@ -159,7 +159,7 @@ static int status_after_commit(int code)
 static void test_failed_commit_exits(void **state)
 {
     (void)state;
-    assert_int_equal(disk_reserve_open(dir.path, 4096, &env.disk, NULL), 0);
+    env.disk = disk_reserve_open(dir.path, 4096);
     assert_int_equal(status_after_commit(EIO), FATAL);
     assert_int_equal(status_after_commit(EROFS), FATAL);
     assert_int_equal(status_after_commit(MDB_PANIC), FATAL);

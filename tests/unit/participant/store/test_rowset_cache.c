@@ -35,7 +35,7 @@ static void test_lru_eviction(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
-    assert_int_equal(rowset_cache_init(CACHE_BYTES, &cache), 0);
+    cache = rowset_cache_init(CACHE_BYTES);
     for (rowset_id rowset = 1; rowset <= 100; rowset++) {
         put(cache, 1, rowset, ENTRY_BYTES);
         assert_true(has(cache, 1, 1));
@@ -53,7 +53,7 @@ static void test_referenced_entry_survives_removal(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
-    assert_int_equal(rowset_cache_init(CACHE_BYTES, &cache), 0);
+    cache = rowset_cache_init(CACHE_BYTES);
     put(cache, 1, 1, ENTRY_BYTES);
     struct rowset_cached *used = rowset_cache_find(cache, 1, 1);
     assert_non_null(used);
@@ -70,7 +70,7 @@ static void test_large_entry_not_cached(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
-    assert_int_equal(rowset_cache_init(CACHE_BYTES, &cache), 0);
+    cache = rowset_cache_init(CACHE_BYTES);
     put(cache, 1, 1, ENTRY_BYTES);
     put(cache, 1, 2, CACHE_BYTES / 2);
     assert_true(has(cache, 1, 1));

@@ -63,7 +63,7 @@ static int setup(void **state)
     test_dir_make(&fixture->dir);
     assert_int_equal(lmdb_env_open(&fixture->env, fixture->dir.path, "env", MAP_BYTES, NULL), 0);
     assert_int_equal(lmdb_env_database(&fixture->env, "db", &fixture->db), 0);
-    assert_int_equal(store_writer_start(&fixture->env, QUEUE_BYTES, &fixture->writer), 0);
+    fixture->writer = store_writer_start(&fixture->env, QUEUE_BYTES);
     *state = fixture;
     return 0;
 }

@@ -55,7 +55,8 @@ static int setup(void **state)
     properties_set(&task.order.source, "kafka_broker_list", rd_kafka_mock_cluster_bootstraps(mock));
     create_topic("t", 1000);
     memory_budget_init_root(&memory, 1, 0);
-    return kafka_source_open(&hosts, &memory, &source);
+    kafka_source_open(&hosts, &memory, &source);
+    return 0;
 }
 
 static int teardown(void **state)
