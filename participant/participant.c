@@ -167,7 +167,7 @@ static void open_tasks(struct participant *p)
     p->tasks = task_service_open(&p->core.loads, sources, (unsigned)p->options->job_tasks_max);
 }
 
-static int open_sql(struct participant *p, struct tg_errmsg *msg)
+static void open_sql(struct participant *p)
 {
     const struct sql_resources resources = {.loop = p->loop,
                                             .guard = p->api.login.guard,
@@ -183,12 +183,10 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
     p->api.connectors.sql.memory = &p->core.read_memory; /* they only read */
     resources.loads->scan_keys = key_scan_run;
     resources.loads->scan_data = &p->api.connectors.sql;
-    int err = sql_service_open(&resources, threads, &p->sql);
+    p->sql = sql_service_open(&resources, threads);
     const uint64_t scanners = p->options->thrift_connections_max;
-    if (err == 0)
-        p->api.connectors.pool =
-            sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)));
-    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+    p->api.connectors.pool =
+        sql_cursor_pool_open(threads, (unsigned)(scanners + fair_share_reserve(scanners)));
 }
 
 static void refresh_compaction_metrics(struct participant *p)
@@ -475,14 +473,12 @@ int participant_run(const struct participant_options *options)
         err = tls_open(p.loop, &options->tls, options->advertise_host, &p.tls, &msg);
     if (err == 0)
         err = open_core(&p, &msg);
-    if (err == 0)
+    if (err == 0) {
         open_api(&p);
-    if (err == 0)
-        err = open_sql(&p, &msg);
-    if (err == 0)
+        open_sql(&p);
         open_tasks(&p);
-    if (err == 0)
         err = open_servers(&p, &msg);
+    }
     if (err == 0)
         err = loop_on_stop_signal(p.loop, stop, &p);
     if (err == 0)

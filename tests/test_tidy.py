@@ -46,7 +46,8 @@ VIOLATIONS = {
     "open an issue": {"client/a.c": "/* TODO */\n"},
     "file has": {"client/a.c": "\n" * tidy.FILE_LINES_MAX},
     "function a has": {"client/a.c": function("a", "b", tidy.FUNCTION_LINES_MAX + 1)},
-    "TG_CHECK_MEMORY": {"client/a.c": "x->a = calloc(1, 2);\nTG_CHECK(x->a != NULL);\n"},
+    "allocate a struct": {"client/a.c": "x = calloc(1, sizeof *x);\n"},
+    "instead of checking it": {"client/a.c": "x->a = calloc(1, 2);\nTG_CHECK(x->a != NULL);\n"},
     "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
     "include cycle": {
         "client/a.h": '#include "client/b.h"\n',

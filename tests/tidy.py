@@ -109,9 +109,12 @@ def check_product_file(module, code, modules):
     internals = r"\braft(\.|->)(legacy|trail|snapshot\.|configuration|leader_state|last_applied)"
     if not module.endswith("/libraft_compat") and (found := re.search(internals, code)):
         yield f"accesses {found[0]}; libraft internals belong in libraft_compat"
-    allocation = r"(\S+) = (?:malloc|calloc|realloc|strdup)\((?:.*\n){1,4} *TG_CHECK\(\1 != NULL"
-    for name in re.findall(allocation, code):
-        yield f"check the allocation of {name} with TG_CHECK_MEMORY, which exits cleanly"
+    if re.search(r"\b(malloc\(|calloc\(1, )sizeof( \**[\w.>-]+|\([\w ]+\))\)", code):
+        yield "allocate a struct with tg_must_malloc or tg_must_calloc; see check.h"
+    allocation = r"(\S+) = (?:malloc|calloc|realloc|reallocarray|strdup)\((?:.*\n){1,4}"
+    for name in re.findall(allocation + r" *TG_CHECK(?:_MEMORY)?\(\1 != NULL", code):
+        if module != "common/base":
+            yield f"allocate {name} with a tg_must_ function instead of checking it"
 
 
 def call_graph(sources):

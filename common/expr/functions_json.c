@@ -2,6 +2,7 @@
 /* JSON functions. A malformed document gives NULL. */
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/json_path.h"
 #include "common/expr/expr_node.h"
 
@@ -14,10 +15,8 @@ static void open_path(struct expr *e)
 
     if (e->function->variant == GET_LARGEINT)
         e->type = EXPR_TYPE(LARGEINT);
-    e->data = calloc(1, sizeof(struct json_path));
-    if (e->data == NULL)
-        expr_no_memory(p);
-    else if (!expr_is_stopped(p)) /* a path can be a megabyte long */
+    e->data = tg_must_calloc(1, sizeof(struct json_path));
+    if (!expr_is_stopped(p)) /* a path can be a megabyte long */
         p->err = json_path_parse((const char *)text.data, text.len, e->data, &p->msg);
 }
 

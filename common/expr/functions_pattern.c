@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 #include "common/expr/expr_node.h"
@@ -242,15 +243,11 @@ static bool admit_pattern(struct expr_program *p, struct slice pattern)
 static void regex_open(struct expr *e)
 {
     const struct slice pattern = expr_constant(e->args[1]).s;
-    struct regex *r = e->data = calloc(1, sizeof *r);
+    struct regex *r = e->data = tg_must_calloc(1, sizeof *r);
     uint32_t references = 0;
     size_t offset = 0, size = 0;
     int code;
 
-    if (r == NULL) {
-        expr_no_memory(e->program);
-        return;
-    }
     if (!admit_pattern(e->program, pattern))
         return;
     r->program = e->program;

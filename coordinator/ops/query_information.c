@@ -6,9 +6,9 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/expr/like.h"
 #include "coordinator/ops/query_call.h"
-#include "coordinator/state/alloc.h"
 
 #define CATALOG   "internal"
 #define CHARSET   "utf8mb4"

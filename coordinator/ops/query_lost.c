@@ -6,14 +6,13 @@
 #include "common/base/log.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/replica/lost_plan.h"
-#include "coordinator/state/alloc.h"
 
 static char *key_text(const struct table *table, const uint8_t *key, uint32_t len)
 {
     char text[ROW_KEY_TEXT_MAX];
 
     return row_key_print_first(schema_stored_type(&table->schema, 0), slice_of(key, len), text)
-               ? state_strdup(text)
+               ? tg_must_strdup(text)
                : NULL;
 }
 

@@ -152,8 +152,8 @@ static int builder_init(struct builder *b, struct manifest_edit *edit)
         w->part = i == TO_NEWEST ? &edit->run.newest : &edit->run.history;
         w->column_count = b->stored + (i == TO_NEWEST && edit->keyed ? 1 : 2);
         if (rowset_writer_init(&w->writer, &b->schema) != 0)
-return TG_NOMEM;
-rows_init(b, &w->block);
+            return TG_NOMEM;
+        rows_init(b, &w->block);
         w->writer.meta.tablet = b->build->tablet;
         w->writer.meta.schema_id = b->schema.id;
     }

@@ -245,8 +245,7 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
 
 /* ---- Lifecycle ---- */
 
-int sql_service_open(const struct sql_resources *node, unsigned threads,
-                     struct sql_service **service)
+struct sql_service *sql_service_open(const struct sql_resources *node, unsigned threads)
 {
     const struct thread_pool_options helpers = {.threads_max = thread_pool_cpus() - 1};
     struct sql_service *s = tg_must_calloc(1, sizeof *s);
@@ -255,8 +254,7 @@ int sql_service_open(const struct sql_resources *node, unsigned threads,
     s->node = *node;
     if (helpers.threads_max > 0)
         s->node.reader.helpers = thread_pool_open(&helpers);
-    *service = s;
-    return 0;
+    return s;
 }
 
 void sql_service_stop(struct sql_service *service)

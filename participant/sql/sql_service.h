@@ -8,9 +8,8 @@
 
 struct sql_service;
 
-/* Copies `node`. `threads` limits the statements that compute at once. Returns 0 or TG_NOMEM. */
-int sql_service_open(const struct sql_resources *node, unsigned threads,
-                     struct sql_service **service);
+/* Copies `node`. `threads` limits the statements that compute at once. */
+struct sql_service *sql_service_open(const struct sql_resources *node, unsigned threads);
 /* Loop only. */
 void sql_service_handle(struct sql_service *service, struct rpc_request *request);
 /* Cancels all statements; no request may follow. Loop only. */

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -27,8 +28,9 @@ extern void *__libc_realloc(void *old, size_t size);
 static _Atomic long fail_at; /* 0: never */
 static atomic_bool fail_on;  /* also fail all later allocations */
 static _Atomic long calls;
+static size_t *failed_bytes; /* of the last failed allocation; shared with the parent */
 
-static bool fails(void)
+static bool fails(size_t bytes)
 {
     long at = atomic_load(&fail_at);
     if (at == 0)
@@ -36,28 +38,30 @@ static bool fails(void)
     long call = atomic_fetch_add(&calls, 1) + 1;
     if (call < at || (call > at && !atomic_load(&fail_on)))
         return false;
+    *failed_bytes = bytes;
     errno = ENOMEM;
     return true;
 }
 
 void *malloc(size_t size)
 {
-    return fails() ? NULL : __libc_malloc(size);
+    return fails(size) ? NULL : __libc_malloc(size);
 }
 
 void *calloc(size_t count, size_t size)
 {
-    return fails() ? NULL : __libc_calloc(count, size);
+    return fails(count * size) ? NULL : __libc_calloc(count, size);
 }
 
 void *realloc(void *old, size_t size)
 {
-    return fails() ? NULL : __libc_realloc(old, size);
+    return fails(size) ? NULL : __libc_realloc(old, size);
 }
 
 /* ---- the sweep ---- */
 
 enum { EXIT_UNTOUCHED = 0, EXIT_HANDLED = 10, EXIT_WRONG = 11, RUNS_MAX = 20000 };
+enum { FATAL_BYTES_MAX = 256 * 1024 }; /* anything larger in these runs holds user data */
 
 static int one_run(const struct memory_sweep *sweep, const char *what, long n, bool on)
 {
@@ -96,6 +100,9 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
 {
     long n[2] = {1, 1};
     int count[2][2] = {{0}}; /* [persistent][exited] */
+    failed_bytes =
+        mmap(NULL, sizeof *failed_bytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    assert_true(failed_bytes != MAP_FAILED);
     for (int on = 0; on < 2; on++) {
         for (;; n[on]++) {
             if (sweep->before != NULL)
@@ -108,11 +115,15 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
             if (status != EXIT_HANDLED && status != TG_EXIT_NO_MEMORY)
                 fail_msg("%s, allocation %ld, %s: status %d", what, n[on], on ? "for ever" : "once",
                          status);
+            if (status == TG_EXIT_NO_MEMORY && *failed_bytes > FATAL_BYTES_MAX)
+                fail_msg("%s, allocation %ld: exited for lack of %zu bytes", what, n[on],
+                         *failed_bytes);
             count[on][status == TG_EXIT_NO_MEMORY]++;
             assert_true(n[on] < RUNS_MAX);
         }
-        assert_true(n[on] > 1); /* at least one allocation failed */
+        assert_true(count[on][0] > 0); /* the run reaches allocations that may fail */
     }
+    munmap(failed_bytes, sizeof *failed_bytes);
     print_message("%s: single failure: %d handled, %d exited; persistent: %d handled, %d exited\n",
                   what, count[0][0], count[0][1], count[1][0], count[1][1]);
 }
