@@ -31,6 +31,12 @@ struct field_literal {
     uint32_t field;
 };
 
+/* A value that was ignored because its JSON row had the key before. */
+struct field_repeat {
+    uint32_t row;
+    uint32_t field;
+};
+
 struct field_rows {
     const char *text; /* 64 bytes after the last field are readable */
     uint32_t rows;
@@ -42,7 +48,8 @@ struct field_rows {
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
-    uint32_t repeated_count, repeated_field; /* JSON keys that a row had again; the last of them */
+    const struct field_repeat *repeats;
+    uint32_t repeat_count;
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */

@@ -55,9 +55,9 @@ struct json_rows {
     uint32_t bad_count;
     struct field_literal *literals;
     uint32_t literal_count;
-    uint32_t repeated_count, repeated_field; /* see field_rows */
     uint32_t literal_capacity;
-    uint32_t *seen; /* per field: the last row_number that set it */
+    struct buf repeats; /* struct field_repeat */
+    uint32_t *seen;     /* per field: the last row_number that set it */
     uint32_t row_number;
     uint32_t *name_len;
     uint32_t slot_mask;
@@ -190,7 +190,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
-    rows->repeated_count = 0;
+    buf_clear(&rows->repeats);
     rows->text.len = rows->text_front;
 }
 
@@ -200,6 +200,7 @@ void json_rows_close(struct json_rows *rows)
         return;
     json_rows_clear(rows);
     buf_close(&rows->text);
+    buf_close(&rows->repeats);
     json_flat_close(&rows->flat);
     free(rows->rules);
     json_pool_close(rows->pool);
@@ -303,7 +304,7 @@ static inline void put_shared(struct json_rows *r, uint32_t field, struct shared
     r->ends[at] = text.end;
 }
 
-enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT, FAULT_REPEATED };
+enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT };
 
 /* The state of the row being built. */
 struct row_state {
@@ -312,7 +313,8 @@ struct row_state {
     bool stray_delete; /* see FIELD_STRAY_SIGN */
     uint32_t guess;    /* the field expected next */
     enum row_fault fault;
-    uint32_t field; /* the field at fault */
+    uint32_t field;       /* the field at fault */
+    const char *repeated; /* in strict mode, the name of a field whose key is repeated */
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
@@ -441,12 +443,12 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
         put_value(r, row_state, (uint32_t)field, kind, text, value);
     } else if (r->mapping->fields[field].target >= 0 || r->mapping->fields[field].input != NULL) {
         /* The first of repeated keys wins, but most other readers of JSON take the last. */
-        if (r->options->strict_mode) {
-            note_fault(r, row_state, FAULT_REPEATED, (uint32_t)field);
-        } else {
-            r->repeated_count++;
-            r->repeated_field = (uint32_t)field;
-        }
+        const struct field_repeat repeat = {r->rows, (uint32_t)field};
+
+        if (r->options->strict_mode)
+            row_state->repeated = r->mapping->fields[field].name;
+        else
+            buf_append(&r->repeats, &repeat, sizeof repeat);
     }
 }
 
@@ -543,7 +545,7 @@ static bool may_be_delete(const struct json_rows *r)
 
 static inline bool is_rejected(const struct json_rows *r, const struct row_state *row_state)
 {
-    return row_state->stray_delete ||
+    return row_state->stray_delete || row_state->repeated != NULL ||
            (row_state->fault != FAULT_NONE &&
             (r->rules[row_state->field].deletes_need || !may_be_delete(r)));
 }
@@ -557,11 +559,12 @@ static int reject_faulty(struct json_rows *r, const struct json_value *value, st
         return json_rows_reject(r, value, line,
                                 "the row is marked as a delete by __op or " COLUMN_NAME_DELETE_SIGN
                                 ", but that key is not listed in columns or hidden_columns");
-    const struct row_field *field = &r->mapping->fields[row_state->field];
-    if (row_state->fault == FAULT_REPEATED) {
-        snprintf(reason, sizeof reason, "the object has the key `%s` more than once", field->name);
+    if (row_state->repeated != NULL) {
+        snprintf(reason, sizeof reason, "the object has the key `%s` more than once",
+                 row_state->repeated);
         return json_rows_reject(r, value, line, reason);
     }
+    const struct row_field *field = &r->mapping->fields[row_state->field];
     const struct row_target *target = &r->mapping->targets[field->target];
     if (row_state->fault == FAULT_NULL)
         snprintf(reason, sizeof reason, "Json value is null, but the column `%s` is not nullable.",
@@ -581,6 +584,7 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     struct row_state row_state = {0};
     size_t text_before = r->text.len;
     uint32_t literals_before = r->literal_count;
+    size_t repeats_before = r->repeats.len;
 
     if (json_value_kind(value) != JSON_OBJECT)
         return json_rows_reject(r, value, line, "Not an json object or json array");
@@ -589,12 +593,13 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
         fill_by_paths(r, &row_state, value);
     else
         fill_by_keys(r, &row_state, value);
-    if (r->text.err != 0)
+    if (r->text.err != 0 || r->repeats.err != 0)
         return TG_NOMEM;
     fill_absent(r, &row_state);
     if (!row_state.stored || is_rejected(r, &row_state)) {
         r->text.len = text_before;
         r->literal_count = literals_before;
+        r->repeats.len = repeats_before;
         return !row_state.stored ? reject_unmatched(r, value, line)
                                  : reject_faulty(r, value, line, &row_state);
     }
@@ -710,8 +715,9 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .bad_count = r->bad_count,
                                .literals = r->literals,
                                .literal_count = r->literal_count,
-                               .repeated_count = r->repeated_count,
-                               .repeated_field = r->repeated_field,
+                               .repeats = (const void *)r->repeats.data,
+                               .repeat_count =
+                                   (uint32_t)(r->repeats.len / sizeof(struct field_repeat)),
                                .ignored = &r->ignored,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};

@@ -217,14 +217,16 @@ def test_a_copied_boolean_stays_a_word(c):
 
 
 def test_a_repeated_json_key_is_filtered_or_counted(c):
-    table = create(c, "k INT, v STRING")
-    body, headers = b'{"k":1,"v":"a","v":"b","x":1,"x":2}', {"format": "json"}
-    response = c.load_ok(table, body, {**headers, "report_conversions": "true"})
-    assert [(entry["Column"], entry["Count"]) for entry in response["Conversions"]] == [("v", 1)]
-    assert (
-        "more than once" in c.load(table, body, {**headers, "strict_mode": "true"})["FirstErrorMsg"]
-    )
-    assert c.scan(table) == [["1", "a"]]
+    table = create(c, "k INT, v STRING, w STRING")
+    row = b'{"k":%d,"v":"a","v":"b","w":"c","w":"d","x":1,"x":2}\n'
+    headers = {"format": "json", "read_json_by_line": "true"}
+    for more in {}, {"merge_type": "MERGE", "delete": "k = 0"}:
+        response = c.load(table, row % 1, {**headers, **more, "strict_mode": "true"})
+        assert "more than once" in response.get("FirstErrorMsg", ""), more
+    headers |= {"report_conversions": "true", "where": "k = 1"}
+    conversions = c.load_ok(table, row % 1 + row % 2, headers)["Conversions"]
+    assert [(entry["Column"], entry["Count"]) for entry in conversions] == [("v", 1), ("w", 1)]
+    assert c.scan(table) == [["1", "a", "c"]]
 
 
 def test_infinity_in_a_query(c):
