@@ -79,28 +79,38 @@ static void find_time_zone(const char *definition, char zone[NAME_BYTES])
         snprintf(zone, NAME_BYTES, TIME_ZONE_LEGACY);
 }
 
-int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *reordered)
+/* Runs `statement`, followed by the table's name, and sets `out` to a cell of the first row, terminated. */
+static int query_table(struct destination *d, const char *statement, size_t column, struct buf *out)
 {
     const struct json_value *data;
     struct json_doc *doc;
-    struct buf text = BUF_INIT;
 
-    zone[0] = '\0';
-    buf_append_str(&text, "SHOW CREATE TABLE ");
-    ascii_backquote(d->table, &text);
-    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
-    int err = client_sql(d->client, d->db, buf_cstr(&text), &doc, &data, &d->msg);
+    buf_append_str(out, statement);
+    ascii_backquote(d->table, out);
+    TG_CHECK_MEMORY(buf_cstr(out) != NULL);
+    int err = client_sql(d->client, d->db, buf_cstr(out), &doc, &data, &d->msg);
+    buf_clear(out);
     if (err == 0) {
         const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
-        struct slice definition = json_value_text(json_value_at(row, 1));
+        const struct slice cell = json_value_text(json_value_at(row, column));
 
-        buf_clear(&text);
-        buf_append(&text, definition.data, definition.len);
-        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+        buf_append(out, cell.data, cell.len);
+    }
+    TG_CHECK_MEMORY(buf_cstr(out) != NULL);
+    json_doc_close(doc);
+    return err;
+}
+
+int destination_definition(struct destination *d, char zone[NAME_BYTES], bool *reordered)
+{
+    struct buf text = BUF_INIT;
+    int err = query_table(d, "SHOW CREATE TABLE ", 1, &text);
+
+    zone[0] = '\0';
+    if (err == 0) {
         find_time_zone(buf_cstr(&text), zone);
         *reordered = strstr(buf_cstr(&text), "\nCOMMENT \"" COLUMN_LIST_REORDERED) != NULL;
     }
-    json_doc_close(doc);
     buf_close(&text);
     return err;
 }
@@ -123,24 +133,11 @@ int destination_cluster_zone(struct destination *d, char zone[NAME_BYTES])
 
 int destination_count_rows(struct destination *d, uint64_t *rows)
 {
-    const struct json_value *data;
-    struct json_doc *doc;
     struct buf text = BUF_INIT;
+    int err = query_table(d, "SELECT COUNT(*) FROM ", 0, &text);
 
-    buf_append_str(&text, "SELECT COUNT(*) FROM ");
-    ascii_backquote(d->table, &text);
-    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
-    int err = client_sql(d->client, d->db, buf_cstr(&text), &doc, &data, &d->msg);
-    if (err == 0) {
-        const struct json_value *row = json_value_at(json_value_get(data, "data"), 0);
-        const struct slice count = json_value_text(json_value_at(row, 0));
-
-        buf_clear(&text);
-        buf_append(&text, count.data, count.len);
-        TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    if (err == 0)
         *rows = strtoull(buf_cstr(&text), NULL, 10);
-    }
-    json_doc_close(doc);
     buf_close(&text);
     return err;
 }

@@ -64,7 +64,7 @@ int survey_read(struct survey *s)
             "a row is longer than %d bytes; look for an unclosed quote, or use --quote ''",
             CSV_ROW_BYTES_MAX);
     size_t end = s->text.len + MAX(READ_BYTES, s->text.len);
-    /* csv_field_decode writes behind the text. */
+    /* csv_field_decode writes after the end of the text. */
     TG_CHECK_MEMORY(buf_reserve(&s->text, 2 * end) == 0);
     while (!s->ended && s->text.len < end) {
         size_t n;

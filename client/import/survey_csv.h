@@ -5,7 +5,8 @@
 
 #include "client/import/survey.h"
 
-/* Detects the dialect and the header from the first window. Reads the rest only to infer types. */
+/* Detects the dialect and the header from the first window. Reads the rest to check the quoting and to
+ * infer types. */
 int survey_csv(struct survey *survey);
 
 #endif

@@ -13,7 +13,8 @@
 enum { COLUMN_SET_BYTES_MAX = COLUMNS_MAX * (SCHEMA_INITIAL_MAX + 32) };
 
 void column_set_encode(const struct schema *set, struct buf *out);
-/* Gives a column the type of its sums, which it then keeps in every union. Returns 0 or TG_NOMEM. */
+/* Widens a column to type_of_sum(), and marks it so that column_set_add() keeps it that wide. Returns 0
+ * or TG_NOMEM. */
 int column_set_hold_sums(struct schema_column *column);
 bool column_set_holds_sums(const struct schema_column *column);
 /* Adds a column unless it has expired. Of two types for one column, the one that was set later stays.

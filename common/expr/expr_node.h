@@ -59,7 +59,7 @@ typedef uint8_t expr_row(struct expr *e, const struct expr_value *v, struct expr
  *   s text        i an integer within BIGINT   f DOUBLE   b BOOLEAN   a (any type)
  *   n a number    t DATE or DATETIME           = a type comparable to the other '='
  *   c the common type of all 'c'               o first as '=', then as 'c'
- *   w CASE's alternating 'b' and 'c'                e exact seconds, with at most 6 fractional digits
+ *   w CASE's alternating 'b' and 'c'           e exact seconds, with at most 6 fractional digits
  *   h as 't', or text with only a time of day
  *
  * A capital requires a constant. Arguments after '|' are optional, and '*' repeats the last. The
@@ -71,7 +71,7 @@ struct expr_function {
     int64_t variant; /* distinguishes functions that share `row` */
     double (*math)(double);
     bool sees_nulls;     /* otherwise an argument without a value decides the row */
-    bool null_is_result; /* its EXPR_NULL is an answer, and not a failure to read the arguments */
+    bool null_is_result; /* its EXPR_NULL is a valid result, not a failure to read the arguments */
     bool is_exact;       /* its EXPR_ROUNDED is the fault EXPR_INEXACT */
     enum expr_use use;
     bool is_random;

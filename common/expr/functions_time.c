@@ -269,7 +269,7 @@ static uint8_t format_epoch(struct expr *e, const struct expr_value *v, struct e
 }
 
 struct conversion {
-    struct time_zone zones[2]; /* from and to; must be first */
+    struct time_zone zones[2]; /* from and to */
     struct memory_charge periods;
 };
 
@@ -309,9 +309,9 @@ static void close_zones(void *data)
 
 static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
-    const struct time_zone *zones = e->data;
+    const struct conversion *c = e->data;
 
-    return return_local(&zones[1], to_unix_us(&zones[0], us_of(&v[0])), out);
+    return return_local(&c->zones[1], to_unix_us(&c->zones[0], us_of(&v[0])), out);
 }
 
 /* `text` is a valid time. Its date has no separator after the first 8 bytes. */
@@ -332,7 +332,8 @@ static bool has_offset(struct slice text)
  * another zone. Such rows are computed again from the text. */
 static void instant_batch(struct expr *e, uint32_t rows)
 {
-    const struct time_zone *zones = e->data, *zone = e->program->env.zone;
+    const struct conversion *c = e->data; /* NULL for unix_timestamp */
+    const struct time_zone *zone = e->program->env.zone;
 
     expr_map(e, rows, e->function->row, e->values, e->count);
     if (e->count == 0 || e->program->err != 0)
@@ -350,15 +351,15 @@ static void instant_batch(struct expr *e, uint32_t rows)
         if (expr_state_at(&e->result, row) != EXPR_VALUE)
             continue;
         const int64_t second = us_of(&v) / US_PER_SECOND;
-        if (zones == NULL && time_zone_offset(zone, second - SECONDS_PER_DAY) ==
-                                 time_zone_offset(zone, second + SECONDS_PER_DAY))
+        if (c == NULL && time_zone_offset(zone, second - SECONDS_PER_DAY) ==
+                             time_zone_offset(zone, second + SECONDS_PER_DAY))
             continue;
         if (!has_offset(text) ||
             type_parse(cast->type, (const char *)text.data, text.len, NULL, &utc) != TYPE_PARSED)
             continue;
         const int64_t us = civil_to_us(utc.i64);
         v.i = calendar_floor_div(us, (int64_t)decimal_power(DATETIME_SCALE_MAX - e->type.scale));
-        expr_store(e, row, zones != NULL ? return_local(&zones[1], us, &v) : EXPR_VALUE, &v);
+        expr_store(e, row, c != NULL ? return_local(&c->zones[1], us, &v) : EXPR_VALUE, &v);
     }
 }
 

@@ -39,9 +39,9 @@ void sql_tree_close(struct sql_tree *tree);
 /* Whether two expressions are written alike, apart from qualifiers and the case of names. */
 bool sql_node_equal(const struct sql_node *a, const struct sql_node *b);
 
-/* For the grammar's actions, and for code that combines expressions. That needs only `tree` and
- * lexer.msg, and may use nodes of trees that outlive this one. Errors are sticky in the lexer: after the first, these functions
- * accept and return NULL. */
+/* For the grammar's actions, and for code that combines expressions. The latter needs only `tree`
+ * and lexer.msg, and may use nodes of trees that outlive this one. Errors are sticky in the lexer: after
+ * the first, these functions accept and return NULL. */
 struct sql_builder {
     struct sql_lexer lexer;
     struct sql_tree *tree;

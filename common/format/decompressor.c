@@ -222,8 +222,8 @@ static la_ssize_t on_archive_read(struct archive *archive, void *data, const voi
     d->inner_err = archive_filter_count(archive) > 2
                        ? fail_corrupt(&d->inner_msg, "the body is compressed more than once")
                        : refill(d, &n, &d->inner_msg);
-    if (d->inner_err == 0 &&
-        d->kind == LOAD_LZ4) /* only filled parts of its buffers are resident */
+    /* Only the filled parts of LZ4's buffers are resident. */
+    if (d->inner_err == 0 && d->kind == LOAD_LZ4)
         d->inner_err =
             charge(d, MIN(d->inner->received * LZ4_RATIO_MAX, LZ4_BYTES_MAX), &d->inner_msg);
     if (d->inner_err == 0)

@@ -191,8 +191,9 @@ void http_connection_close(struct http_connection *connection);
 /* Enforces timeouts. */
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms);
 
-/* Frees a closing server once its listeners and all connections are closed. */
+/* Warns, at a limited rate, that a connection was rejected for the limit. */
 void http_server_log_full(const struct http_server *server);
+/* Frees a closing server once its listeners and all connections are closed. */
 void http_server_maybe_closed(struct http_server *server);
 
 /* http_exchange.c: */

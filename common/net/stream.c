@@ -210,9 +210,8 @@ size_t stream_unsent(const struct stream *stream)
 
 size_t stream_buffered(const struct stream *stream)
 {
-    enum {
-        TLS_STATE_BYTES = 24 * 1024
-    }; /* OpenSSL's allocator is global, so this is an estimate */
+    /* An estimate, because OpenSSL's allocator is global. */
+    enum { TLS_STATE_BYTES = 24 * 1024 };
     const struct stream_tls *tls = stream->tls;
 
     return tls != NULL

@@ -163,8 +163,8 @@ enum type_parse_result type_check_bytes(struct column_type type, const char *tex
     if (!type_is_document(type))
         return TYPE_PARSED;
     struct json_doc *doc;
-    struct memory_account *account =
-        memory_account_enter(NULL); /* a refusal could not be reported */
+    /* Not charged, because the result could not report a refusal. */
+    struct memory_account *account = memory_account_enter(NULL);
     int err = json_doc_parse(text, len, NULL, &doc, NULL);
     memory_account_enter(account);
     TG_CHECK_MEMORY(err != TG_NOMEM);

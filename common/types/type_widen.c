@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/types/type_fast.h"
 
 enum family { FAMILY_NONE, FAMILY_EXACT, FAMILY_FLOAT, FAMILY_TIME, FAMILY_TEXT };
 
@@ -82,13 +83,12 @@ struct column_type type_of_sum(struct column_type type)
 bool type_holds_sum(struct column_type type, __int128 sum)
 {
     const unsigned unused_bits = 128 - 8 * type_width(type);
-    __int128 limit = 1;
 
     if (type.kind != TYPE_DECIMAL)
         return sum != TYPE_SUM_OVERFLOW &&
                (__int128)((unsigned __int128)sum << unused_bits) >> unused_bits == sum;
-    for (unsigned i = 0; i < type.precision; i++)
-        limit *= 10;
+    const __int128 limit =
+        (__int128)TYPE_POW10[type.precision / 2] * TYPE_POW10[(type.precision + 1) / 2];
     return sum > -limit && sum < limit;
 }
 

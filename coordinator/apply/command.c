@@ -65,7 +65,7 @@ struct command_info {
     [id] = {.name = #NAME, .record = command_##body##_record, .level = __VA_ARGS__},
 static const struct command_info infos[] = {COMMANDS(COMMAND_IGNORE, INFO)};
 
-/* All participants of the union start here. */
+/* All members of the union start here. */
 enum { BODY_OFFSET = offsetof(struct command, cluster_init) };
 
 static bool is_known(enum command_type type)

@@ -67,7 +67,8 @@ static void drop_table(struct state *state, struct database *database, struct ta
     timeline_drop(&state->timeline, timeline_of_table(table->id));
     state->read_epoch++;
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
-    /* This visits every publishing transaction, and a database can have many tables. */
+    /* This visits every publishing transaction, and a database can have many tables, so it is skipped
+     * if none refers to the table. It also finishes other transactions, which level 1 must still do. */
     if (table->txn_refs > 1 || state->feature_level < 2)
         txn_skip_dropped_table(state, table);
     catalog_table_unref(&state->catalog, table);

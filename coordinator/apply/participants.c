@@ -112,7 +112,7 @@ static void remember_nonce(struct participant_info *participant)
     participant->old_nonce_count += participant->old_nonce_count < PARTICIPANT_STARTS_KEPT;
 }
 
-/* Finds the participant that a rejoining participant replaces; *old is NULL if it registers as a new
+/* Finds the participant that a rejoining node replaces; *old is NULL if it registers as a new
  * one. */
 static int check_rejoin(const struct state *state, const struct participant_info *by_uuid,
                         const struct msg_register *message, const struct participant_info **old,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Proposes what clean_plan decides, for all tables in a few log entries. Each run advances
- * requested jobs by one step; automatic steps are clean_interval_ms apart. */
+ * requested actions by one step; automatic steps are clean_interval_ms apart. */
 #ifndef TG_COORDINATOR_RETENTION_CLEAN_DAEMON_H
 #define TG_COORDINATOR_RETENTION_CLEAN_DAEMON_H
 

@@ -19,8 +19,8 @@ struct source {
     const char *absent;
     bool as_json;
     bool is_instant_for_date;
-    bool
-        checks_time; /* false if the converter rejects a time that is out of range, or ignores it */
+    /* False if the converter rejects a time that is out of range, or ignores it. */
+    bool checks_time;
 };
 
 struct arrow_rows {

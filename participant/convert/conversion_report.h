@@ -29,7 +29,8 @@ struct conversion_report {
 
 void conversion_report_add(struct conversion_report *report, const char *column,
                            enum conversion_change change, struct slice value);
-/* Writes the member NumberChangedValues, NumberExpiredRows unless it is 0, and, with `details`, Conversions. */
+/* Writes the members NumberChangedValues, NumberExpiredRows (unless it is 0) and, with `details`,
+ * Conversions. */
 void conversion_report_print(const struct conversion_report *report, bool details,
                              struct json_writer *json);
 

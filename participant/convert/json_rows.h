@@ -40,7 +40,7 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
 /* Adds a parsed value as a bad row; `line` is as for json_rows_add. */
 int json_rows_reject(struct json_rows *rows, const struct json_value *value, struct slice line,
                      const char *reason);
-/* The batch; valid until json_rows_clear. */
+/* Sets *out to the batch, which is valid until json_rows_clear. Returns 0 or TG_NOMEM. */
 int json_rows_export(struct json_rows *rows, struct field_rows *out);
 
 #endif

@@ -13,7 +13,6 @@ struct scope {
     struct row_mapping *mapping;
     struct expr **values; /* of the assignments bound so far */
     uint32_t count;
-    uint32_t mention_step; /* what resolving a name adds to its mentions */
 };
 
 static bool has_names(const struct sql_node *node)
@@ -96,32 +95,36 @@ static uint32_t *mentions_of(struct row_mapping *m, const struct expr *value)
     return field >= 0 ? &m->fields[field].mentions : NULL;
 }
 
-static struct expr *mention(struct scope *s, struct expr *value)
+/* Conditions see the typed columns first. */
+static struct expr *find_column(struct scope *s, const char *name)
+{
+    int index = schema_find(s->schema, name, strlen(name));
+
+    if (index < 0)
+        return find_field(s, name);
+    struct row_target *target = &s->mapping->targets[index];
+    if (target->input == NULL)
+        target->input = expr_input(s->mapping->program, target->type);
+    return target->input;
+}
+
+static struct expr *count_mention(struct scope *s, struct expr *value)
 {
     uint32_t *mentions = mentions_of(s->mapping, value);
 
     if (mentions != NULL)
-        *mentions += s->mention_step;
+        ++*mentions;
     return value;
 }
 
 static struct expr *resolve_field(void *ctx, const char *name)
 {
-    return mention(ctx, find_field(ctx, name));
+    return count_mention(ctx, find_field(ctx, name));
 }
 
-/* Conditions see the typed columns first. */
 static struct expr *resolve_column(void *ctx, const char *name)
 {
-    struct scope *s = ctx;
-    int index = schema_find(s->schema, name, strlen(name));
-
-    if (index < 0)
-        return resolve_field(ctx, name);
-    struct row_target *target = &s->mapping->targets[index];
-    if (target->input == NULL)
-        target->input = expr_input(s->mapping->program, target->type);
-    return mention(s, target->input);
+    return count_mention(ctx, find_column(ctx, name));
 }
 
 static bool is_truth_word(const struct sql_node *node)
@@ -133,22 +136,22 @@ static bool is_truth_word(const struct sql_node *node)
 /* A JSON boolean arrives as 1 or 0 if an expression may take it as a number. After `node` is bound, this
  * takes back the mentions that cannot: `b IS NULL`, and comparisons such as `b = 'true'`. */
 static void discount_words(struct scope *s, const struct sql_node *node,
-                           struct expr *(*resolve)(void *ctx, const char *name))
+                           struct expr *(*find)(struct scope *s, const char *name))
 {
     const struct sql_node *column = NULL;
     uint32_t words = 0;
 
     for (uint32_t i = 0; i < node->count; i++) {
-        discount_words(s, node->args[i], resolve);
+        discount_words(s, node->args[i], find);
         words += is_truth_word(node->args[i]);
         column = node->args[i]->kind == SQL_NODE_COLUMN ? node->args[i] : column;
     }
     if (column == NULL || node->kind != SQL_NODE_CALL || words + 1 != node->count ||
         (words == 0 && strcasecmp(node->text, "isnull") != 0))
         return;
-    s->mention_step = (uint32_t)-1;
-    resolve(s, column->text);
-    s->mention_step = 1;
+    uint32_t *mentions = mentions_of(s->mapping, find(s, column->text));
+    if (mentions != NULL)
+        --*mentions;
 }
 
 static struct expr *bind_condition(struct scope *s, const struct sql_node *root)
@@ -156,7 +159,7 @@ static struct expr *bind_condition(struct scope *s, const struct sql_node *root)
     struct expr *condition = expr_bind_predicate(s->mapping->program, root, resolve_column, s);
 
     if (condition != NULL)
-        discount_words(s, root, resolve_column);
+        discount_words(s, root, find_column);
     return condition;
 }
 
@@ -171,7 +174,7 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
                                          is_stamp ? &s->options->stamp_zone : NULL);
 
     if (value != NULL)
-        discount_words(s, assignment->value.root, resolve_field);
+        discount_words(s, assignment->value.root, find_field);
     s->values[s->count++] = value;
     if (index < 0 && load_text_is_sign_name(slice_str(name))) {
         if (!m->unique || s->options->delete_rows)
@@ -265,7 +268,7 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
 
     if (count == 0 && options->where.root == NULL && options->delete_when.root == NULL)
         return 0;
-    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0, 1};
+    struct scope scope = {schema, options, mapping, calloc(count + 1, sizeof(struct expr *)), 0};
     mapping->program =
         expr_program_open(&(struct expr_env){&options->zone, now_us, random_system()});
     if (mapping->by_row)

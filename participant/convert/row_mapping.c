@@ -292,7 +292,8 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
     return 0;
 }
 
-/* Stored keys, and conditions such as `delete: flag = 1`, rely on the numbers. */
+/* Whether the column can take a boolean as true or false. Keys that are already stored, and conditions
+ * such as `delete: flag = 1`, rely on 1 and 0. */
 static bool takes_words(const struct row_target *target)
 {
     return type_is_bytes(target->type) && !target->is_unique_key && target->mentions == 0 &&

@@ -17,7 +17,7 @@ struct row_field {
     int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
     struct expr *input; /* set if an expression reads the text */
-    uint32_t mentions;  /* where an expression may take it as a number, or copies it */
+    uint32_t mentions;  /* how often expressions copy it, or may take it as a number */
 };
 
 struct row_target {
@@ -36,7 +36,7 @@ struct row_target {
     char *absent;
     struct expr *expr;  /* if set, it computes the column, and `field` is -1 */
     struct expr *input; /* set if a condition reads the converted column */
-    uint32_t mentions;  /* where a condition may take it as a number */
+    uint32_t mentions;  /* how often conditions may take it as a number */
     bool is_copy;       /* `expr` is only the name of the field `copied` */
     uint32_t copied;
     const bool *reads; /* if the mapping is by_row: per field, whether `expr` reads it */

@@ -672,6 +672,7 @@ static int next_sequential(struct merge_cursor *c, const struct batch *batch)
     return 0;
 }
 
+/* Lets a batch be built in the wide vectors of the sums. A second call puts the caller's vectors back. */
 static void swap_sums(struct merge_cursor *c, struct vector *out)
 {
     for (uint32_t i = 0; i < c->sum_count; i++) {
