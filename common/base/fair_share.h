@@ -19,15 +19,15 @@ static inline uint64_t fair_share_reserve(uint64_t limit)
 /* How much more a user may take who holds `held` of `total`. */
 static inline uint64_t fair_share_available(uint64_t limit, uint64_t total, uint64_t held)
 {
-    const uint64_t room = total < limit ? limit - total : 0;
+    const uint64_t unused = total < limit ? limit - total : 0;
     const uint64_t reserve = fair_share_reserve(limit);
     const uint64_t taken = held + (total > limit ? total - limit : 0);
 
     if (held >= total - total / 2 || taken >= reserve)
-        return room;
+        return unused;
     /* Taking n raises the user's holding and lowers the free reserve, each by n. */
     const uint64_t share = (reserve - taken) / 2;
-    return share > room ? share : room;
+    return share > unused ? share : unused;
 }
 
 /* A nonzero number for a user's name (FNV-1a). Names that collide are treated as one user. */

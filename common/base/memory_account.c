@@ -122,7 +122,7 @@ static const struct memory_budget *find_stuck(const struct memory_budget *b, uin
     return NULL;
 }
 
-/* Requires the lock. If `crowded`, the reserve is taken even without its extra room. */
+/* Requires the lock. If `crowded`, the reserve is taken even if that leaves less than SPARE_RESERVE. */
 static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
 {
     const struct memory_account_options *o = &a->options;
@@ -138,7 +138,8 @@ static bool try_grow(struct memory_account *a, size_t bytes, bool crowded)
     }
     if (reserves) {
         want = MAX(want, o->reserve_bytes);
-        /* Only its own budget needs the extra room: others may hold their part of an ancestor for hours. */
+        /* Only its own budget must keep SPARE_RESERVE free: others may hold their part of an
+         * ancestor for hours. */
         if (!crowded && atomic_load(&o->budget->used) + want - a->taken >
                             memory_budget_limit_leaving(o->budget, SPARE_RESERVE))
             return false;
@@ -196,7 +197,7 @@ static bool wait_and_grow(struct memory_account *a, size_t bytes)
         pthread_mutex_unlock(&a->lock);
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
         pthread_mutex_lock(&a->lock);
-        /* So many may wait for a reserve that their own memory keeps the extra room from appearing. */
+        /* So many may wait for a reserve that their own memory keeps SPARE_RESERVE from becoming free. */
         crowded_polls =
             find_stuck(o->budget, more, SPARE_RESERVE, true) != NULL ? crowded_polls + 1 : 0;
         granted = try_grow(a, bytes, crowded_polls > CROWDED_POLLS);

@@ -8,7 +8,7 @@
  *
  * Large accounts leave an eighth of each budget to small ones, and a user who holds little may use the
  * reserve of fair_share.h. A charge that does not fit may wait. It
- * gives up early if only other waiting accounts could make room, so waiters do not deadlock. Do not
+ * gives up early if only other waiting accounts could free enough, so waiters do not deadlock. Do not
  * allocate charged memory while holding a lock that other requests need.
  *
  * All sizes are bytes. All functions are thread-safe and accept a NULL account. */

@@ -31,7 +31,7 @@ void memory_budget_init(struct memory_budget *budget, struct memory_budget *pare
                                      .advice = advice != NULL ? advice : parent->advice};
 }
 
-static uint64_t room(const struct memory_budget *budget, uint64_t used)
+static uint64_t free_bytes(const struct memory_budget *budget, uint64_t used)
 {
     return used < budget->limit ? budget->limit - used : 0;
 }
@@ -48,7 +48,8 @@ bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, 
     /* Adding first and undoing it would let one huge request make small ones fail meanwhile. */
     uint_fast64_t used = atomic_load(&budget->used);
     do {
-        if (bytes > room(budget, used + budget->limit - memory_budget_limit_leaving(budget, spare)))
+        if (bytes >
+            free_bytes(budget, used + budget->limit - memory_budget_limit_leaving(budget, spare)))
             return false;
     } while (!atomic_compare_exchange_weak(&budget->used, &used, used + bytes));
     if (memory_budget_charge_leaving(budget->parent, bytes, spare))
@@ -122,7 +123,7 @@ uint64_t memory_budget_share(const struct memory_budget *budget, const struct me
 static const struct memory_budget *fullest(const struct memory_budget *budget)
 {
     for (const struct memory_budget *b = budget->parent; b != NULL; b = b->parent)
-        if (room(b, atomic_load(&b->used)) < room(budget, atomic_load(&budget->used)))
+        if (free_bytes(b, atomic_load(&b->used)) < free_bytes(budget, atomic_load(&budget->used)))
             budget = b;
     return budget;
 }
@@ -132,7 +133,7 @@ uint64_t memory_budget_available(const struct memory_budget *budget)
     if (budget == NULL)
         return UINT64_MAX;
     budget = fullest(budget);
-    return room(budget, atomic_load(&budget->used));
+    return free_bytes(budget, atomic_load(&budget->used));
 }
 
 bool memory_budget_is_contended(const struct memory_budget *budget)

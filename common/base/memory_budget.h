@@ -31,7 +31,7 @@ struct memory_budget {
     const char *holders; /* for messages, in the plural: "loads" */
     const char *advice;  /* ends them: "retry later or raise loads_memory_bytes" */
     atomic_uint_fast64_t used;
-    atomic_uint waiters;               /* threads that wait for room; see memory_account.h */
+    atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */
 };
@@ -72,7 +72,7 @@ uint64_t memory_budget_share(const struct memory_budget *budget, const struct me
 uint64_t memory_budget_available(const struct memory_budget *budget);
 /* Whether requests wait for memory that those of this budget could free. */
 bool memory_budget_is_contended(const struct memory_budget *budget);
-/* Explains why `bytes` were refused, naming the budget or ancestor with the least room. `budget` is not
+/* Explains why `bytes` were refused, naming the budget or ancestor with the least free. `budget` is not
  * NULL. Returns TG_NOMEM. */
 int memory_budget_fail(const struct memory_budget *budget, uint64_t bytes, struct tg_errmsg *msg);
 

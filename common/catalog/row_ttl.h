@@ -36,10 +36,10 @@ void row_ttl_record_zone(const struct row_ttl_change *change, const char *zone,
 void row_ttl_zone(const struct row_ttl *ttl, char zone[NAME_BYTES]);
 
 /* Whether the column's times must be in the table's zone: it has the TTL or DEFAULT CURRENT_TIMESTAMP. */
-bool row_ttl_holds_stamps(const struct schema *schema, const struct schema_column *column);
+bool row_ttl_needs_table_zone(const struct schema *schema, const struct schema_column *column);
 /* Whether the sequence column has DEFAULT CURRENT_TIMESTAMP. In a zone further west, new rows would lose
  * to older ones, so such a table records its zone as if it had had a TTL. */
-bool row_ttl_stamps_sequence(const struct schema *schema);
+bool row_ttl_sequence_defaults_to_now(const struct schema *schema);
 
 /* NULL if there is no TTL. */
 const struct schema_column *row_ttl_column(const struct schema *schema);

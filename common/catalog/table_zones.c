@@ -4,7 +4,7 @@
 
 RECORD_DEFINE(table_zones, TABLE_ZONES_FIELDS, .skip_unknown = true);
 
-const char *table_zones_for_stamps(const struct table_zones *zones)
+const char *table_zones_for_timestamps(const struct table_zones *zones)
 {
     return zones->table[0] != '\0' ? zones->table : zones->cluster;
 }
@@ -13,5 +13,5 @@ const char *table_zones_for_stamps(const struct table_zones *zones)
  * instant becomes. */
 const char *table_zones_for_requests(const struct table_zones *zones)
 {
-    return zones->cluster[0] != '\0' ? table_zones_for_stamps(zones) : "";
+    return zones->cluster[0] != '\0' ? table_zones_for_timestamps(zones) : "";
 }

@@ -16,7 +16,7 @@
 RECORD_DECLARE(table_zones, TABLE_ZONES_FIELDS);
 
 /* The zone of DEFAULT CURRENT_TIMESTAMP, whatever zone a request names. */
-const char *table_zones_for_stamps(const struct table_zones *zones);
+const char *table_zones_for_timestamps(const struct table_zones *zones);
 /* The zone of a request that names none. */
 const char *table_zones_for_requests(const struct table_zones *zones);
 

@@ -80,8 +80,8 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
                        void *ctx);
 /* The same for the value of a column whose times are in `zone`, unless that is NULL: now() and curdate()
  * use it. In the arguments of functions that apply a zone themselves, they keep the program's. */
-struct expr *expr_bind_stamp(struct expr_program *p, const struct sql_node *node,
-                             expr_resolver *resolve, void *ctx, const struct time_zone *zone);
+struct expr *expr_bind_in_zone(struct expr_program *p, const struct sql_node *node,
+                               expr_resolver *resolve, void *ctx, const struct time_zone *zone);
 /* Binds a condition. The result is a BOOLEAN whose byte is 0 if it is false or has no value. */
 struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *node,
                                  expr_resolver *resolve, void *ctx);

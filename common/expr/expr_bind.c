@@ -341,12 +341,12 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
                      count);
 }
 
-/* Returns the result of a clock function in the zone of the stamp. */
-static struct expr *as_stamp(struct expr_program *p, struct expr *clock)
+/* Returns the result of a clock function in p->now_zone. */
+static struct expr *in_now_zone(struct expr_program *p, struct expr *clock)
 {
     union type_value now;
 
-    if (!type_from_instant(clock->type, (int64_t)p->env.now_us, p->stamp_zone, &now))
+    if (!type_from_instant(clock->type, (int64_t)p->env.now_us, p->now_zone, &now))
         return clock;
     const int64_t time =
         clock->type.kind == TYPE_DATE ? type_pack_datetime((uint32_t)now.i32, 0) : now.i64;
@@ -376,10 +376,10 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
         return expr_fail(p, TG_NOMEM, "out of memory");
     for (uint32_t i = 0; i < count; i++)
         args[i] =
-            expr_bind_stamp(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->stamp_zone);
+            expr_bind_in_zone(p, node->args[i], resolve, ctx, f->uses_time ? NULL : p->now_zone);
     struct expr *e = p->err == 0 ? apply(p, f, node->text, args, count) : NULL;
     free(args);
-    return e != NULL && f->is_clock && p->stamp_zone != NULL ? as_stamp(p, e) : e;
+    return e != NULL && f->is_clock && p->now_zone != NULL ? in_now_zone(p, e) : e;
 }
 
 void expr_program_substitute(struct expr_program *p, expr_substitute *substitute)
@@ -426,14 +426,14 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
     return bind_call(p, node, resolve, ctx);
 }
 
-struct expr *expr_bind_stamp(struct expr_program *p, const struct sql_node *node,
-                             expr_resolver *resolve, void *ctx, const struct time_zone *zone)
+struct expr *expr_bind_in_zone(struct expr_program *p, const struct sql_node *node,
+                               expr_resolver *resolve, void *ctx, const struct time_zone *zone)
 {
-    const struct time_zone *outer = p->stamp_zone;
+    const struct time_zone *outer = p->now_zone;
 
-    p->stamp_zone = zone;
+    p->now_zone = zone;
     struct expr *e = expr_bind(p, node, resolve, ctx);
-    p->stamp_zone = outer;
+    p->now_zone = outer;
     return e;
 }
 

@@ -114,9 +114,9 @@ struct expr {
 struct expr_program {
     struct expr_env env;
     expr_substitute *substitute;
-    const struct time_zone *stamp_zone; /* only during expr_bind_stamp */
-    bool refuses_text_folding; /* binding then takes time in proportion to the expression */
-    struct expr *newest;       /* owns all nodes, through `older` */
+    const struct time_zone *now_zone; /* only during expr_bind_in_zone */
+    bool refuses_text_folding;        /* binding then takes time in proportion to the expression */
+    struct expr *newest;              /* owns all nodes, through `older` */
     bool tracks_losses, is_strict, allows_empty;
     uint64_t searches;
     uint32_t nodes;

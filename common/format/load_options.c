@@ -565,8 +565,8 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
                            struct tg_errmsg *msg)
 {
-    time_zone_close(&options->stamp_zone);
-    int err = time_zone_open_recorded(table_zones_for_stamps(zones), &options->stamp_zone, msg);
+    time_zone_close(&options->now_zone);
+    int err = time_zone_open_recorded(table_zones_for_timestamps(zones), &options->now_zone, msg);
     if (err == 0 && !options->has_zone) {
         time_zone_close(&options->zone);
         err = time_zone_open_recorded(table_zones_for_requests(zones), &options->zone, msg);
@@ -585,7 +585,7 @@ void load_options_close(struct load_options *options)
     free(options->partitions);
     options->partitions = NULL;
     time_zone_close(&options->zone);
-    time_zone_close(&options->stamp_zone);
+    time_zone_close(&options->now_zone);
     load_names_close(&options->columns);
     load_names_close(&options->path_columns);
     sql_tree_close(&options->where);

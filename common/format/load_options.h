@@ -54,8 +54,8 @@ struct load_options {
     bool report_conversions;
     bool has_zone; /* from a header */
     struct time_zone zone;
-    struct time_zone stamp_zone; /* of DEFAULT CURRENT_TIMESTAMP */
-    bool delete_rows;            /* merge_type DELETE: every row deletes its key */
+    struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
+    bool delete_rows;          /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
     struct load_names path_columns;  /* not a header; only for a source with next_file */
     struct sql_tree where;           /* empty if absent */
@@ -94,7 +94,7 @@ typedef const char *load_header_lookup(void *ctx, const char *name);
  * The caller closes `options` in either case. */
 int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
                        struct load_options *options, struct tg_errmsg *msg);
-/* Sets stamp_zone and, unless a header gave it, the zone; both are UTC until then. Fails like
+/* Sets now_zone and, unless a header gave it, the zone; both are UTC until then. Fails like
  * time_zone_open_recorded(). */
 int load_options_set_zones(struct load_options *options, const struct table_zones *zones,
                            struct tg_errmsg *msg);

@@ -142,7 +142,7 @@ bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct v
 
     expr_program_track_losses(p, false);
     expr_begin(p, 1);
-    e = expr_assign(p, expr_bind_stamp(p, node, no_column, NULL, ctx->stamp_zone), text->type,
+    e = expr_assign(p, expr_bind_in_zone(p, node, no_column, NULL, ctx->now_zone), text->type,
                     false);
     value = expr_eval(p, e);
 

@@ -26,8 +26,8 @@ struct dml_context {
     uint64_t pattern_cost; /* of all its programs */
     int err;
     struct tg_errmsg msg;
-    const struct time_zone *stamp_zone; /* for dml_constant; see expr_bind_stamp */
-    uint64_t rounded_constants; /* results of dml_constant that lost digits in a conversion */
+    const struct time_zone *now_zone; /* for dml_constant; see expr_bind_in_zone */
+    uint64_t rounded_constants;       /* results of dml_constant that lost digits in a conversion */
 };
 
 /* Sets env.zone from the session, which may read a file. Close the context even on failure. */

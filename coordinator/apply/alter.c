@@ -84,8 +84,8 @@ static void record_ttl_zone(const struct state *state, const struct table *table
         row_ttl_is_given(change) &&
         (table->schema.ttl.seconds > 0 || draft->ttl.seconds > 0 || row_ttl_gives_zone(change));
 
-    if (state->feature_level >= 2 && (changes_ttl || row_ttl_stamps_sequence(draft)))
-        row_ttl_record_zone(change, table_zones_for_stamps(&zones), &draft->ttl);
+    if (state->feature_level >= 2 && (changes_ttl || row_ttl_sequence_defaults_to_now(draft)))
+        row_ttl_record_zone(change, table_zones_for_timestamps(&zones), &draft->ttl);
 }
 
 /* As with a key, a MODIFY that does not repeat NOT NULL must not admit NULL, which loses to older rows. */

@@ -295,7 +295,7 @@ static int change_dynamic(const struct state *state, struct table *table,
     if (state->feature_level >= 2 && table->dynamic.count == 0) {
         const struct table_zones zones = state_table_zones(state, table);
 
-        dynamic_properties_record_zone(&merged, table_zones_for_stamps(&zones));
+        dynamic_properties_record_zone(&merged, table_zones_for_timestamps(&zones));
     }
     int err = dynamic_policy_parse(&merged, &table->partitions, &table->schema, &policy, msg);
     if (err == 0) {

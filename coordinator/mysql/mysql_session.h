@@ -26,7 +26,7 @@ struct mysql_host {
     void (*start_tls)(void *data, struct slice received);
     /* Optional. The cluster's time zone, which is asked for before each statement. */
     const char *(*time_zone)(void *data);
-    /* Optional. Whether there is room for a connection of the user, whose password was correct. */
+    /* Optional. Whether the connection limit admits the user, whose password was correct. */
     bool (*admit)(void *data, const char *user);
     bool allow_plain; /* accept a login without TLS although it is offered */
     void *data;

@@ -47,7 +47,7 @@ static void record_in_new_table(const struct state *state, struct ddl *ddl)
 
     dynamic_properties_record_zone(&dynamic, state->time_zone);
     if (ttl->seconds > 0 || row_ttl_gives_zone(&ddl->change.ttl) ||
-        row_ttl_stamps_sequence(&ddl->schema))
+        row_ttl_sequence_defaults_to_now(&ddl->schema))
         row_ttl_record_zone(
             &ddl->change.ttl,
             dynamic.count > 0 ? dynamic_properties_zone(&dynamic) : state->time_zone, ttl);
@@ -63,14 +63,14 @@ static int record_offset(const struct query_call *call, struct schema_change *ch
     const struct database *db = catalog_database(&state->catalog, call->db);
     const struct table *table = db != NULL ? catalog_table(db, call->table) : NULL;
     struct time_zone zone;
-    bool stamps = false;
+    bool uses_now = false;
 
     for (uint32_t i = 0; i < change->count; i++)
-        stamps |= change->list[i].column.default_kind == DEFAULT_NOW;
-    if (!stamps || table == NULL)
+        uses_now |= change->list[i].column.default_kind == DEFAULT_NOW;
+    if (!uses_now || table == NULL)
         return 0;
     const struct table_zones zones = state_table_zones(state, table);
-    int err = time_zone_open_recorded(table_zones_for_stamps(&zones), &zone, msg);
+    int err = time_zone_open_recorded(table_zones_for_timestamps(&zones), &zone, msg);
     if (err != 0)
         return err;
     change->has_utc_offset = true;

@@ -167,7 +167,7 @@ static void print_ttl(const struct table *table, struct buf *out)
     char zone[NAME_BYTES];
 
     row_ttl_zone(&schema->ttl, zone);
-    if (zone[0] == '\0' && table->dynamic.count == 0 && row_ttl_stamps_sequence(schema))
+    if (zone[0] == '\0' && table->dynamic.count == 0 && row_ttl_sequence_defaults_to_now(schema))
         strcpy(zone, TIME_ZONE_LEGACY);
     if (zone[0] == '\0')
         return;

@@ -181,7 +181,7 @@ struct table_zones state_table_zones(const struct state *state, const struct tab
     row_ttl_zone(&table->schema.ttl, zones.table);
     if (zones.table[0] == '\0')
         strcpy(zones.table, dynamic_properties_zone(&table->dynamic));
-    if (zones.table[0] == '\0' && row_ttl_stamps_sequence(&table->schema))
+    if (zones.table[0] == '\0' && row_ttl_sequence_defaults_to_now(&table->schema))
         strcpy(zones.table, TIME_ZONE_LEGACY);
     return zones;
 }

@@ -169,9 +169,10 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     struct row_mapping *m = s->mapping;
     const char *name = assignment->name;
     int index = schema_find(s->schema, name, strlen(name));
-    const bool is_stamp = index >= 0 && row_ttl_holds_stamps(s->schema, &s->schema->columns[index]);
-    struct expr *value = expr_bind_stamp(m->program, assignment->value.root, resolve_field, s,
-                                         is_stamp ? &s->options->stamp_zone : NULL);
+    const bool in_table_zone =
+        index >= 0 && row_ttl_needs_table_zone(s->schema, &s->schema->columns[index]);
+    struct expr *value = expr_bind_in_zone(m->program, assignment->value.root, resolve_field, s,
+                                           in_table_zone ? &s->options->now_zone : NULL);
 
     if (value != NULL)
         discount_words(s, assignment->value.root, find_field);

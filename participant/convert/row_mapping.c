@@ -70,7 +70,7 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             target->rule = column->rule;
             const bool decides =
                 target->is_unique_key || (column->rule == RULE_SEQUENCE && !options->partial);
-            absent = default_text(column, decides, now_us, &options->stamp_zone, now);
+            absent = default_text(column, decides, now_us, &options->now_zone, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;

@@ -24,7 +24,7 @@ struct write {
     const char *label;
     struct sql_table table;
     const struct schema *schema;
-    struct time_zone stamp_zone; /* of DEFAULT CURRENT_TIMESTAMP */
+    struct time_zone now_zone; /* of DEFAULT CURRENT_TIMESTAMP */
     uint32_t count;
     uint32_t indexes[COLUMNS_MAX]; /* of the columns that are loaded */
     struct buf names;              /* the same, as the header `columns` */
@@ -79,7 +79,7 @@ static int append_default(const struct write *w, const struct schema_column *col
     if (column->default_kind == DEFAULT_TEXT)
         return vector_append_bytes(out, column->default_text, strlen(column->default_text));
     if (column->default_kind == DEFAULT_NOW &&
-        type_from_instant(now_type, (int64_t)w->ctx->env.now_us, &w->stamp_zone, &now))
+        type_from_instant(now_type, (int64_t)w->ctx->env.now_us, &w->now_zone, &now))
         return vector_append_bytes(out, text, type_print(column->type, &now, text));
     return vector_append_null(out);
 }
@@ -108,8 +108,8 @@ static void format_values(struct write *w)
     const struct dml_terms *values = &w->statement->values;
     struct row_buffer row = {0};
 
-    w->ctx->err = time_zone_open_recorded(table_zones_for_stamps(&w->table.snapshot.point.zones),
-                                          &w->stamp_zone, &w->ctx->msg);
+    w->ctx->err = time_zone_open_recorded(
+        table_zones_for_timestamps(&w->table.snapshot.point.zones), &w->now_zone, &w->ctx->msg);
     w->ctx->rounded_constants = 0;
     choose_insert_columns(w);
     for (uint32_t i = 0; i < w->count; i++)
@@ -120,7 +120,7 @@ static void format_values(struct write *w)
         struct vector *cell = &row.columns[i];
 
         vector_clear(cell);
-        w->ctx->stamp_zone = row_ttl_holds_stamps(w->schema, column) ? &w->stamp_zone : NULL;
+        w->ctx->now_zone = row_ttl_needs_table_zone(w->schema, column) ? &w->now_zone : NULL;
         if (values->list[at].node == NULL)
             dml_check(w->ctx, append_default(w, column, cell));
         else if (!dml_constant(w->ctx, values->list[at].node, cell))
@@ -130,8 +130,8 @@ static void format_values(struct write *w)
             add_rows(w, row.columns, 1);
     }
     row_buffer_close(&row);
-    w->ctx->stamp_zone = NULL;
-    time_zone_close(&w->stamp_zone);
+    w->ctx->now_zone = NULL;
+    time_zone_close(&w->now_zone);
 }
 
 /* After the loaded columns, there may be one that is false for rows past their TTL. */

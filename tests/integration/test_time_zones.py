@@ -136,7 +136,7 @@ def test_variables(c):
         (DYNAMIC + ", 'dynamic_partition.time_zone' = '-04:00'", -4),
     ],
 )
-def test_stamps_ignore_the_zone_of_the_request(c, properties, hours):
+def test_default_timestamps_ignore_the_zone_of_the_request(c, properties, hours):
     set_zone(c, "+03:00")
     create(c, "t", properties)
     c.load_ok("t", "1", {"columns": "k"})
@@ -153,7 +153,7 @@ def test_stamps_ignore_the_zone_of_the_request(c, properties, hours):
 @pytest.mark.parametrize(
     "default, properties", [("", TTL), ("DEFAULT CURRENT_TIMESTAMP", "'retention_versions' = '1'")]
 )
-def test_now_is_a_stamp_in_a_column_of_stamps(c, default, properties):
+def test_now_takes_the_zone_of_its_column(c, default, properties):
     set_zone(c, "+03:00")
     c.sql(f"""CREATE TABLE d.t (k INT, seen DATETIME {default}, plain DATETIME)
         DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ({properties})""")
@@ -172,7 +172,7 @@ def create_sequenced(c, name, default="DEFAULT CURRENT_TIMESTAMP(6)"):
         DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('function_column.sequence_col' = 'seen')""")
 
 
-def test_a_stamped_sequence_keeps_its_order(c):
+def test_a_default_timestamp_as_sequence_keeps_its_order(c):
     set_zone(c, "+03:00")
     create_sequenced(c, "created")
     create_sequenced(c, "altered", "")

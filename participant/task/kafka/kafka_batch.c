@@ -39,8 +39,8 @@ struct batch {
     uint32_t reached_end;
     uint64_t began_ms;
     struct memory_budget *memory;
-    size_t charged;     /* KAFKA_PREFETCH_BYTES or 0 */
-    uint64_t behind_ms; /* when it last had a backlog */
+    size_t charged;      /* KAFKA_PREFETCH_BYTES or 0 */
+    uint64_t backlog_ms; /* when it last had a backlog */
     uint64_t messages;
     bool is_full;
     bool has_ended;
@@ -215,11 +215,11 @@ static bool charge(struct batch *b, size_t bytes)
  * false if the batch must end, because a new backlog does not fit. */
 static bool follow_backlog(struct batch *b)
 {
-    if (kafka_fetch_is_behind(&b->fetch)) {
-        b->behind_ms = now_ms();
+    if (kafka_fetch_has_backlog(&b->fetch)) {
+        b->backlog_ms = now_ms();
         return charge(b, KAFKA_PREFETCH_BYTES) || b->messages == 0;
     }
-    if (b->reached_end == b->fetch.active_count || now_ms() - b->behind_ms >= QUIET_MS)
+    if (b->reached_end == b->fetch.active_count || now_ms() - b->backlog_ms >= QUIET_MS)
         (void)charge(b, 0);
     return true;
 }
@@ -296,7 +296,7 @@ int kafka_batch_load(struct kafka_client *client, struct memory_budget *prefetch
     b->memory = prefetch;
     while (!charge(b, KAFKA_PREFETCH_BYTES) && !atomic_load(&task->stop))
         nanosleep(&(struct timespec){.tv_nsec = MEMORY_POLL_MS * 1000000L}, NULL);
-    b->began_ms = b->behind_ms = now_ms();
+    b->began_ms = b->backlog_ms = now_ms();
     kafka_fetch_open(&b->fetch, client);
     int err = add_partitions(b, msg);
     if (err == 0)

@@ -6,7 +6,7 @@
 
 #include "common/base/check.h"
 
-enum { WAIT_MS = 100, BEHIND_BYTES = 256 * 1024 };
+enum { WAIT_MS = 100, BACKLOG_BYTES = 256 * 1024 };
 
 void kafka_fetch_open(struct kafka_fetch *fetch, struct kafka_client *client)
 {
@@ -90,13 +90,13 @@ static int refill(struct kafka_fetch *fetch, struct tg_errmsg *msg)
     return 0;
 }
 
-bool kafka_fetch_is_behind(const struct kafka_fetch *fetch)
+bool kafka_fetch_has_backlog(const struct kafka_fetch *fetch)
 {
     size_t bytes = 0;
 
     for (ssize_t i = 0; i < fetch->count; i++)
         bytes += fetch->messages[i]->len + fetch->messages[i]->key_len;
-    return fetch->count == KAFKA_FETCH_MESSAGES || bytes > BEHIND_BYTES;
+    return fetch->count == KAFKA_FETCH_MESSAGES || bytes > BACKLOG_BYTES;
 }
 
 int kafka_fetch_next(struct kafka_fetch *fetch, const rd_kafka_message_t **message,

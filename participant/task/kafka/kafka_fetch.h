@@ -30,7 +30,7 @@ int kafka_fetch_add(struct kafka_fetch *fetch, int32_t partition, int64_t offset
 void kafka_fetch_remove(struct kafka_fetch *fetch, int32_t partition);
 
 /* Whether messages arrive faster than they are taken. Call after kafka_fetch_next() has got NULL. */
-bool kafka_fetch_is_behind(const struct kafka_fetch *fetch);
+bool kafka_fetch_has_backlog(const struct kafka_fetch *fetch);
 
 /* Gets the next message of an active partition, valid until the next call. Its `err` is 0,
  * RD_KAFKA_RESP_ERR__PARTITION_EOF, or RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET for an offset out of range.
