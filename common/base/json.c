@@ -212,6 +212,22 @@ const struct json_value *json_value_get(const struct json_value *value, const ch
     return wrap(yyjson_obj_get(unwrap(value), name));
 }
 
+const struct json_value *json_value_get_first(const struct json_value *value, const char *name,
+                                              bool *is_repeated)
+{
+    const size_t len = strlen(name);
+    yyjson_obj_iter iter = yyjson_obj_iter_with(unwrap(value));
+    yyjson_val *first = NULL;
+
+    for (yyjson_val *key; (key = yyjson_obj_iter_next(&iter)) != NULL;) {
+        if (!unsafe_yyjson_equals_strn(key, name, len))
+            continue;
+        *is_repeated |= first != NULL;
+        first = first != NULL ? first : yyjson_obj_iter_get_val(key);
+    }
+    return wrap(first);
+}
+
 size_t json_value_count(const struct json_value *value)
 {
     yyjson_val *val = unwrap(value);

@@ -53,6 +53,9 @@ bool json_value_bool(const struct json_value *value);
 struct slice json_value_text(const struct json_value *value);
 /* Object member by name: the first with that name, NULL if none or not an object. */
 const struct json_value *json_value_get(const struct json_value *value, const char *name);
+/* The same, but reads the whole object, and sets *is_repeated if it has the name again. */
+const struct json_value *json_value_get_first(const struct json_value *value, const char *name,
+                                              bool *is_repeated);
 size_t json_value_count(const struct json_value *value); /* elements or members */
 const struct json_value *json_value_at(const struct json_value *array, size_t index);
 /* Iterates over members or elements in order, in constant time per step. The functions return false

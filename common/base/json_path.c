@@ -109,14 +109,16 @@ int json_path_parse(const char *text, size_t len, struct json_path *path, struct
     return 0;
 }
 
-const struct json_value *json_path_find(const struct json_path *path, const struct json_value *root)
+const struct json_value *json_path_find(const struct json_path *path, const struct json_value *root,
+                                        bool *is_repeated)
 {
     const struct json_value *value = root;
 
     for (uint32_t i = 0; i < path->count && value != NULL; i++) {
         const struct json_path_step *step = &path->steps[i];
         if (step->name != NULL)
-            value = json_value_get(value, step->name);
+            value = is_repeated != NULL ? json_value_get_first(value, step->name, is_repeated)
+                                        : json_value_get(value, step->name);
         else if (json_value_kind(value) == JSON_ARRAY && step->index < json_value_count(value))
             value = json_value_at(value, step->index);
         else

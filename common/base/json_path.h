@@ -21,9 +21,10 @@ struct json_path {
 /* Returns 0, TG_INVALID or TG_NOMEM. On failure *path is empty. */
 int json_path_parse(const char *text, size_t len, struct json_path *path, struct tg_errmsg *msg);
 void json_path_close(struct json_path *path);
-/* The value at the path below root; NULL if there is none. */
-const struct json_value *json_path_find(const struct json_path *path,
-                                        const struct json_value *root);
+/* The value at the path below root; NULL if there is none. Sets *is_repeated, unless that is NULL, if an
+ * object on the way repeats the key that was followed. */
+const struct json_value *json_path_find(const struct json_path *path, const struct json_value *root,
+                                        bool *is_repeated);
 
 struct json_paths {
     uint32_t count;

@@ -70,7 +70,7 @@ static uint8_t extract(struct expr *e, const struct expr_value *v, struct expr_v
 
     if (state != EXPR_VALUE)
         return state;
-    const struct json_value *value = json_path_find(e->data, json_doc_root(doc));
+    const struct json_value *value = json_path_find(e->data, json_doc_root(doc), NULL);
     if (e->function->variant == GET_EXISTS)
         out->i = value != NULL;
     else if (value == NULL)

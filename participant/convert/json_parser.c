@@ -166,7 +166,7 @@ static const char *apply_root(const struct json_parser *p, const struct json_val
 {
     if (json_rows_marks_delete(p->rows, *value))
         return "the delete sign is set outside json_root; move it into the row or use jsonpaths";
-    *value = json_path_find(&p->options->json_root, *value);
+    *value = json_path_find(&p->options->json_root, *value, NULL);
     return *value == NULL ? "JSON Root not found." : NULL;
 }
 

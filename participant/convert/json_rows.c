@@ -427,6 +427,19 @@ bool json_rows_marks_delete(const struct json_rows *rows, const struct json_valu
     return find_delete_mark(rows, value) != NULL;
 }
 
+/* The first of repeated keys wins, but most other readers of JSON take the last. */
+static void note_repeat(struct json_rows *r, struct row_state *row_state, uint32_t field)
+{
+    const struct field_repeat repeat = {r->rows, field};
+
+    if (r->mapping->fields[field].target < 0 && r->mapping->fields[field].input == NULL)
+        return;
+    if (r->options->strict_mode)
+        row_state->repeated = r->mapping->fields[field].name;
+    else
+        buf_append(&r->repeats, &repeat, sizeof repeat);
+}
+
 static void fill_member(struct json_rows *r, struct row_state *row_state, struct slice name,
                         enum json_kind kind, struct slice text, const struct json_value *value)
 {
@@ -439,17 +452,10 @@ static void fill_member(struct json_rows *r, struct row_state *row_state, struct
     if (field < 0)
         return;
     row_state->guess = (uint32_t)field + 1;
-    if (r->seen[field] != r->row_number) {
+    if (r->seen[field] != r->row_number)
         put_value(r, row_state, (uint32_t)field, kind, text, value);
-    } else if (r->mapping->fields[field].target >= 0 || r->mapping->fields[field].input != NULL) {
-        /* The first of repeated keys wins, but most other readers of JSON take the last. */
-        const struct field_repeat repeat = {r->rows, (uint32_t)field};
-
-        if (r->options->strict_mode)
-            row_state->repeated = r->mapping->fields[field].name;
-        else
-            buf_append(&r->repeats, &repeat, sizeof repeat);
-    }
+    else
+        note_repeat(r, row_state, (uint32_t)field);
 }
 
 /* Records this row's keys for the fast path, unless one is duplicated. */
@@ -501,11 +507,14 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
 
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct json_value *value = NULL;
+        bool is_repeated = false;
 
         if (i < paths->count)
-            value = json_path_find(&paths->paths[i], object);
+            value = json_path_find(&paths->paths[i], object, &is_repeated);
         else if (r->mapping->fields[i].is_sign) /* announced, but without a path of its own */
             value = json_value_get(object, r->mapping->fields[i].name);
+        if (is_repeated)
+            note_repeat(r, row_state, i);
         if (value == NULL)
             continue;
         /* Paths can repeat a large value. It is not copied for a field that nothing reads. */

@@ -220,7 +220,8 @@ def test_a_repeated_json_key_is_filtered_or_counted(c):
     table = create(c, "k INT, v STRING, w STRING")
     row = b'{"k":%d,"v":"a","v":"b","w":"c","w":"d","x":1,"x":2}\n'
     headers = {"format": "json", "read_json_by_line": "true"}
-    for more in {}, {"merge_type": "MERGE", "delete": "k = 0"}:
+    paths = {"jsonpaths": '["$.k","$.v","$.w"]'}
+    for more in {}, {"merge_type": "MERGE", "delete": "k = 0"}, paths:
         response = c.load(table, row % 1, {**headers, **more, "strict_mode": "true"})
         assert "more than once" in response.get("FirstErrorMsg", ""), more
     headers |= {"report_conversions": "true", "where": "k = 1"}
