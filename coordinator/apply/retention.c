@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "common/base/check.h"
+#include "common/base/invariant.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
@@ -206,6 +207,7 @@ static void raise_horizon(struct state *state, struct table *table, version_t wa
             savepoint->until_us = table_version_time(table, savepoint->version + 1);
     }
     retention->horizon = horizon;
+    TG_CHECK_INVARIANTS(table_retention_check(retention, table->visible));
     table->times_dropped += time_index_trim(&table->times, horizon - 1 - table->times_dropped);
     table_forget_before(table, horizon);
     raise_read_epoch(state, table);
@@ -275,6 +277,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
     forget_restores(&table->retention);
+    TG_CHECK_INVARIANTS(table_retention_check(&table->retention, table->visible));
     partitions_remove_unused(state, table);
     table_expire_schemas(table);
     return 0;

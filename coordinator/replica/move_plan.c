@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
 #include "coordinator/state/archive_table.h"
 #include "coordinator/state/move.h"
 
@@ -189,6 +190,7 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
     node_id node = tablet->replicas[slot].node;
     int index = participant_index(p, node);
 
+    TG_CHECK(tablet->replicas[slot].lagging); /* so no quorum counts on it */
     if (index < 0 || is_draining(p, index) ||
         health_heartbeat_age_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
         add_step(p, MOVE_REMOVE, MOVE_GAVE_UP, tablet, node);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/check.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/replica.h"
 
@@ -117,6 +118,21 @@ static bool plan_begin(const struct plan *plan, version_t wanted, uint64_t actio
     return true;
 }
 
+/* Replicas delete whatever the record omits, and apply cannot check the pins, which are not in the log. */
+static void assert_safe_record(const struct plan *plan, const struct retention *record)
+{
+    const struct table_retention *retention = &plan->table->retention;
+    const struct read_pin *pin;
+
+    TG_CHECK(table_retention_allows(retention, record));
+    for (struct pin_iter iter = {0};
+         (pin = clean_next_pin(plan->view, plan->table, &iter)) != NULL;) {
+        TG_CHECK(retention_keeps(record, pin->version) ||
+                 !retention_keeps(&retention->issued, pin->version));
+        TG_CHECK(!pin->onward || record->horizon <= MAX(pin->version, retention->issued.horizon));
+    }
+}
+
 /* Returns false while the readers of expired versions are unknown. */
 static bool plan_end(const struct plan *plan)
 {
@@ -129,10 +145,12 @@ static bool plan_end(const struct plan *plan)
     if (!clean_readers_are_known(plan->view, retention->read_epoch))
         return false;
     clean_plan_record(plan->view, plan->table, retention->horizon, &record, kept);
-    if (!retention_is_subset(&retention->issued, &record))
-        plan->emit(plan->data,
-                   &(struct command){.type = COMMAND_CLEAN_END,
-                                     .clean_end = {.table = plan->table->id, .record = record}});
+    if (retention_is_subset(&retention->issued, &record))
+        return true;
+    assert_safe_record(plan, &record);
+    plan->emit(plan->data,
+               &(struct command){.type = COMMAND_CLEAN_END,
+                                 .clean_end = {.table = plan->table->id, .record = record}});
     return true;
 }
 

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
+#include "coordinator/state/invariants.h"
 #include "coordinator/state/table_schemas.h"
 
 /* ---- Replicas and tablets ---- */
@@ -72,15 +73,6 @@ static void decode_missed_chain(struct cursor *cursor, void *record)
 static const struct record_hooks missed_chain_hooks = {.encode = encode_missed_chain,
                                                        .decode = decode_missed_chain};
 
-static bool validate_replica(void *record)
-{
-    const struct replica *replica = record;
-    if (replica->diverged && !replica->lagging)
-        return false;
-    return replica->node != 0 || (!replica->lagging && replica->first_missing == 0 &&
-                                  replica->last_missing == 0 && replica->written_from == 0);
-}
-
 #define REPLICA_FIELDS(F)                    \
     F(UINT(node_id), node)                   \
     F(COMPUTED(bool, status_hooks), lagging) \
@@ -89,7 +81,7 @@ static bool validate_replica(void *record)
     F(UINT(version_t), last_missing)         \
     F(UINT(rowset_id), written_from)         \
     F(COMPUTED(struct digest, missed_chain_hooks), missed_chain)
-static RECORD_DEFINE(replica, REPLICA_FIELDS, .validate = validate_replica);
+static RECORD_DEFINE(replica, REPLICA_FIELDS, );
 
 static void encode_chain(const void *record, struct buf *out)
 {
@@ -131,34 +123,6 @@ static const struct record_hooks salvage_hooks = {.encode = encode_salvage,
     F(UINT(version_t), last)
 static RECORD_DEFINE(lost_versions, LOST_VERSIONS_FIELDS, );
 
-static bool is_ascending(const version_t *list, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (list[i] <= (i > 0 ? list[i - 1] : 0))
-            return false;
-    }
-    return true;
-}
-
-/* Replicas are on distinct nodes, and versions ascend. */
-static bool validate_tablet(void *record)
-{
-    struct tablet *tablet = record;
-    tablet->touched_capacity = tablet->touched_count;
-    for (int i = 0; i < tablet->replica_count; i++) {
-        if (tablet->replicas[i].node != 0 && tablet_slot(tablet, tablet->replicas[i].node) != i)
-            return false;
-    }
-    for (uint32_t i = 0; i < tablet->loss_count; i++) {
-        if (tablet->losses[i].after >= tablet->losses[i].last ||
-            (i > 0 && tablet->losses[i - 1].last > tablet->losses[i].after))
-            return false;
-    }
-    return tablet->replica_count > 0 && is_ascending(tablet->touched, tablet->touched_count) &&
-           (tablet->first_touched == 0) == (tablet->touched_count == 0) &&
-           tablet->first_touched <= tablet_next_touched(tablet, 0);
-}
-
 #define TABLET_FIELDS(F)                                                  \
     F(UINT(tablet_id), id)                                                \
     F(ARRAY(RECORD(replica), replica_count, REPLICAS_MAX), replicas)      \
@@ -170,7 +134,7 @@ static bool validate_tablet(void *record)
     F(CUSTOM(struct salvage *, salvage_hooks), salvage)                   \
     F(BOOL, disputed)                                                     \
     F(COMPUTED(struct digest, chain_hooks), chain)
-static RECORD_DEFINE(tablet, TABLET_FIELDS, .validate = validate_tablet);
+static RECORD_DEFINE(tablet, TABLET_FIELDS, );
 
 /* ---- Tables and databases ---- */
 
@@ -184,6 +148,7 @@ static void decode_tablet(struct cursor *cursor, void *pointer)
     struct tablet **tablet = pointer;
     *tablet = tg_must_calloc(1, sizeof **tablet);
     record_read(tablet_record, cursor, *tablet);
+    (*tablet)->touched_capacity = (*tablet)->touched_count;
 }
 
 static const struct record_hooks tablet_hooks = {.encode = encode_tablet, .decode = decode_tablet};
@@ -199,18 +164,6 @@ static void decode_times(struct cursor *cursor, void *index)
 }
 
 static const struct record_hooks times_hooks = {.encode = encode_times, .decode = decode_times};
-
-/* Every readable version exists and has a time. */
-static bool retention_fits(const struct table *table)
-{
-    const struct table_retention *retention = &table->retention;
-    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
-        if (retention->savepoints[i].version > table->visible)
-            return false;
-    }
-    return retention->horizon <= table->visible &&
-           (table->times_dropped == 0 || table->times_dropped < retention->horizon);
-}
 
 static bool link_partitions(struct table *table)
 {
@@ -233,10 +186,7 @@ static bool link_partitions(struct table *table)
 static bool validate_table(void *record)
 {
     struct table *table = record;
-    if (!link_partitions(table) || !is_ascending(table->truncations, table->truncation_count) ||
-        table_last_truncation(table, UINT64_MAX) > table->committed ||
-        table->visible > table->committed ||
-        table->times_dropped + table->times.count != table->visible)
+    if (!link_partitions(table))
         return false;
     if (table->distribution == NULL) /* readers pass it to memcpy */
         table->distribution = tg_must_calloc(0, sizeof *table->distribution);
@@ -244,17 +194,9 @@ static bool validate_table(void *record)
         if (table->distribution[i] >= table->schema.column_count)
             return false;
     }
-    for (uint32_t i = 0; i < table->tablet_count; i++) {
-        struct tablet *tablet = table->tablets[i];
-        tablet->table = table;
-        int replicas = __builtin_popcount(tablet_all(tablet));
-        if ((replicas == 0 && !table->dropped) || replicas > table->replication + 1 ||
-            tablet_last_touched(tablet) > table->committed ||
-            tablet->changes_lost > table->visible ||
-            (i > 0 && table->tablets[i - 1]->id >= tablet->id))
-            return false;
-    }
-    return table_schemas_are_valid(table) && retention_fits(table);
+    for (uint32_t i = 0; i < table->tablet_count; i++)
+        table->tablets[i]->table = table;
+    return table_check(table) == NULL && table_schemas_are_valid(table);
 }
 
 #define AUTO_RANGE_FIELDS(F)                     \

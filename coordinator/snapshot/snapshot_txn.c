@@ -35,43 +35,6 @@ void txn_table_encode(const struct txn_table *txns, struct buf *out)
         record_encode(request_key_record, &fence->key, out);
 }
 
-static bool is_tablet_of(const struct catalog *catalog, tablet_id id, table_id table)
-{
-    const struct tablet *tablet = catalog_tablet(catalog, id);
-    return tablet != NULL && tablet->table->id == table;
-}
-
-/* Apply follows an unfinished transaction's references without checking them. */
-static bool references_are_valid(const struct catalog *catalog, const struct txn *txn)
-{
-    bool is_open = txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED;
-    for (uint32_t i = 0; i < txn->table_count; i++) {
-        const struct table *table = catalog_table_by_id(catalog, txn->tables[i].table);
-        if (table == NULL || txn->tables[i].version > table->committed ||
-            (txn->tables[i].version == 0) != is_open)
-            return false;
-    }
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load *load = &txn->loads[i];
-        bool known = false;
-        for (uint32_t j = 0; j < txn->table_count; j++)
-            known = known || txn->tables[j].table == load->table;
-        if (!known)
-            return false;
-        for (uint32_t j = 0; j < load->tablet_count; j++) {
-            if (!is_tablet_of(catalog, load->tablets[j].tablet, load->table))
-                return false;
-        }
-    }
-    for (uint32_t i = 0; i < txn->publish_count; i++) {
-        const struct txn_publish_tablet *publish = &txn->publish[i];
-        if (publish->table_index >= txn->table_count ||
-            !is_tablet_of(catalog, publish->tablet, txn->tables[publish->table_index].table))
-            return false;
-    }
-    return true;
-}
-
 static bool is_consistent(const struct state *state, const struct txn *txn,
                           const struct txn_list *list)
 {
@@ -83,10 +46,10 @@ static bool is_consistent(const struct state *state, const struct txn *txn,
         return false;
     if (list == &state->txns.open)
         return (txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED) &&
-               references_are_valid(&state->catalog, txn);
+               txn_check(txn, &state->catalog) == NULL;
     if (list == &state->txns.publishing)
         return (txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE) &&
-               references_are_valid(&state->catalog, txn);
+               txn_check(txn, &state->catalog) == NULL;
     return (txn->state == TXN_ABORTED || txn->state == TXN_VISIBLE) && txn->publish_count == 0 &&
            (txn->db == SYSTEM_DB_ID) == (list == &state->txns.system);
 }

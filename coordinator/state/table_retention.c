@@ -5,18 +5,24 @@
 #include <stdlib.h>
 #include <string.h>
 
-static bool is_valid(void *record)
-{
-    const struct table_retention *retention = record;
+#include "common/base/invariant.h"
 
+const char *table_retention_check(const struct table_retention *retention, version_t visible)
+{
+    REQUIRE(retention->horizon <= visible, "the latest version has expired");
+    REQUIRE(holds_limit(retention, retention->horizon) == retention->horizon,
+            "the version of a hold has expired");
+    for (uint32_t i = 0; i < retention->savepoint_count; i++)
+        REQUIRE(retention->savepoints[i].version <= visible,
+                "the version of a savepoint is not visible");
     for (uint32_t i = 0; i < retention->restore_count; i++) {
         const struct restore *restore = &retention->restores[i];
-        if (restore->parent >= restore->version ||
-            (i > 0 && restore->version <= restore[-1].version))
-            return false;
+        REQUIRE(restore->parent < restore->version, "a restore does not follow its parent");
+        REQUIRE(i == 0 || restore[-1].version < restore->version, "the restores are out of order");
     }
-    return table_retention_allows(retention, &retention->issued) &&
-           holds_limit(retention, retention->horizon) == retention->horizon;
+    REQUIRE(table_retention_allows(retention, &retention->issued),
+            "the retention record lets replicas delete a version that is needed");
+    return NULL;
 }
 
 RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
@@ -24,7 +30,7 @@ RECORD_DEFINE(restore, RESTORE_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
 RECORD_DEFINE(rebucket, REBUCKET_FIELDS, );
 RECORD_DEFINE(table_action, TABLE_ACTION_FIELDS, );
-RECORD_DEFINE(table_retention, TABLE_RETENTION_FIELDS, .validate = is_valid);
+RECORD_DEFINE(table_retention, TABLE_RETENTION_FIELDS, );
 
 struct savepoint *savepoint_find(const struct table_retention *retention, const char *name)
 {

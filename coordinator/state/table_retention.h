@@ -99,6 +99,10 @@ RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
     F(ADDED(UINT(uint64_t)), clustering_loads) /* the table property */
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
+/* See base/invariant.h. `visible` is the table's latest version. A snapshot that violates this is refused, so
+ * a new rule must hold for all that earlier releases have written. */
+const char *table_retention_check(const struct table_retention *retention, version_t visible);
+
 /* Lookups return NULL if there is no match. */
 struct savepoint *savepoint_find(const struct table_retention *retention, const char *name);
 const struct savepoint *savepoint_of_version(const struct table_retention *retention,

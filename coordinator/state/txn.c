@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/invariant.h"
 #include "common/codec/msgpack.h"
+#include "coordinator/state/catalog.h"
 
 void txn_free(struct txn *txn)
 {
@@ -137,6 +139,57 @@ version_t txn_table_version(const struct txn *txn, table_id table)
     return 0;
 }
 
+static bool is_tablet_of(const struct catalog *catalog, tablet_id id, table_id table)
+{
+    const struct tablet *tablet = catalog_tablet(catalog, id);
+    return tablet != NULL && tablet->table->id == table;
+}
+
+/* Apply follows an unfinished transaction's references without checking them. */
+static const char *check_references(const struct txn *txn, const struct catalog *catalog)
+{
+    bool is_open = txn->state == TXN_PREPARE || txn->state == TXN_PRECOMMITTED;
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(catalog, txn->tables[i].table);
+        REQUIRE(table != NULL, "a transaction has an unknown table");
+        REQUIRE((txn->tables[i].version == 0) == is_open,
+                "the version of a transaction contradicts its state");
+        REQUIRE(txn->tables[i].version <= table->committed,
+                "a transaction has a version that its table lacks");
+    }
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        bool known = false;
+        for (uint32_t j = 0; j < txn->table_count; j++)
+            known = known || txn->tables[j].table == load->table;
+        REQUIRE(known, "a load writes a table that its transaction lacks");
+        for (uint32_t j = 0; j < load->tablet_count; j++)
+            REQUIRE(is_tablet_of(catalog, load->tablets[j].tablet, load->table),
+                    "a load writes a tablet that its table lacks");
+    }
+    for (uint32_t i = 0; i < txn->publish_count; i++) {
+        const struct txn_publish_tablet *publish = &txn->publish[i];
+        REQUIRE(publish->table_index < txn->table_count &&
+                    is_tablet_of(catalog, publish->tablet, txn->tables[publish->table_index].table),
+                "a transaction publishes a tablet that its tables lack");
+    }
+    return NULL;
+}
+
+const char *txn_check(const struct txn *txn, const struct catalog *catalog)
+{
+    REQUIRE(txn->id != 0 && txn->label != NULL && txn->label[0] != '\0' && txn->user != NULL,
+            "a transaction has no id, label or user");
+    REQUIRE(!txn->failed || txn->reason != NULL, "a failed transaction has no reason");
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        for (uint32_t j = 1; j < load->tablet_count; j++)
+            REQUIRE(load->tablets[j - 1].tablet < load->tablets[j].tablet,
+                    "the tablets of a load are out of order");
+    }
+    return catalog != NULL ? check_references(txn, catalog) : NULL;
+}
+
 /* ---- Encoding: here rather than in coordinator/snapshot, because txn_chunk.c caches it ---- */
 
 enum { REASON_MAX = 512 };
@@ -149,16 +202,6 @@ enum { REASON_MAX = 512 };
     F(UINT(uint8_t), sealed)
 static RECORD_DEFINE(txn_load_tablet, LOAD_TABLET_FIELDS, );
 
-static bool validate_load(void *record)
-{
-    const struct txn_load *load = record;
-    for (uint32_t i = 1; i < load->tablet_count; i++) {
-        if (load->tablets[i - 1].tablet >= load->tablets[i].tablet)
-            return false;
-    }
-    return true;
-}
-
 #define LOAD_FIELDS(F)                                                        \
     F(UINT(rowset_id), rowset)                                                \
     F(RANGE(uint8_t, LOAD_RUNNING, LOAD_FAILED), state)                       \
@@ -170,7 +213,7 @@ static bool validate_load(void *record)
     F(UINT(uint64_t), bytes)                                                  \
     F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
     F(ADDED(RECORD(load_intent)), intent)
-static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
+static RECORD_DEFINE(txn_load, LOAD_FIELDS, );
 
 #define TABLE_REF_FIELDS(F)     \
     F(UINT(table_id), table)    \
@@ -207,8 +250,7 @@ static bool validate_txn(void *record)
     struct txn *txn = record;
     for (uint32_t i = 0; i < txn->load_count; i++)
         txn->loads[i].load_no = (uint16_t)(i + 1);
-    return txn->id != 0 && txn->label != NULL && txn->label[0] != '\0' && txn->user != NULL &&
-           (!txn->failed || txn->reason != NULL);
+    return txn_check(txn, NULL) == NULL;
 }
 
 #define TXN_FIELDS(F)                                                       \

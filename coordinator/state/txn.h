@@ -96,6 +96,11 @@ void txn_strip(struct txn *txn);
 /* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and frees it. */
 const struct record_layout *txn_record(void);
 
+/* See base/invariant.h. `catalog` is NULL for a finished transaction, whose tables may be gone. The
+ * decoders enforce this, so a new rule must hold for all that earlier releases have written. */
+struct catalog;
+const char *txn_check(const struct txn *txn, const struct catalog *catalog);
+
 struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
 /* The load that this request started, or NULL. */
 struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key);

@@ -43,6 +43,9 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
 {
     const struct txn_table_ref *table = &txn->tables[publish->table_index];
 
+    /* A replica exposes whatever it is told to bind. */
+    TG_CHECK(txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE);
+    TG_CHECK(publish->prev < table->version);
     if ((message->bind_count & (message->bind_count - 1)) == 0) { /* grow at powers of two */
         size_t capacity = message->bind_count == 0 ? 1 : message->bind_count * 2u;
         message->binds = tg_must_realloc(message->binds, capacity * sizeof *message->binds);

@@ -45,6 +45,7 @@ void txn_sweeper_plan(const struct state *state, const struct health *health,
 
         if (reason == NULL)
             continue;
+        TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED));
         struct command_finish *abort = &sweep->aborts[sweep->abort_count++];
         abort->txn = txn->id;
         abort->expect_state = txn->state;

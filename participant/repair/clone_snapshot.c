@@ -272,6 +272,9 @@ int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *
     int err = copy_all(&t, complete);
     bool resumable = err != 0 && err != TG_NOMEM && err != TG_NOSPACE && !clone_peer_lacks(err);
     if (err == 0) {
+        /* A part without a pin would still have the id that it has on the source. */
+        for (uint32_t i = 0; i < 2 * t.manifest->run_count; i++)
+            TG_CHECK(part_at(t.manifest, i)->id == 0 || part_at(t.manifest, i)->pin != NULL);
         FAILPOINT("clone.before_swap");
         err = changelog_import_commit(&t.copy->import, t.manifest);
     }

@@ -1,13 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas differ in their runs and in the garbage that they have dropped, so they exchange only what all
- * agree on: the rows that a retained version sees. A replica with a newer retention record may refuse; the
- * next heartbeat delivers that record here too. */
+/* Rebuilds corrupt runs from the rows that are still readable on any replica. Once versions have expired,
+ * the runs are the only copy of their rows. A block cannot simply be copied from a peer, because every
+ * replica compacts on its own and has different blocks. Replicas agree only on the rows that a retained
+ * version sees, so those are what they exchange, by key range.
+ *
+ * Every retained version has the same rows after the repair as before the corruption. The only exception
+ * is data that an operator has declared lost. The steps are:
+ *
+ *   1. Find the first run that is corrupt or has versions that must be removed. Earlier runs stay.
+ *   2. If the changelog still has all versions from there on, drop the later runs and go to step 5. The
+ *      compactor will flush those versions again.
+ *   3. Otherwise plan new runs up to the start of the changelog: a base for each retained version of a
+ *      keyed tablet, or a replacement for each unusable run of a DUPLICATE tablet.
+ *   4. Write each new run in key order. Read the key ranges of corrupt blocks from other replicas and the
+ *      rest locally, then read the result back. If some keys are readable nowhere, report them and stop.
+ *   5. Store the new manifest and remove the unwanted versions, in one transaction.
+ *
+ * Nothing refers to the new parts before step 5. A failure or a crash until then leaves the tablet as it
+ * was, the parts become garbage, and the next round starts again.
+ *
+ * The clone's hold keeps the changelog from being packed or trimmed meanwhile. The compactor may still
+ * flush and merge, but step 5 discards its results. A peer with a newer retention record or clustering
+ * mark may refuse to send rows. The round then fails, and succeeds later, once a heartbeat has
+ * delivered the same record or mark here. */
 #include "participant/repair/range_repair.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/catalog/column_set.h"
 #include "participant/repair/image_reader.h"
@@ -523,6 +545,10 @@ static int install(struct repair *r, version_t keep)
                                        (uint32_t)(r->spans.len / sizeof(struct bulk_span)),
                                    .spans = (void *)r->spans.data};
     struct manifest *manifest = NULL;
+
+    /* The changelog must continue where the runs end, and only an operator may give up rows. */
+    TG_CHECK(changelog_start(&r->state) <= r->flushed);
+    TG_CHECK(!r->lost || r->omit);
     int err = manifest_apply(&draft, &(struct manifest_edit){0}, &manifest);
 
     if (err == 0)

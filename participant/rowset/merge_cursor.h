@@ -32,6 +32,16 @@ struct merge_input {
     rowset_id rowset;
 };
 
+/* Three flags select one of four modes. merge_cursor_open asserts these combinations.
+ *
+ *     mode        flags               returns                           only this mode accepts
+ *     sequential  none                rows as loaded, in their order
+ *     images      merge               every image, in key order         previous_count, ordinals, ignored
+ *     newest      merge, newest_wins  each key's newest image
+ *     raw         merge, raw          rows as stored, in key order
+ *
+ * A sequential cursor ignores raw, single_key and only_keys, so that both phases of a scan can use the
+ * same options. */
 struct merge_options {
     const struct schema *schema; /* must outlive the cursor */
     uint32_t column_count;

@@ -399,10 +399,24 @@ static int allocate(struct merge_cursor *c, const struct merge_input *inputs, ui
     return 0;
 }
 
+/* The table of modes in merge_cursor.h. */
+static void assert_valid_options(const struct merge_options *o, uint32_t input_count)
+{
+    bool returns_all_images = o->merge && !o->newest_wins && !o->raw;
+
+    TG_CHECK(!o->newest_wins || (o->merge && !o->raw));
+    TG_CHECK(returns_all_images ||
+             (o->previous_count == 0 && o->ordinals == NULL && o->ignored == NULL));
+    TG_CHECK(o->previous_count <= input_count);
+    TG_CHECK(!o->single_key || o->from.len > 0);
+    TG_CHECK(o->only_keys == NULL || o->only_keys->options.merge);
+}
+
 int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_input *inputs,
                       uint32_t input_count, const struct merge_options *options,
                       struct slice position, struct merge_cursor **cursor, struct tg_errmsg *msg)
 {
+    assert_valid_options(options, input_count);
     struct merge_cursor *c = tg_must_calloc(1, sizeof *c);
 
     c->store = store;

@@ -151,6 +151,7 @@ static int plan_trim(const struct tablet_state *state, version_t through,
         start = min_version(start, checkpoint->trimmed + TRIM_VERSIONS);
     change->after = referenced_prefix(state);
     change->until = checkpoint->trimmed = through > start ? through : start;
+    TG_CHECK(change->until <= state->manifest->flushed); /* the tail is the only copy of its rows */
     if (change->until > checkpoint->version)
         err = changelog_find(state, change->until, &checkpoint->version, &checkpoint->chain);
     uint32_t end = version_map_count(map, change->until);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/base/check.h"
+#include "common/base/invariant.h"
 #include "common/codec/record.h"
 
 struct part_pin *part_pin_new(struct part_registry *registry, struct run_key key)
@@ -52,29 +52,37 @@ static bool is_valid_parent(const struct run *run)
            (run->parent < run->era && run->last == run->era && run->base && run->bulk);
 }
 
-static bool is_valid(void *record)
+const char *manifest_check(const struct manifest *m)
 {
-    const struct manifest *m = record;
     for (uint32_t i = 0; i < m->run_count; i++) {
         const struct run *run = &m->runs[i];
-        if (run->first > run->last || run->last > m->flushed || run->era > run->first ||
-            !is_valid_parent(run) || !is_valid_part(&run->newest) ||
-            !is_valid_part(&run->history) || (i == 0 ? !run->base : run->first <= run[-1].last))
-            return false;
+        REQUIRE(run->first <= run->last && (i == 0 || run[-1].last < run->first),
+                "the runs are out of order");
+        REQUIRE(run->last <= m->flushed, "a run has versions of the tail");
+        REQUIRE(run->era <= run->first, "a run starts before its era");
+        REQUIRE(i > 0 || run->base, "the first run is not a base");
+        REQUIRE(is_valid_parent(run), "a run with a parent does not stand for a restore");
+        REQUIRE(is_valid_part(&run->newest) && is_valid_part(&run->history),
+                "a part has an invalid id");
     }
     for (uint32_t i = 0; i < m->span_count; i++) {
         const struct bulk_span *span = &m->spans[i];
-        if (span->after >= span->last || span->last > m->flushed ||
-            (i > 0 && span->after < span[-1].last))
-            return false;
+        REQUIRE(span->after < span->last && (i == 0 || span[-1].last <= span->after),
+                "the bulk spans are out of order");
+        REQUIRE(span->last <= m->flushed, "a bulk span has versions of the tail");
     }
     for (uint32_t i = 0; i < m->inherited_count; i++) {
         const struct inherited_range *range = &m->inherited[i];
-        if (range->after >= range->last || range->last >= range->era ||
-            (i > 0 && range->after < range[-1].after))
-            return false;
+        REQUIRE(range->after < range->last && (i == 0 || range[-1].after <= range->after),
+                "the inherited ranges are out of order");
+        REQUIRE(range->last < range->era, "an era inherits versions that do not precede it");
     }
-    return true;
+    return NULL;
+}
+
+static bool is_valid(void *record)
+{
+    return manifest_check(record) == NULL;
 }
 
 #define PART_FIELDS(F)      \
@@ -373,7 +381,7 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     edit_inherited(m, old, &edit->run);
     drop_unread_spans(m);
     drop_unread_runs(m);
-    TG_CHECK(is_valid(m));
+    TG_CHECK_INVARIANTS(manifest_check(m));
     *result = m;
     return 0;
 }

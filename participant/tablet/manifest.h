@@ -104,6 +104,10 @@ struct manifest *manifest_acquire(struct manifest *manifest);
 /* Accepts NULL. */
 void manifest_release(struct manifest *manifest);
 
+/* See base/invariant.h. manifest_apply asserts it and manifest_decode enforces it, so a new rule must hold
+ * for all that earlier releases have stored. */
+const char *manifest_check(const struct manifest *manifest);
+
 /* The result of a flush, a merge or the adoption of a retention record. Unused fields are zero. */
 struct manifest_edit {
     struct run run;      /* replaces the runs in its version range */

@@ -1,13 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All tablets that have versions on this node, sorted by id. */
+/* The version map and the manifest of every tablet on this node. Publishing, compaction and repair change
+ * them while reads, which can take hours, are running, and neither side may wait for the other. A reader
+ * therefore takes a tablet_state: a snapshot of the map and a reference to the immutable manifest.
+ *
+ * A version or a run becomes readable only after it is durable. Compaction deletes no run and no
+ * changelog entry that an open state needs. A new manifest takes effect in these steps:
+ *
+ *   1. The compactor writes new parts, which no manifest lists yet.
+ *   2. tablet_set_commit applies its edit to the current manifest and stores the result.
+ *   3. It replaces the manifest in memory. States that are already open keep the old one.
+ *   4. When the last manifest that lists a part is released, the part becomes garbage, and
+ *      tablet_set_collect_garbage deletes it.
+ *
+ * After a crash, tablet_set_open finds the old manifest or the new one. Every part that it does not list
+ * becomes garbage. Changelog entries have no reference counts; trimming waits for a reader_group instead.
+ *
+ * Repair can remove versions or replace the runs between any two of those steps. That gives the tablet a
+ * new generation, and an edit that was computed from an earlier one fails with TG_STALE. Discarding
+ * corrupt runs or dropping a tablet starts a generation too, and can do so even during step 2. An obsolete
+ * manifest may then remain on disk for a while. It is deleted before any of its parts, and at startup a
+ * manifest is used only if its digest matches the tablet's versions (but see awaits_repair). */
 #include "participant/tablet/tablet_set.h"
 
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/invariant.h"
 #include "common/base/log.h"
 #include "participant/store/version_store.h"
 
@@ -139,8 +159,8 @@ static void schedule_manifest_deletion(struct tablet_set *set, tablet_id tablet)
     part_pin_release(tablet_set_new_part(set, tablet));
 }
 
-/* Invalidates running work items. That includes a trim that waits for readers: it may never be retried, so
- * its manifest must not keep the old runs. */
+/* Invalidates running flushes and merges, and a trim that waits for readers. That trim may never be
+ * retried, so its manifest must not keep the old runs. */
 static void next_generation(struct tablet_set *set, struct tablet *tablet)
 {
     tablet->generation = ++set->generation;
@@ -706,6 +726,7 @@ static void expose_change(struct tablet_set *set, struct tablet *tablet,
     if (err != 0)
         log_error("tablet", "bound but not readable tablet=%lu reason=%s", tablet->id,
                   log_quote(tg_strerror(err)));
+    TG_CHECK_INVARIANTS(version_map_check(map));
     version_map_close(&tablet->map);
     tablet->map = *map;
     version_map_init(map);

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
 #include "common/base/err.h"
+#include "common/base/invariant.h"
 #include "common/catalog/version_chain.h"
 
 enum {
@@ -270,16 +270,42 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
     return 0;
 }
 
+/* Checks a version as the index-th entry. */
+static const char *check_entry(const struct version_map *map, uint32_t index, version_t version,
+                               version_t parent)
+{
+    REQUIRE(!map->unusable, "an unusable map has versions");
+    REQUIRE(index == 0 || map->log->versions[index - 1].version < version,
+            "the versions are out of order");
+    REQUIRE((index < map->checkpoint.resident) == (version <= map->checkpoint.version),
+            "the resident versions are not those up to the checkpoint");
+    REQUIRE(parent < version, "a version does not follow its parent");
+    return NULL;
+}
+
+const char *version_map_check(const struct version_map *map)
+{
+    REQUIRE(map->checkpoint.resident <= map->version_count, "a resident version is missing");
+    REQUIRE(first_rowset(map, map->version_count) == map->rowset_count,
+            "the map miscounts its rowsets");
+    for (uint32_t i = 0; i < map->version_count; i++) {
+        const struct version_entry *entry = &map->log->versions[i];
+        const char *violation = check_entry(map, i, entry->version, entry->parent);
+        REQUIRE(violation == NULL, violation);
+        for (uint32_t j = first_rowset(map, i); j < entry->rowset_end; j++)
+            REQUIRE(map->log->rowsets[j].version == entry->version,
+                    "a rowset is listed under another version");
+    }
+    return NULL;
+}
+
 int version_map_append(struct version_map *map, const struct publish_bind *bind)
 {
     TG_CHECK(!map->is_snapshot);
     uint32_t index = map->version_count;
     uint32_t resident = map->checkpoint.resident;
-    bool follows = index < resident
-                       ? bind->version <= map->checkpoint.version &&
-                             version_map_count(map, bind->version - 1) == index
-                       : bind->prev == version_map_last(map) && bind->version > bind->prev;
-    if (!follows || bind->parent >= bind->version || map->unusable)
+    if (check_entry(map, index, bind->version, bind->parent) != NULL ||
+        (index >= resident && bind->prev != version_map_last(map)))
         return TG_INVALID;
     if (map->version_count >= VERSION_MAP_VERSIONS_MAX ||
         bind->rowset_count > VERSION_MAP_ROWSETS_MAX - map->rowset_count)

@@ -62,6 +62,10 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
  * replicas and the Raft log. Takes logarithmic time. Returns TG_EXPIRED below the checkpoint. */
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain);
 
+/* See base/invariant.h. It holds once the resident versions are appended, because version_map_append
+ * refuses a version that would violate it. Takes linear time. */
+const char *version_map_check(const struct version_map *map);
+
 /* Errors: TG_INVALID (the bind does not extend the chain), TG_LIMIT, TG_NOMEM. */
 int version_map_append(struct version_map *map, const struct publish_bind *bind);
 /* Appends the entries of `from` in (after, until]. Errors as above. */

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/check.h"
+#include "common/base/invariant.h"
 #include "common/catalog/partition_key.h"
 #include "coordinator/apply/batch.h"
-#include "coordinator/state/replica.h"
+#include "coordinator/state/invariants.h"
 
 #define BUILDER_START_US UINT64_C(1700000000000000)
 
@@ -364,119 +364,9 @@ txn_id state_builder_load(struct state_builder *builder, const char *db, const c
 
 /* ---- invariants ---- */
 
-static void check_table(const struct state *state, const struct table *table)
-{
-    TG_CHECK(table->visible <= table->committed &&
-             table->times_dropped + table->times.count == table->visible);
-    uint64_t last_us = 0;
-    for (version_t v = table->times_dropped + 1; v <= table->committed; v++) {
-        if (v <= table->visible) {
-            uint64_t time_us = table_version_time(table, v);
-            TG_CHECK(time_us > last_us && time_us <= state->timestamp_us);
-            last_us = time_us;
-        } else {
-            /* A committed version that is not visible has a matching COMMITTED transaction. */
-            const struct txn *txn = table_publishing_txn(state, table, v);
-            TG_CHECK(table->dropped || (txn != NULL && txn->state == TXN_COMMITTED &&
-                                        txn_table_version(txn, table->id) == v));
-        }
-    }
-    for (uint32_t i = 0; i < table->tablet_count; i++) {
-        const struct tablet *tablet = table->tablets[i];
-        TG_CHECK(tablet->table == table &&
-                 tablet_partition(tablet)->first_tablet + tablet->bucket == i);
-        TG_CHECK(catalog_tablet(&state->catalog, tablet->id) == tablet);
-        for (uint32_t j = 0; j < tablet->touched_count; j++) {
-            TG_CHECK(tablet->touched[j] <= table->committed);
-            TG_CHECK(j == 0 || tablet->touched[j - 1] < tablet->touched[j]);
-        }
-        TG_CHECK(table->dropped || tablet_all(tablet) != 0);
-        TG_CHECK(__builtin_popcount(tablet_all(tablet)) <= table->replication + 1);
-        TG_CHECK(__builtin_popcount(tablet_joining(tablet)) <= 1);
-        for (uint32_t j = 0; j < tablet->replica_count; j++) {
-            const struct replica *replica = &tablet->replicas[j];
-            TG_CHECK(replica->node != 0 || (!replica->lagging && !replica->catching_up));
-            if (replica->node == 0)
-                continue;
-            TG_CHECK(participants_find(&state->participants, replica->node) != NULL);
-            TG_CHECK(tablet_slot(tablet, replica->node) == (int)j);
-            TG_CHECK(replica->lagging || !replica->joining);
-            TG_CHECK(replica->lagging == (replica->first_missing != 0));
-            TG_CHECK(replica->lagging || !replica->catching_up);
-            TG_CHECK((replica->last_missing != 0) <= replica->catching_up);
-            TG_CHECK(!replica->catching_up || replica->joining || tablet->touched_count == 0 ||
-                     replica->first_missing <= replica->last_missing);
-        }
-    }
-}
-
-struct tally {
-    uint32_t running;
-    uint32_t refs;
-};
-
-static uint32_t tally_list(const struct txn_list *list, db_id db, table_id table,
-                           struct tally *tally)
-{
-    uint32_t count = 0;
-    for (const struct txn *txn = list->first; txn != NULL; txn = txn->next) {
-        count++;
-        TG_CHECK(txn->next == NULL ? list->last == txn : txn->next->prev == txn);
-        if (txn->db == db && !txn_state_is_final(txn->state))
-            tally->running++;
-        for (uint32_t i = 0; i < txn->table_count; i++)
-            tally->refs += txn->tables[i].table == table;
-    }
-    return count;
-}
-
-static void check_txn(const struct state *state, const struct txn *txn)
-{
-    TG_CHECK(txn_table_find(&state->txns, txn->id) == txn);
-    TG_CHECK(txn->id < state->next_txn);
-    bool is_over = txn->state == TXN_ABORTED || txn->confirmed;
-    TG_CHECK(is_over || txn->id >= state->txn_low_water);
-    /* At most one live transaction per label. */
-    uint32_t live = 0;
-    const struct txn *same = txn_table_find_label(&state->txns, txn->db, txn->label);
-    bool found = false;
-    for (; same != NULL; same = same->older_label) {
-        TG_CHECK(same->db == txn->db && strcmp(same->label, txn->label) == 0);
-        TG_CHECK(same->older_label == NULL || same->older_label->id < same->id);
-        live += same->state != TXN_ABORTED;
-        found = found || same == txn;
-    }
-    TG_CHECK(found && live <= 1);
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn *owner = txn_table_find_request(&state->txns, &txn->loads[i].key);
-        /* Zero keys are not indexed. */
-        TG_CHECK(owner == (request_key_is_zero(&txn->loads[i].key) ? NULL : txn));
-    }
-}
-
 void state_builder_check(const struct state *state)
 {
-    const struct txn_list *lists[] = {&state->txns.open, &state->txns.publishing,
-                                      &state->txns.finished};
-    for (int i = 0; i < 3; i++) {
-        for (const struct txn *txn = lists[i]->first; txn != NULL; txn = txn->next)
-            check_txn(state, txn);
-    }
-    for (const struct database *db = state->catalog.databases; db != NULL; db = db->hh.next) {
-        struct tally tally = {0};
-        for (int i = 0; i < 3; i++)
-            TG_CHECK(tally_list(lists[i], db->id, 0, &tally) == lists[i]->count);
-        TG_CHECK(tally.running == db->running_txns);
-    }
-    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        struct tally tally = {0};
-        tally_list(&state->txns.open, 0, table->id, &tally);
-        tally_list(&state->txns.publishing, 0, table->id, &tally);
-        TG_CHECK(tally.refs == table->txn_refs);
-        TG_CHECK(!table->dropped || table->txn_refs > 0);
-        check_table(state, table);
-    }
-    TG_CHECK(state->txn_low_water <= state->next_txn);
+    TG_CHECK_INVARIANTS(state_check(state));
 }
 
 void state_builder_verify(struct state_builder *builder)

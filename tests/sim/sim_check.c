@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/snapshot/snapshot.h"
+#include "coordinator/state/invariants.h"
 #include "coordinator/state/table_schemas.h"
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
@@ -349,6 +350,9 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
             sim_check_record_retention(check, table, sim_check_table(check, table->id));
     }
     if (index > check->net->applied) {
+        const char *violation = state_check(state);
+        if (violation != NULL)
+            sim_net_fail(check->net, "index %lu: %s", (unsigned long)index, violation);
         check->net->applied = index;
         check->read_epoch = state->read_epoch;
     }

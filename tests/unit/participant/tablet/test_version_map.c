@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/err.h"
+#include "tests/lib/test_violation.h"
 
 static int setup(void **state)
 {
@@ -223,6 +224,30 @@ static void test_long_chain_matches_incremental_digest(void **state)
     version_map_close(&map);
 }
 
+static void test_check_reports_each_violation(void **state)
+{
+    struct version_map *map = *state;
+    struct version_view view;
+    struct publish_bind restore = bind_of(9, 7, NULL, 0);
+    map->checkpoint = (struct checkpoint){.version = 5, .resident = 2};
+    assert_int_equal(append(map, 2, 0), 0);
+    assert_int_equal(append(map, 2, 0), TG_INVALID); /* out of order */
+    assert_int_equal(append(map, 4, 0), 0);
+    assert_int_equal(append(map, 7, 5), 0);
+    restore.parent = 9;
+    assert_int_equal(version_map_append(map, &restore), TG_INVALID);
+    assert_int_equal(version_map_at(map, 7, 7, &view), 0);
+    struct version_rowset *rowsets = (void *)(uintptr_t)view.rowsets;
+
+#define BREAK(...) assert_violation(version_map_check(map), __VA_ARGS__)
+    BREAK(map->unusable, true, "an unusable map has versions");
+    BREAK(map->checkpoint.version, 3, "the resident versions are not those up to the checkpoint");
+    BREAK(map->checkpoint.version, 7, "the resident versions are not those up to the checkpoint");
+    BREAK(map->checkpoint.resident, 4, "a resident version is missing");
+    BREAK(map->rowset_count, 2, "the map miscounts its rowsets");
+    BREAK(rowsets[1].version, 7, "a rowset is listed under another version");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -231,6 +256,7 @@ int main(void)
         TEST(test_conflicting_bind_rejected),
         TEST(test_non_increasing_version_rejected),
         TEST(test_empty_map),
+        TEST(test_check_reports_each_violation),
         TEST(test_rowsets_at_version),
         TEST(test_missing_version_is_not_stale_read),
         TEST(test_replace_hides_older_versions),
