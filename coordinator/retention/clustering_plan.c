@@ -1,6 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A mark rises in steps. Each is given to new reads, issued to the replicas once the older reads have
- * ended, and carried out by them before the next. */
+/* An unordered scan of a DUPLICATE tablet returns its bulk versions one after another, and all other rows
+ * by key. Clustering copies bulk versions into runs, which changes that order. But a scan can move to
+ * another replica at any row, and replicas do not cluster at the same moment. So the order is decided by a
+ * version in the log, the partition's mark: a read takes the bulk versions up to its mark by key, whether
+ * or not the replica has copied them yet.
+ *
+ * A replica must not copy beyond the mark of a running read, since it could then no longer return the rows
+ * in that read's order. A requested clustering therefore raises the mark like this:
+ *
+ *   1. Log a higher mark, which starts a new read epoch. Reads that are resolved from now on carry it.
+ *   2. Wait until every live participant has reported that epoch and has no older read of the table.
+ *   3. Log the mark as issued. Heartbeat responses then tell the replicas to copy up to it.
+ *   4. Wait until the healthy replicas on live participants have done so. Each reports how far the next
+ *      mark may go, which limits what scans must merge in the meantime. Repeat from 1 with the lowest.
+ *   5. Once the mark covers the requested version, start the action. clean_plan finishes it.
+ *
+ * Tables with other key models need only step 5.
+ *
+ * The planner remembers nothing. It derives the step from the log and the latest reports, so a new leader
+ * continues where the old one stopped, and a repeated command is harmless because marks never fall. A
+ * participant that has lost its lease is not awaited in step 2. If it still runs an older read, a replica
+ * that has the new mark refuses that read with TG_STALE. */
 #include "coordinator/retention/clustering_plan.h"
 
 #include <string.h>

@@ -27,7 +27,7 @@ enum instant_action {
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
 
 /* What a maintenance action did, summed over all replicas. The API prints these names; `jobs` counts
- * work items. */
+ * flushes, merges and the like. */
 #define INSTANT_STATS_FIELDS(F)                          \
     F(UINT(uint64_t), jobs)                              \
     F(UINT(uint64_t), bytes_written)                     \

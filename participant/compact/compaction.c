@@ -13,7 +13,7 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
-    /* One step of clustering. The work item, and every scan meanwhile, holds a block of each segment. */
+    /* One step of clustering. The merge, and every scan meanwhile, holds a block of each segment. */
     CLUSTERING_ROWSETS_MAX = 256,
     CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
     DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
@@ -196,7 +196,7 @@ static struct run start_run(const struct tablet_state *state, version_t first)
     return (struct run){.first = first, .last = first, .era = last->era};
 }
 
-/* Makes each version of `rowsets` an input or a bulk span. If the work item cannot take them all, lowers
+/* Makes each version of `rowsets` an input or a bulk span. If one flush cannot take them all, lowers
  * edit->flushed to the last one taken. */
 static int take_versions(struct compaction *work, struct version_view rowsets, uint32_t rowsets_max,
                          struct manifest_edit *edit, struct inputs *inputs, struct buf *spans)
@@ -245,7 +245,7 @@ static int add_previous_images(struct compaction *work, struct inputs *inputs)
     return err != 0 ? err : inputs->list.err;
 }
 
-/* Copies nothing, so that the versions after a restore do not wait for a work item as large as the tablet. */
+/* Copies nothing, so that the versions after a restore do not wait for a merge as large as the tablet. */
 static int flush_restore(struct compaction *work, version_t version)
 {
     const struct version_map *map = &work->state.map;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The compaction work items. A flush turns the oldest part of a tablet's tail into a run; a merge
+/* The two kinds of compaction. A flush turns the oldest part of a tablet's tail into a run; a merge
  * combines adjacent runs, or rewrites one. Both leave out what has expired.
  * See docs/internals/storage.md for the policy. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H

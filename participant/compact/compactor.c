@@ -1,8 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two workers visit the active tablets in turn and run one work item of each kind. One flushes, so that
- * a merge does not let tails grow; the other merges, packs and cleans. It hands large merges to a
- * third thread, one at a time. A tablet is active from a change or an order until it is idle and
- * nothing is left to do. */
+/* Decides when each tablet is flushed, merged, packed and trimmed. Every load adds rowsets that reads
+ * must merge, and expired versions take space, so replicas have to be rewritten in the background.
+ * compaction.c and changelog_edit.c do the rewriting.
+ *
+ * No step changes the rows of a retained version. Only visible versions are flushed, and rows are
+ * deleted only according to a retention record that the leader has issued.
+ *
+ * A tablet becomes active when it gets a visible version, loses its runs or receives an order. It stays
+ * active until it is idle and nothing is left to do. Two threads each visit the active tablets in turn.
+ * One only flushes, so that a long merge does not let the tails grow. On each visit, the other:
+ *
+ *   1. Stores the leader's newest retention record and clustering mark in the manifest.
+ *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.
+ *   3. Packs the flushed entries of the changelog, if there are enough of them.
+ *   4. Notes which requested actions are finished, so that a heartbeat reports them.
+ *   5. Runs one merge. A large one goes to a third thread, and small ones continue meanwhile.
+ *
+ * Each step works on a snapshot of the tablet and takes effect in one transaction. A flush and a merge of
+ * the same tablet can overlap, because they write different versions and tablet_set_commit applies each
+ * to the manifest that is current by then. If a repair has replaced the runs meanwhile, the step fails
+ * with TG_STALE and the next visit plans again. Real failures are retried after a growing delay.
+ *
+ * A crash before that transaction leaves parts that no manifest lists, and one after it leaves the
+ * replaced parts. Both are deleted after the restart. The state in this file is not stored: the leader
+ * repeats the visible versions, and repeats each order until the replica reports it as done. */
 #include "participant/compact/compactor.h"
 
 #include <pthread.h>
@@ -39,18 +60,18 @@ struct tablet_work {
     tablet_id id;
     uint64_t changed_ms;
     bool flushed; /* idle, with no flush due or running; only then may it become inactive */
-    uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last work item failed */
+    uint64_t backoff_ms[WORK_KINDS]; /* 0 unless the last attempt failed */
     uint64_t retry_at_ms[WORK_KINDS];
     uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
     version_t failed_merge;      /* its first version; later runs are merged during the backoff */
     bool model_known, keyed;     /* see learn_key_model */
 
-    /* The newest orders. A work item is finished once `report` has its number. */
+    /* The newest orders. An action is finished once `report` has its id. */
     struct retention offered; /* zero once it is adopted */
     version_t offered_required;
     version_t offered_mark; /* likewise, for clustering */
     uint64_t compact_action, clean_action;
-    version_t compact_version;    /* 0 once the work item is finished */
+    version_t compact_version;    /* 0 once the action is finished */
     uint64_t clean_seq;           /* the record that came with clean_action */
     struct replica_report report; /* without spans */
 
@@ -71,8 +92,8 @@ struct compactor {
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
     uint64_t collect_at_ms, forget_at_ms; /* merge worker only */
-    pthread_mutex_t lock;        /* protects everything below; released while a work item runs */
-    struct tablet_work *tablets; /* by id */
+    pthread_mutex_t lock;                 /* protects everything below; released during I/O */
+    struct tablet_work *tablets;          /* by id */
     struct tablet_work *active;
     struct large_merge large;
     struct compactor_stats stats;
@@ -180,7 +201,7 @@ static void record_cleaning(struct compactor *c, struct tablet_work *tablet, uin
     }
 }
 
-/* ---- work items; called with the lock held, which they release while they work ---- */
+/* ---- steps; called with the lock held, which they release during I/O ---- */
 
 static void refresh_state(struct compactor *c, struct compaction *work)
 {
@@ -293,8 +314,8 @@ static void adopt_mark(struct compactor *c, struct tablet_work *tablet, struct c
 
 /* What a visit found. */
 struct visit {
-    bool worked;  /* a work item ran, so another may be due at once */
-    bool pending; /* a work item was due, whether or not it could run */
+    bool worked;  /* a step ran, so another may be due at once */
+    bool pending; /* a step was due, whether or not it could run */
 };
 
 static void trim_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
@@ -380,7 +401,7 @@ static void run_large_merge(void *data)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Takes over the work item's state. */
+/* Takes ownership of work->state. */
 static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
                               struct compaction *work, struct merge_plan plan)
 {
@@ -485,7 +506,7 @@ static uint64_t run_round(struct compactor *c, enum worker worker)
         if (visit.worked)
             wait_ms = 0;
         tablet_state_close(&work.state);
-        next = tablet->next; /* the list may have changed during a work item */
+        next = tablet->next; /* the list may have changed while the lock was released */
         if (!visit.pending && tablet->flushed) {
             DL_DELETE(c->active, tablet);
             tablet->prev = NULL;
@@ -578,7 +599,7 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
     struct tablet_state state;
 
     learn_key_model(c, id);
-    /* Under the lock, so that a finished work item is never reported with the sizes before it. */
+    /* Under the lock, so that a finished action is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);

@@ -26,7 +26,7 @@ struct compactor;
 
 /* The store and the tablets must outlive the compactor. Returns 0 or TG_NOMEM. */
 int compactor_open(const struct compactor_options *options, struct compactor **compactor);
-/* Cancels running work items and joins the threads. Accepts NULL. */
+/* Cancels running flushes and merges and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
 /* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and

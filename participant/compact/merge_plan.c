@@ -98,7 +98,7 @@ static struct size bulk_size(const struct manifest *manifest, const struct run *
     return (struct size){0};
 }
 
-/* Takes as many of the runs [first, end) that start at or before `limit` as one work item can. A bulk
+/* Takes as many of the runs [first, end) that start at or before `limit` as one merge can. A bulk
  * version is copied on its own. */
 static struct merge_plan plan_all(const struct manifest *manifest,
                                   const struct merge_policy *policy, uint32_t first, uint32_t end,

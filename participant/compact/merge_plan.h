@@ -6,7 +6,7 @@
 #include "participant/tablet/manifest.h"
 
 enum {
-    /* Limits on the input of an ordinary work item, and so on its duration and temporary disk space. */
+    /* Limits on the input of an ordinary merge, and so on its duration and temporary disk space. */
     WORK_ROWS_MAX = 16 * 1024 * 1024,
     WORK_BYTES_MAX = 1024 * 1024 * 1024,
     MERGE_INPUT_RUNS_MAX = 32 /* bounds memory, since a run's blocks are small */
@@ -17,7 +17,7 @@ struct merge_policy {
     uint64_t history_rows;
     bool idle;         /* merge more eagerly */
     bool thorough;     /* remove all garbage, however little */
-    bool small_only;   /* plan no large work item */
+    bool small_only;   /* plan no large merge */
     version_t compact; /* merge the current runs up to this version into one */
     version_t after;   /* runs that start at or before this version are left alone */
 };
@@ -25,7 +25,7 @@ struct merge_policy {
 struct merge_plan {
     uint32_t first, count;  /* the runs to merge; count is 0 if no merge is due */
     bool frozen;            /* the first run stays in the manifest, and its history is not read */
-    bool large;             /* exceeds the limits of an ordinary work item */
+    bool large;             /* exceeds the limits of an ordinary merge */
     bool clusters;          /* copies bulk DUPLICATE versions, and chooses its own runs */
     bool cleans;            /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */

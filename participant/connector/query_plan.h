@@ -30,10 +30,10 @@ RECORD_DECLARE(query_plan, QUERY_PLAN_FIELDS);
 /* Pure. The plan must be zeroed, and closed with record_close() after success. */
 int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errmsg *msg);
 
-/* The following block, and report errors in work item->ctx. */
+/* The following block, and report errors in work->ctx. */
 
 /* Plans a SELECT of `table`, in the session's database, and appends the data of the response.
- * `session` is the work item's; its cluster_zone is set here. */
+ * `session` is the one that `work` was started with; its cluster_zone is set here. */
 void query_plan_create(struct sql_work *work, struct sql_session *session, uint64_t plan_ttl_s,
                        const char *table, const struct buf *sql, struct buf *json);
 

@@ -6,7 +6,7 @@
 #include "participant/connector/query_plan.h"
 #include "participant/connector/thrift_codec.h"
 
-/* A work item yields its columns, then batches of at least one row, and last its result. */
+/* A scan yields its columns, then batches of at least one row, and last its result. */
 struct scan_output {
     const struct sql_column *columns;
     uint32_t column_count;
@@ -19,7 +19,7 @@ struct scan_output {
 /* As sql_cursor_ops.take. */
 typedef bool scan_take(void *data, struct scan_output *output);
 
-/* Starts the work item of an open_scanner request, for an authenticated user. Loop only. */
+/* Starts the scan of an open_scanner request, for an authenticated user. Loop only. */
 int scan_work_start(const struct connector_resources *node, const struct thrift_request *request,
                     const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
                     struct tg_errmsg *msg);

@@ -1,14 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read resolution and scheduling.
+/* Takes a read from its request to a thread. A scan can wait minutes for a slow client, while a get costs
+ * about as much as waking a thread, so no single way of scheduling suits both.
  *
- * Slow clients can occupy every thread of the main pool. So that small reads still complete, the
- * express pool steals reads from the main pool's queue. Its threads never wait for a client: if the
- * output exceeds one chunk, it is discarded and the read queues again, for the main pool only.
+ * A read runs only while its version is pinned, and calls `done` exactly once. It starts on the loop:
  *
- * Waking a thread costs about as much as a get, so gets go to a thread in batches. Those that arrive
- * while one is running form the next, unless they are many or it is slow. A batch never waits for a
- * client or a peer. A get that would, or that the batch has no time for, is scheduled like any other
- * read. A batch too small to pay for the thread runs on the loop, if its gets are likely to be fast. */
+ *   1. Resolve the read point, from point_cache or by asking a coordinator. A long poll repeats this.
+ *   2. Pin the version. A clean may have expired it since step 1; if this node has already seen a later
+ *      read epoch than the point's, the pin is refused and the read returns to step 1 (read_pins.h).
+ *   3. At the end of the turn, schedule the read in one of the four ways below.
+ *   4. Release the pin and call `done`.
+ *
+ * The main pool runs any read, and its threads may wait for clients.
+ *
+ * Slow clients can occupy all of those threads. So that small reads still complete, the express pool
+ * takes reads from the main pool's queue. Its threads never wait for a client: if the output exceeds one
+ * chunk, it is discarded and the read queues again, for the main pool only.
+ *
+ * Gets go to a thread in batches. Those that arrive while one batch is running form the next, unless they
+ * are many or it is slow. A batch never waits for a client or a peer. A get that would, or that the batch
+ * has no time for, is scheduled like any other read.
+ *
+ * A batch that is too small to pay for a thread runs on the loop, if its gets are likely to be fast.
+ *
+ * An express or batched attempt sends nothing before it has succeeded, so repeating it duplicates no rows.
+ * A crash leaves only the pins that the leader has heard of, which stop counting when the node's lease
+ * ends. At shutdown, a read can still be waiting for a coordinator when the pools close. That is why each
+ * read checks its stop flag before it uses them. */
 #include "participant/read/read_service.h"
 
 #include <utlist.h>
@@ -56,7 +73,7 @@ struct read_service {
 /* Owned by the loop until it is submitted to a pool. */
 struct read_work {
     struct read_service *service;
-    struct memory_budget *memory; /* the service's, which the work item may outlive */
+    struct memory_budget *memory; /* the service's, which the read may outlive */
     const struct read_request *request;
     struct read_sink sink;
     read_done *done;

@@ -29,7 +29,7 @@ struct read_service *read_service_open(struct loop *loop, struct leader_client *
  * still on the loop complete later without using the service. Any thread; accepts NULL. */
 void read_service_close(struct read_service *service);
 
-/* Copies sink and borrows request. The work item is valid until done is called. Loop only. */
+/* Copies sink and borrows request. The result is valid until done is called. Loop only. */
 struct read_work *read_start(struct read_service *service, const struct read_request *request,
                              const struct read_sink *sink, read_done *done);
 

@@ -258,6 +258,9 @@ static int copy_all(struct transfer *t, bool complete)
     for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
         if (part_at(t->manifest, i)->id != 0)
             err = copy_part(t, part_at(t->manifest, i));
+    /* A part without a pin would still have the id that it has on the source. */
+    for (uint32_t i = 0; i < 2 * t->manifest->run_count && err == 0; i++)
+        TG_CHECK(part_at(t->manifest, i)->id == 0 || part_at(t->manifest, i)->pin != NULL);
     return err != 0 ? err : copy_changelog(t, &source, complete);
 }
 
@@ -272,9 +275,6 @@ int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *
     int err = copy_all(&t, complete);
     bool resumable = err != 0 && err != TG_NOMEM && err != TG_NOSPACE && !clone_peer_lacks(err);
     if (err == 0) {
-        /* A part without a pin would still have the id that it has on the source. */
-        for (uint32_t i = 0; i < 2 * t.manifest->run_count; i++)
-            TG_CHECK(part_at(t.manifest, i)->id == 0 || part_at(t.manifest, i)->pin != NULL);
         FAILPOINT("clone.before_swap");
         err = changelog_import_commit(&t.copy->import, t.manifest);
     }

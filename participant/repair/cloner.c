@@ -16,7 +16,7 @@
 enum work_state { WORK_FREE, WORK_ACTIVE, WORK_FINISHED };
 
 struct work {
-    struct thread_pool_item work;
+    struct thread_pool_item item;
     struct cloner *cloner;
     enum work_state state;
     uint64_t sequence; /* when it finished; the oldest result is evicted first */
@@ -35,7 +35,7 @@ struct cloner {
     struct thread_pool *pool;
     pthread_mutex_t lock; /* protects everything below */
     uint64_t last_sequence;
-    struct work items[CLONER_WORK_MAX];
+    struct work slots[CLONER_WORK_MAX];
     struct unfinished {
         tablet_id tablet;
         uint64_t expires_ms;
@@ -48,13 +48,13 @@ struct cloner {
     uint64_t evicted_ms;         /* newest timestamp evicted from `recent` */
 };
 
-/* ---- the work item table; requires the lock ---- */
+/* ---- the table of rounds; requires the lock ---- */
 
 static struct work *find_work(struct cloner *cloner, tablet_id tablet)
 {
     for (unsigned i = 0; i < CLONER_WORK_MAX; i++)
-        if (cloner->items[i].state != WORK_FREE && cloner->items[i].request.tablet == tablet)
-            return &cloner->items[i];
+        if (cloner->slots[i].state != WORK_FREE && cloner->slots[i].request.tablet == tablet)
+            return &cloner->slots[i];
     return NULL;
 }
 
@@ -63,7 +63,7 @@ static struct work *oldest(struct cloner *cloner, enum work_state state)
     struct work *found = NULL;
 
     for (unsigned i = 0; i < CLONER_WORK_MAX; i++) {
-        struct work *work = &cloner->items[i];
+        struct work *work = &cloner->slots[i];
 
         if (work->state == state && (found == NULL || work->sequence < found->sequence))
             found = work;
@@ -76,12 +76,12 @@ static void run_work(void *data);
 static void begin_work(struct cloner *cloner, struct work *work, const struct msg_clone *message)
 {
     TG_CHECK(work->state != WORK_ACTIVE);
-    *work = (struct work){.work = {.run = run_work, .data = work},
+    *work = (struct work){.item = {.run = run_work, .data = work},
                           .cloner = cloner,
                           .state = WORK_ACTIVE,
                           .request = *message};
-    /* Cannot fail: the threads are running, and the queue is as large as the work item table. */
-    int err = thread_pool_submit(cloner->pool, &work->work);
+    /* Cannot fail: the threads are running, and the queue is as large as the table of rounds. */
+    int err = thread_pool_submit(cloner->pool, &work->item);
     TG_CHECK(err == 0);
 }
 

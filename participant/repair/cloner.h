@@ -32,7 +32,7 @@ int cloner_open(const struct cloner_options *options, struct cloner **cloner);
 void cloner_close(struct cloner *cloner);
 
 /* Starts a round, or reports the progress of one already started (see msg_clone.h). Does not block.
- * Errors: TG_BUSY (CLONER_WORK_MAX unfinished work items), TG_CLOSED. */
+ * Errors: TG_BUSY (CLONER_WORK_MAX unfinished rounds), TG_CLOSED. */
 int cloner_request(struct cloner *cloner, const struct msg_clone *message,
                    struct msg_clone_reply *reply);
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true

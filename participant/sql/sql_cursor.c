@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hand-over between a work item's worker and the loop. */
+/* The hand-over between a cursor's worker and the loop. */
 #include "participant/sql/sql_cursor.h"
 
 #include <stdio.h>
@@ -19,7 +19,7 @@ struct thread_pool *sql_cursor_pool_open(unsigned running, unsigned waiting)
     return thread_pool_open(&options);
 }
 
-/* A stopped work item's chunk is dropped, because it ends with an error anyway. */
+/* A stopped cursor's chunk is dropped, because it ends with an error anyway. */
 void sql_cursor_poll(struct sql_cursor *c)
 {
     const bool is_last = c->worker == WORKER_FINISHED;
@@ -56,7 +56,7 @@ static void post_finished(struct sql_cursor *c)
     loop_post(c->work.node->loop, &c->post);
 }
 
-/* A work item that still waits for a thread ends without one. */
+/* A cursor that still waits for a thread ends without one. */
 static void stop_work(struct sql_cursor *c)
 {
     sql_work_cancel(&c->work);

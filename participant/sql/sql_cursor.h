@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A work item whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
- * until that is taken, so the two share the work item and the output without locks. If the client stalls
+/* A statement or scan whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
+ * until that is taken, so the two share its state and the output without locks. If the client stalls
  * while other requests wait for memory or a thread, the work ends with TG_CANCELED. */
 #ifndef TG_PARTICIPANT_SQL_SQL_CURSOR_H
 #define TG_PARTICIPANT_SQL_SQL_CURSOR_H
@@ -11,7 +11,7 @@
 struct sql_cursor;
 
 struct sql_cursor_ops {
-    /* On the worker, with job.ctx open. It is skipped if that already has an error. */
+    /* On the worker, with work.ctx open. It is skipped if that already has an error. */
     void (*run)(struct sql_cursor *cursor);
     /* On the loop, while the worker waits or after it has finished. Returns false to be offered the
      * same output again. After the last output is taken, the cursor is destroyed. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a statement's worker thread does through the event loop: pinning versions and loading rows.
- * These functions block, and report errors in work item->ctx. */
+ * These functions block, and report errors in work->ctx. */
 #ifndef TG_PARTICIPANT_SQL_SQL_WORK_H
 #define TG_PARTICIPANT_SQL_SQL_WORK_H
 

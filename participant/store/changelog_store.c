@@ -207,7 +207,7 @@ static void put_record(struct work *work, const struct pack_entry *entry)
 
 /* ---- the transaction ---- */
 
-/* Reads work item->tablet and checks the change's conditions. Writes nothing. */
+/* Reads work->tablet and checks the change's conditions. Writes nothing. */
 static int check(struct work *work)
 {
     const struct changelog_change *change = work->change;

@@ -102,7 +102,7 @@ static void log_no_space(const struct store_writer *writer, uint64_t wanted, uin
 }
 
 /* Like available_space, but reclaims fresh pages if needed. They become usable only after another
- * commit, which would never happen if every work item were rejected for lack of space. Essential work items
+ * commit, which would never happen if every work item were rejected for lack of space. Essential ones
  * count too, or they would grow the file into the disk reserve, which is never given back. */
 static int reclaim_space(struct store_writer *writer, const struct store_work *list,
                          uint64_t *available)
@@ -123,8 +123,8 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
     return err;
 }
 
-/* Runs the work items in one transaction. On success each work item's result is in work item->err; on failure nothing
- * was written. */
+/* Runs the work items in one transaction. On success each has its result in `err`; on failure
+ * nothing was written. */
 static int commit_list(struct store_writer *writer, struct store_work *list)
 {
     struct lmdb_txn txn;
@@ -150,7 +150,7 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     return err;
 }
 
-/* Runs a single work item. An essential work item that runs out of space may consume the reserve file. */
+/* Runs a single work item. An essential one that runs out of space may consume the reserve file. */
 static void commit_one(struct store_writer *writer, struct store_work *work)
 {
     struct disk_reserve *disk = writer->env->disk;
@@ -164,7 +164,7 @@ static void commit_one(struct store_writer *writer, struct store_work *work)
         work->err = err;
 }
 
-/* One work item can fail the whole transaction, for example by filling the map. Retry each work item separately
+/* One work item can fail the whole transaction, for example by filling the map. Retry each separately
  * so that the others still succeed. */
 static void commit_batch(struct store_writer *writer, struct store_work *batch)
 {
