@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -16,8 +17,9 @@
 enum {
     SIM_TXN_TIMEOUT_MS = 4000,
     SIM_THINK_US_MAX = 500 * 1000,
-    SIM_SLOW_PERMILLE = 50,    /* bodies that arrive late */
-    SIM_REPEAT_PERMILLE = 350, /* another load into the same table */
+    SIM_DISCONNECT_PERMILLE = 100, /* SIM_FAILS before it writes */
+    SIM_SLOW_PERMILLE = 30,        /* bodies that arrive late */
+    SIM_REPEAT_PERMILLE = 350,     /* another load into the same table */
     SIM_OVERWRITE_PERMILLE = 40,
     SIM_CONDITION_PERMILLE = 100,
     SIM_RETRY_PERMILLE = 600
@@ -138,18 +140,22 @@ static void on_planned(void *data, const struct msg_txn_begin_reply *plan)
     sim_check_load(load->clients->check, plan, &load->intent, load->copied);
 }
 
-/* The body is empty; see sim_router.h. */
+/* The router ignores the row (sim_router.h). It makes the load depend on its schema, so that the leader
+ * may have it check an altered one. t0 gets none, because it may have no partition for it. */
 static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
                      size_t *n, struct tg_errmsg *msg)
 {
-    struct sim_world *world = source->ctx;
-    (void)out;
-    (void)cap;
+    static const char row[] = "0\t0\n";
+    const struct sim_load *load = source->ctx;
+    struct sim_world *world = &load->clients->net->world;
     (void)deadline_ms;
-    (void)msg;
     if (sim_world_chance(world, SIM_SLOW_PERMILLE))
         fiber_sleep(sim_world_below(world, SIM_THINK_US_MAX));
-    *n = 0;
+    if (load->history->kind == SIM_FAILS && sim_world_chance(world, SIM_DISCONNECT_PERMILLE))
+        return tg_fail(msg, TG_CLOSED, "simulated disconnect");
+    *n = load->table == 0 ? 0 : MIN(cap, strlen(row) - source->received);
+    memcpy(out, row + source->received, *n);
+    source->received += *n;
     return 0;
 }
 
@@ -223,11 +229,10 @@ static void on_loaded(void *data, const struct load_result *result)
     load_end(load);
 }
 
-static const char *no_header(void *ctx, const char *name)
+static const char *find_header(void *ctx, const char *name)
 {
     (void)ctx;
-    (void)name;
-    return NULL;
+    return strcmp(name, "columns") == 0 ? "k,id" : NULL;
 }
 
 static void start_load(struct loop_call *call)
@@ -235,7 +240,7 @@ static void start_load(struct loop_call *call)
     struct sim_load *load = call->data;
     struct load_options *options = &load->options;
     struct tg_errmsg msg;
-    TG_CHECK(load_options_parse(no_header, NULL, "", options, &msg) == 0);
+    TG_CHECK(load_options_parse(find_header, NULL, "", options, &msg) == 0);
     options->join = load->history->kind == SIM_MULTI ? load->history->txn : 0;
     options->two_phase_commit = !load_is_plain(load);
     options->timeout_ms = load_timeout_ms(load);
@@ -244,7 +249,7 @@ static void start_load(struct loop_call *call)
         snprintf(options->label, sizeof options->label, "%s%s", load->history->label,
                  load->renamed ? "_twin" : "");
     snprintf(load->table_name, sizeof load->table_name, "t%u", load->table);
-    load->body = (struct load_source){.read = read_body, .ctx = &load->clients->net->world};
+    load->body = (struct load_source){.read = read_body, .ctx = load};
     load_start(&load->clients->participants[load->ingest].core.loads,
                &(struct load_request){.db = "db",
                                       .table = load->table_name,

@@ -237,7 +237,7 @@ static void transmit(void *data)
 static void send_frame(struct frame *frame, enum direction direction, uint64_t delay_us)
 {
     struct connection *connection = frame->connection;
-    if (!is_open(connection)) {
+    if (!is_open(connection) || delay_us == SIM_TAP_NEVER) {
         frame_close(frame);
         return;
     }

@@ -518,6 +518,12 @@ void sim_nemesis_end(struct sim_nemesis *nemesis)
         if (net->coordinator_present[i] && sim_coordinator_is_down(nemesis->coordinators[i]))
             sim_coordinator_boot(nemesis->coordinators[i]);
     reconcile_members(nemesis);
+    /* No broken connection tells the participants of this change, and no later fault makes up for it. */
+    struct sim_coordinator *leader = find_leader(nemesis);
+    if (leader != NULL && net->options->inject_faults && chance(nemesis, 600)) {
+        net->result->transfers++;
+        sim_coordinator_transfer(leader);
+    }
 }
 
 void sim_nemesis_settle(struct sim_nemesis *nemesis)

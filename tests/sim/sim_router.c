@@ -83,13 +83,13 @@ int tablet_router_finish(struct tablet_router *router)
     return err;
 }
 
-/* ---- there are no rows to route, and so no memtables ---- */
+/* ---- there are no memtables ---- */
 
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
                       const uint32_t *partitions, size_t memory_limit)
 {
+    (void)batch;
     (void)partitions;
-    TG_CHECK(batch->count == 0);
     return tablet_router_release(router, memory_limit);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Linking this file replaces participant/ingest/tablet_router.c. A simulated load has an empty body, and
- * this router writes the rowsets of sim_content.h to every tablet of its plan. The checker can thus
+/* Linking this file replaces participant/ingest/tablet_router.c. This router ignores the rows of a load and
+ * writes the rowsets of sim_content.h to every tablet of its plan. The checker can thus
  * regenerate the rows, and small rowsets can have several segments and blocks. */
 #ifndef TG_TESTS_SIM_SIM_ROUTER_H
 #define TG_TESTS_SIM_SIM_ROUTER_H

@@ -12,7 +12,9 @@
 
 enum {
     MISSED_WRITE_PERMILLE = 10,
-    REGISTER_EXIT_PERMILLE = 150,
+    UNWRITTEN_ROWSETS = 37, /* one in so many reaches no other participant */
+    NO_RESPONSE_PERMILLE = 30,
+    REGISTER_EXIT_PERMILLE = 250,
     REGISTER_EXIT_US_MAX = 5000,
     MOVE_BACK_PERMILLE = 900,
     MOVE_BACK_US = 900 * 1000 /* just within one attempt of a heartbeat */
@@ -51,11 +53,20 @@ static bool tap_publish(struct sim_participant *participant, struct rpc_request 
     return true;
 }
 
+static bool misses_write(const struct sim_participant *participant, struct slice header)
+{
+    struct msg_replicate message;
+    TG_CHECK(msg_replicate_decode(header, &message) == 0);
+    const bool all_miss = injects_faults(participant) && message.rowset % UNWRITTEN_ROWSETS == 0;
+    msg_replicate_close(&message);
+    return all_miss || (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE));
+}
+
 static bool tap_replicate(struct sim_participant *participant, struct rpc_request *request)
 {
     if (is_mutant(participant, MUTANT_ACKS_BEFORE_SYNC) && chance(participant, 300))
         rpc_request_reply_take(request, 0, NULL, NULL);
-    else if (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE))
+    else if (misses_write(participant, rpc_request_header(request)))
         rpc_request_fail(request, TG_BUSY, "simulated failure");
     else
         return false;
@@ -254,6 +265,10 @@ uint64_t sim_tap_incoming(struct sim_participant *participant, uint16_t type, st
     if (type == MSG_REGISTER && injects_faults(participant) &&
         chance(participant, REGISTER_EXIT_PERMILLE))
         fiber_spawn(&participant->process, true, exit_soon, &participant->net->world);
+    /* The request has been applied, which its load cannot know. */
+    if ((type == MSG_TXN_BEGIN || type == MSG_LOAD_DONE || type == MSG_LOAD_FAILED) &&
+        injects_faults(participant) && chance(participant, NO_RESPONSE_PERMILLE))
+        return SIM_TAP_NEVER;
     return type == MSG_HEARTBEAT ? tap_heartbeat(participant, header) : 0;
 }
 

@@ -13,9 +13,12 @@ bool sim_tap_request(struct sim_participant *participant, struct rpc_request *re
 void sim_tap_response(struct sim_participant *participant, const struct rpc_request *request,
                       struct slice header);
 
+#define SIM_TAP_NEVER UINT64_MAX
+
 /* The participant sends a request. */
 void sim_tap_outgoing(struct sim_participant *participant, uint16_t type, struct buf *header);
-/* The server responds to it with success. Returns the microseconds by which to delay the response. */
+/* The server responds to it with success. Returns the microseconds by which to delay the response, or
+ * SIM_TAP_NEVER to discard it. */
 uint64_t sim_tap_incoming(struct sim_participant *participant, uint16_t type, struct buf *header);
 /* The participant has handled that response. */
 void sim_tap_delivered(struct sim_participant *participant, uint16_t type, struct slice header);
