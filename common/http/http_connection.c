@@ -23,27 +23,10 @@ static uint64_t http_connection_now(const struct http_connection *connection)
 
 /* ---- closing ---- */
 
-void http_server_maybe_closed(struct http_server *server)
-{
-    if (!server->closing || server->listener_count > 0 || server->connections != NULL)
-        return;
-    loop_timer_close(server->sweep);
-    loop_timer_close(server->grace);
-    if (server->closed != NULL)
-        server->closed(server->closed_data);
-    free(server);
-}
-
 static void http_connection_on_closed(void *data)
 {
     struct http_connection *connection = data;
     struct http_server *server = connection->server;
-    if (connection->next != NULL)
-        connection->next->previous = connection->previous;
-    if (connection->previous != NULL)
-        connection->previous->next = connection->next;
-    else
-        server->connections = connection->next;
     if (connection->rejected_slot == NULL)
         server->connection_count--;
     else if (*connection->rejected_slot == connection)
@@ -53,8 +36,8 @@ static void http_connection_on_closed(void *data)
     buf_close(&connection->writing);
     buf_close(&connection->taken);
     buf_close(&connection->writing_taken);
+    listener_remove(&server->listener, &connection->entry);
     free(connection);
-    http_server_maybe_closed(server);
 }
 
 static void http_connection_terminate(struct http_connection *connection, bool reset)
@@ -458,7 +441,8 @@ static void http_connection_set_padded(struct http_connection *connection, bool 
 static bool http_connection_finish_exchange(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
-    bool reuse = exchange->keep_alive && exchange->body_done && !connection->server->closing;
+    bool reuse =
+        exchange->keep_alive && exchange->body_done && !connection->server->listener.closing;
     if (connection->peer_ended && connection->in.len == 0)
         reuse = false;
     if (connection->padded)
@@ -662,25 +646,21 @@ static const struct stream_handlers http_connection_handlers = {
     .on_written = http_connection_on_written,
     .on_closed = http_connection_on_closed};
 
-void http_connection_accept(struct http_listener *listener)
+void http_connection_accept(void *data, uv_stream_t *socket)
 {
-    struct http_server *server = listener->tcp.data;
+    struct http_server *server = data;
     struct http_connection *connection = tg_must_calloc(1, sizeof *connection);
-    listener->accept_pending = false;
     stream_init(&connection->stream, server->loop, &http_connection_handlers, connection);
     inbound_open(&connection->client, &server->clients, http_connection_advance,
                  http_connection_on_evicted, connection);
     connection->server = server;
-    connection->on_plain_port = listener != &server->listeners[0];
+    connection->on_plain_port = socket != (uv_stream_t *)&server->listener.sockets[0];
     connection->hook = (struct loop_turn_hook){.run = http_connection_turn, .data = connection};
     loop_turn_hook_add(server->loop, &connection->hook);
-    connection->next = server->connections;
-    if (connection->next != NULL)
-        connection->next->previous = connection;
-    server->connections = connection;
+    listener_add(&server->listener, &connection->entry, connection);
     server->connection_count++;
     connection->deadline_ms = loop_now_ms(server->loop) + server->options.head_timeout_ms;
-    if (uv_accept((uv_stream_t *)&listener->tcp, (uv_stream_t *)&connection->stream.tcp) != 0) {
+    if (uv_accept(socket, (uv_stream_t *)&connection->stream.tcp) != 0) {
         http_connection_close(connection);
         return;
     }

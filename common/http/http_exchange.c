@@ -146,8 +146,9 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
     struct http_connection *connection = exchange->connection;
     exchange->responded = true;
     exchange->response_at = connection->out.len;
-    exchange->keep_alive = exchange->head.request.keep_alive && !connection->server->closing &&
-                           !connection->peer_ended && http_exchange_body_received(exchange);
+    exchange->keep_alive = exchange->head.request.keep_alive &&
+                           !connection->server->listener.closing && !connection->peer_ended &&
+                           http_exchange_body_received(exchange);
     /* Responding discards the unread part of the body. */
     exchange->dropping = true;
     if (status == 204 || status == 304) {

@@ -19,6 +19,7 @@
 #include "common/http/http_body.h"
 #include "common/http/http_header.h"
 #include "common/http/http_server.h"
+#include "common/net/listener.h"
 #include "common/net/stream.h"
 
 enum {
@@ -83,7 +84,7 @@ struct http_exchange {
 
 struct http_connection {
     struct http_server *server;
-    struct http_connection *previous, *next;
+    struct listener_entry entry;
     struct stream stream;
     struct inbound client;
     struct loop_turn_hook hook;
@@ -111,32 +112,20 @@ struct http_connection {
     uint64_t progress_ms;
 };
 
-struct http_listener {
-    uv_tcp_t tcp;        /* first; its data is the server */
-    bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
-};
-
 struct http_server {
     struct loop *loop;
     struct http_server_handlers handlers;
     struct http_server_options options;
     struct inbound_port clients;
-    struct http_listener listeners[2]; /* port, then any plain_port */
-    unsigned listener_count;           /* not yet closed */
-    bool closing;
+    struct listener listener; /* port, then any plain_port */
     uint16_t port;
-    struct http_connection *connections;
     size_t connection_count;                             /* excluding rejected ones */
     struct http_connection *rejected[HTTP_REFUSALS_MAX]; /* ring; entries may be NULL */
     size_t rejected_total;
-    struct loop_timer *sweep;
-    struct loop_timer *grace;
     struct http_timed_route {
         const char *pattern;
         struct metric *duration;
     } timed_routes[HTTP_TIMED_ROUTES];
-    void (*closed)(void *data);
-    void *closed_data;
 };
 
 /* Schedules end-of-turn processing. */
@@ -184,7 +173,7 @@ static inline struct slice http_connection_buffered(const struct http_connection
 
 /* http_connection.c: */
 /* Accepts the listener's pending connection. */
-void http_connection_accept(struct http_listener *listener);
+void http_connection_accept(void *data, uv_stream_t *socket);
 /* Closes immediately and notifies the exchange, if any. Must not be called from a handler callback
  * of this connection. */
 void http_connection_close(struct http_connection *connection);
@@ -193,8 +182,6 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms);
 
 /* Warns, at a limited rate, that a connection was rejected for the limit. */
 void http_server_log_full(const struct http_server *server);
-/* Frees a closing server once its listeners and all connections are closed. */
-void http_server_maybe_closed(struct http_server *server);
 
 /* http_exchange.c: */
 /* Calls on_close and frees the exchange. */

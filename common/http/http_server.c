@@ -3,54 +3,34 @@
 #include "common/http/http_server.h"
 
 #include <stdlib.h>
-#include <uv.h>
 
 #include "common/base/check.h"
-#include "common/base/log.h"
 #include "common/http/http_internal.h"
-#include "common/net/tcp.h"
 
-static void http_server_listener_closed(uv_handle_t *handle)
+static void sweep_connection(void *connection, uint64_t now_ms)
 {
-    struct http_server *server = handle->data;
-    server->listener_count--;
-    http_server_maybe_closed(server);
+    http_connection_sweep(connection, now_ms);
 }
 
-static void http_server_on_connection(uv_stream_t *listener, int status)
+static void close_connection(void *connection)
 {
-    struct http_server *server = listener->data;
-    if (status != 0) {
-        log_warn("http", "could not accept connection error=%s", log_quote(uv_strerror(status)));
-        return;
-    }
-    if (server->connections == NULL)
-        loop_timer_start(server->sweep, HTTP_SWEEP_MS, HTTP_SWEEP_MS);
-    http_connection_accept((struct http_listener *)listener);
+    http_connection_close(connection);
 }
 
-static void http_server_sweep(void *data)
+static void close_if_idle(void *data)
 {
-    struct http_server *server = data;
-    uint64_t now = loop_now_ms(server->loop);
-    for (struct http_connection *at = server->connections; at != NULL; at = at->next)
-        http_connection_sweep(at, now);
-    bool accept_pending = false;
-    for (unsigned i = 0; i < server->listener_count && !server->closing; i++) {
-        if (server->listeners[i].accept_pending)
-            http_connection_accept(&server->listeners[i]);
-        accept_pending |= server->listeners[i].accept_pending;
-    }
-    if (server->connections == NULL && !accept_pending)
-        loop_timer_stop(server->sweep);
+    struct http_connection *connection = data;
+    if (connection->state == HTTP_CONNECTION_HEAD)
+        http_connection_close(connection);
 }
 
-static void http_server_close_all(void *data)
-{
-    struct http_server *server = data;
-    for (struct http_connection *at = server->connections; at != NULL; at = at->next)
-        http_connection_close(at);
-}
+static const struct listener_ops LISTENER_OPS = {.name = "http",
+                                                 .accept = http_connection_accept,
+                                                 .sweep_ms = HTTP_SWEEP_MS,
+                                                 .sweep = sweep_connection,
+                                                 .stop = close_if_idle,
+                                                 .close = close_connection,
+                                                 .release = free};
 
 static void http_server_defaults(struct http_server_options *options)
 {
@@ -62,23 +42,6 @@ static void http_server_defaults(struct http_server_options *options)
         options->idle_timeout_ms = 60 * 1000;
     if (options->drain_timeout_ms == 0)
         options->drain_timeout_ms = HTTP_DRAIN_MS_MAX;
-}
-
-static int http_server_listen(struct http_server *server, uint16_t port, uint16_t *bound,
-                              struct tg_errmsg *msg)
-{
-    uv_tcp_t *tcp = &server->listeners[server->listener_count++].tcp;
-    tcp->data = server;
-    return tcp_listen(server->loop, tcp, server->options.host, port, http_server_on_connection,
-                      http_server_listener_closed, bound, msg);
-}
-
-static void http_server_stop_listening(struct http_server *server)
-{
-    server->closing = true;
-    for (unsigned i = 0; i < server->listener_count; i++)
-        if (!uv_is_closing((uv_handle_t *)&server->listeners[i].tcp))
-            uv_close((uv_handle_t *)&server->listeners[i].tcp, http_server_listener_closed);
 }
 
 int http_server_open(struct loop *loop, const struct http_server_options *options,
@@ -93,15 +56,13 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
                                             .memory = options->memory,
                                             .connections_max = server->options.connections_max};
     server->handlers = *handlers;
-    server->sweep = loop_timer_open(loop, http_server_sweep, server);
-    server->grace = loop_timer_open(loop, http_server_close_all, server);
-    int err = http_server_listen(server, options->port, &server->port, msg);
+    server->listener = (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = server};
+    int err = listener_open(&server->listener, options->host, options->port, &server->port, msg);
     if (err == 0 && options->plain_port != 0)
-        err = http_server_listen(server, options->plain_port, &server->options.plain_port, msg);
-    if (err != 0) {
-        http_server_stop_listening(server);
+        err = listener_open(&server->listener, options->host, options->plain_port,
+                            &server->options.plain_port, msg);
+    if (err != 0)
         return tg_wrap(msg, err, "HTTP server");
-    }
     *out = server;
     return 0;
 }
@@ -119,11 +80,5 @@ size_t http_server_connections(const struct http_server *server)
 void http_server_close(struct http_server *server, uint64_t grace_ms, void (*closed)(void *data),
                        void *data)
 {
-    server->closed = closed;
-    server->closed_data = data;
-    http_server_stop_listening(server);
-    for (struct http_connection *at = server->connections; at != NULL; at = at->next)
-        if (at->state == HTTP_CONNECTION_HEAD)
-            http_connection_close(at);
-    loop_timer_start(server->grace, grace_ms, 0);
+    listener_close(&server->listener, grace_ms, closed, data);
 }

@@ -319,9 +319,8 @@ static const struct rpc_link_handlers rpc_client_handlers = {.on_up = rpc_client
 static void rpc_client_connect(struct rpc_client *client)
 {
     struct rpc_client_link *link = tg_must_calloc(1, sizeof *link);
-    int err = rpc_link_init(&link->link, client->loop, "rpc", client->secret, false,
-                            &rpc_client_handlers, link);
-    TG_CHECK_MEMORY(err == 0);
+    rpc_link_init(&link->link, client->loop, "rpc", client->secret, false, &rpc_client_handlers,
+                  link);
     link->client = client;
     link->owner = client;
     atomic_fetch_add(&client->refcount, 1);

@@ -270,13 +270,13 @@ static const struct stream_handlers rpc_link_stream_handlers = {.on_ready = rpc_
                                                                 .on_written = rpc_link_on_write,
                                                                 .on_closed = rpc_link_on_close};
 
-int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service, const char *secret,
-                  bool accepting, const struct rpc_link_handlers *handlers, void *data)
+void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
+                   const char *secret, bool accepting, const struct rpc_link_handlers *handlers,
+                   void *data)
 {
     memset(link, 0, sizeof *link);
     unsigned char nonce[AUTH_NONCE_BYTES];
-    if (rpc_hello_nonce(nonce) != 0)
-        return TG_IO;
+    TG_CHECK(rpc_hello_nonce(nonce) == 0);
     link->loop = loop;
     link->handlers = handlers;
     link->data = data;
@@ -291,7 +291,6 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
     if (accepting)
         rpc_link_append(link, out.data, out.len);
     buf_close(&out);
-    return 0;
 }
 
 void rpc_link_start(struct rpc_link *link)

@@ -6,17 +6,16 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/net/listener.h"
 #include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/rpc_link.h"
 
-enum { RPC_ACCEPT_RETRY_MS = 100 };
-
 struct rpc_connection {
     struct rpc_link link;
     struct rpc_server *server;
-    struct rpc_connection *previous, *next;
+    struct listener_entry entry;
     struct rpc_request *requests; /* awaiting a response */
     unsigned request_count;
     size_t request_bytes;
@@ -32,20 +31,13 @@ struct rpc_request {
 
 struct rpc_server {
     struct loop *loop;
-    uv_tcp_t listener;
-    bool listener_closed;
-    bool closing;
+    struct listener listener;
     uint16_t port;
     rpc_handler *handler;
     void *ctx;
     char *secret;
     unsigned connections_max;
-    unsigned connection_count;
-    struct loop_timer *accept_retry; /* retries an accept that ran out of memory */
-    struct rpc_connection *connections;
     uint64_t bad_frames;
-    void (*closed)(void *data);
-    void *closed_data;
 };
 
 /* ---- requests ---- */
@@ -182,17 +174,6 @@ void rpc_request_drop(struct rpc_request *request)
 
 /* ---- connections ---- */
 
-static void rpc_server_maybe_closed(struct rpc_server *server)
-{
-    if (!server->closing || !server->listener_closed || server->connections != NULL)
-        return;
-    loop_timer_close(server->accept_retry);
-    if (server->closed != NULL)
-        server->closed(server->closed_data);
-    free(server->secret);
-    free(server);
-}
-
 static void rpc_connection_detach_requests(struct rpc_connection *connection)
 {
     while (connection->requests != NULL) {
@@ -265,16 +246,8 @@ static void rpc_connection_on_lost(void *data, int err, const char *reason)
 static void rpc_connection_on_closed(void *data)
 {
     struct rpc_connection *connection = data;
-    struct rpc_server *server = connection->server;
-    if (connection->next != NULL)
-        connection->next->previous = connection->previous;
-    if (connection->previous != NULL)
-        connection->previous->next = connection->next;
-    else
-        server->connections = connection->next;
-    server->connection_count--;
+    listener_remove(&connection->server->listener, &connection->entry);
     free(connection);
-    rpc_server_maybe_closed(server);
 }
 
 static const struct rpc_link_handlers rpc_connection_handlers = {
@@ -285,44 +258,31 @@ static const struct rpc_link_handlers rpc_connection_handlers = {
     .on_closed = rpc_connection_on_closed};
 
 /* Closing this one instead of the newest keeps clients without the secret from locking out the nodes. */
-static struct rpc_connection *rpc_server_oldest_handshake(struct rpc_connection *newest)
+static struct rpc_connection *rpc_server_oldest_handshake(const struct rpc_server *server)
 {
-    struct rpc_connection *oldest = newest;
-    for (struct rpc_connection *at = newest; at != NULL; at = at->next)
-        if (!at->link.up && !at->link.closing)
-            oldest = at;
-    return oldest;
+    for (struct listener_entry *at = server->listener.entries;; at = at->next) {
+        struct rpc_connection *connection = at->connection;
+        if (!connection->link.up && !connection->link.closing) /* true of the newest */
+            return connection;
+    }
 }
 
-static void rpc_server_on_connection(uv_stream_t *listener, int status)
+static void rpc_server_accept(void *data, uv_stream_t *socket)
 {
-    struct rpc_server *server = listener->data;
-    if (status != 0) {
-        log_warn("rpc", "could not accept connection error=%s", log_quote(uv_strerror(status)));
-        return;
-    }
+    struct rpc_server *server = data;
     struct rpc_connection *connection = tg_must_calloc(1, sizeof *connection);
-    int err = rpc_link_init(&connection->link, server->loop, "rpc", server->secret, true,
-                            &rpc_connection_handlers, connection);
-    if (err != 0) {
-        free(connection);
-        loop_timer_start(server->accept_retry, RPC_ACCEPT_RETRY_MS, 0);
-        return;
-    }
+    rpc_link_init(&connection->link, server->loop, "rpc", server->secret, true,
+                  &rpc_connection_handlers, connection);
     connection->server = server;
-    connection->next = server->connections;
-    if (connection->next != NULL)
-        connection->next->previous = connection;
-    server->connections = connection;
-    server->connection_count++;
-    if (uv_accept(listener, (uv_stream_t *)&connection->link.stream.tcp) != 0) {
+    listener_add(&server->listener, &connection->entry, connection);
+    if (uv_accept(socket, (uv_stream_t *)&connection->link.stream.tcp) != 0) {
         rpc_link_close(&connection->link);
         return;
     }
-    if (server->connection_count > server->connections_max) {
+    if (server->listener.count > server->connections_max) {
         if (log_throttle_allow("rpc limit", "", loop_now_ms(server->loop)))
             log_warn("rpc", "too many connections limit=%u", server->connections_max);
-        rpc_link_close(&rpc_server_oldest_handshake(connection)->link);
+        rpc_link_close(&rpc_server_oldest_handshake(server)->link);
     }
     if (!connection->link.closing)
         rpc_link_start(&connection->link);
@@ -330,39 +290,38 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
 
 /* ---- lifecycle ---- */
 
-/* libuv reports no further connections until the pending one has been accepted. */
-static void rpc_server_retry_accept(void *data)
+static void rpc_connection_stop(void *data)
 {
-    struct rpc_server *server = data;
-    if (!server->closing)
-        rpc_server_on_connection((uv_stream_t *)&server->listener, 0);
+    struct rpc_connection *connection = data;
+    rpc_connection_detach_requests(connection);
+    rpc_link_close(&connection->link);
 }
 
-static void rpc_server_listener_closed(uv_handle_t *handle)
+static void rpc_server_release(void *data)
 {
-    struct rpc_server *server = handle->data;
-    server->listener_closed = true;
-    rpc_server_maybe_closed(server);
+    struct rpc_server *server = data;
+    free(server->secret);
+    free(server);
 }
+
+static const struct listener_ops LISTENER_OPS = {.name = "rpc",
+                                                 .accept = rpc_server_accept,
+                                                 .stop = rpc_connection_stop,
+                                                 .release = rpc_server_release};
 
 int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
                     rpc_handler *handler, void *ctx, struct rpc_server **out, struct tg_errmsg *msg)
 {
     struct rpc_server *server = tg_must_calloc(1, sizeof *server);
-    char *secret = tg_must_strdup(options->secret);
-    server->accept_retry = loop_timer_open(loop, rpc_server_retry_accept, server);
     server->loop = loop;
     server->handler = handler;
     server->ctx = ctx;
-    server->secret = secret;
+    server->secret = tg_must_strdup(options->secret);
     server->connections_max = options->connections_max == 0 ? 1024 : options->connections_max;
-    server->listener.data = server;
-    int err = tcp_listen(loop, &server->listener, options->host, options->port,
-                         rpc_server_on_connection, rpc_server_listener_closed, &server->port, msg);
-    if (err != 0) {
-        server->closing = true;
+    server->listener = (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = server};
+    int err = listener_open(&server->listener, options->host, options->port, &server->port, msg);
+    if (err != 0)
         return tg_wrap(msg, err, "RPC server");
-    }
     *out = server;
     return 0;
 }
@@ -379,12 +338,5 @@ uint64_t rpc_server_bad_frames(const struct rpc_server *server)
 
 void rpc_server_close(struct rpc_server *server, void (*closed)(void *data), void *data)
 {
-    server->closing = true;
-    server->closed = closed;
-    server->closed_data = data;
-    uv_close((uv_handle_t *)&server->listener, rpc_server_listener_closed);
-    for (struct rpc_connection *at = server->connections; at != NULL; at = at->next) {
-        rpc_connection_detach_requests(at);
-        rpc_link_close(&at->link);
-    }
+    listener_close(&server->listener, 0, closed, data);
 }

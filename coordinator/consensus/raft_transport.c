@@ -10,12 +10,11 @@
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "common/net/auth.h"
+#include "common/net/listener.h"
 #include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
 #include "common/rpc/rpc_hello.h"
 #include "coordinator/consensus/raft_link.h"
-
-enum { RAFT_TRANSPORT_ACCEPT_RETRY_MS = 100 };
 
 /* What connections have shown about a known server. */
 struct raft_transport_route {
@@ -33,11 +32,9 @@ struct raft_transport {
     struct raft_transport_route routes[RAFT_TRANSPORT_SERVERS_MAX];
     uint64_t next_id;
     uint64_t id;
-    uv_tcp_t listener;
-    struct loop_timer *accept_retry; /* retries an accept that ran out of memory */
+    struct listener listener;
     uint16_t port;
     bool listening; /* the listener is open */
-    bool closing;
     bool freeing;
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
@@ -48,7 +45,7 @@ struct raft_transport {
 /* Completes closing: notifies libraft once, and frees the transport if the owner has closed it. */
 static void raft_transport_maybe_end(struct raft_transport *transport)
 {
-    if (!transport->closing || transport->listening || transport->links != NULL)
+    if (transport->listening || transport->links != NULL)
         return;
     raft_uv_transport_close_cb closed = transport->closed;
     transport->closed = NULL;
@@ -59,21 +56,18 @@ static void raft_transport_maybe_end(struct raft_transport *transport)
         free(transport);
 }
 
-static void raft_transport_on_listener_closed(uv_handle_t *handle)
+static void raft_transport_on_listener_closed(void *data)
 {
-    struct raft_transport *transport = handle->data;
+    struct raft_transport *transport = data;
     transport->listening = false;
     raft_transport_maybe_end(transport);
 }
 
 static void raft_transport_shutdown(struct raft_transport *transport)
 {
-    if (transport->closing)
+    if (transport->listener.closing)
         return;
-    transport->closing = true;
-    loop_timer_close(transport->accept_retry);
-    if (transport->listening)
-        uv_close((uv_handle_t *)&transport->listener, raft_transport_on_listener_closed);
+    listener_close(&transport->listener, 0, NULL, NULL);
     for (struct raft_link *link = transport->links; link != NULL; link = link->next)
         raft_link_abort(link, TG_CANCELED, "transport is closing");
 }
@@ -298,15 +292,11 @@ static void raft_transport_limit_handshakes(struct raft_transport *transport)
             raft_link_abort(link, TG_BUSY, "too many unauthenticated connections");
 }
 
-static void raft_transport_on_connection(uv_stream_t *listener, int status)
+static void raft_transport_accept(void *data, uv_stream_t *socket)
 {
-    struct raft_transport *transport = listener->data;
-    if (status != 0 || transport->closing) {
-        log_warn("raft", "accept failed error=%s", uv_strerror(status));
-        return;
-    }
+    struct raft_transport *transport = data;
     struct raft_link *link = raft_transport_new_link(transport, true);
-    int rc = uv_accept(listener, raft_link_stream(link));
+    int rc = uv_accept(socket, raft_link_stream(link));
     if (rc != 0)
         raft_link_abort(link, TG_CLOSED, uv_strerror(rc));
     else if (transport->accepted == NULL)
@@ -316,11 +306,8 @@ static void raft_transport_on_connection(uv_stream_t *listener, int status)
     raft_transport_limit_handshakes(transport);
 }
 
-static void raft_transport_retry_accept(void *data)
-{
-    struct raft_transport *transport = data;
-    raft_transport_on_connection((uv_stream_t *)&transport->listener, 0);
-}
+static const struct listener_ops LISTENER_OPS = {
+    .name = "raft", .accept = raft_transport_accept, .release = raft_transport_on_listener_closed};
 
 /* ---- struct raft_uv_transport ---- */
 
@@ -384,7 +371,6 @@ int raft_transport_open(struct loop *loop, const struct raft_transport_options *
     if (err != 0)
         return err;
     struct raft_transport *transport = tg_must_calloc(1, sizeof *transport);
-    transport->accept_retry = loop_timer_open(loop, raft_transport_retry_accept, transport);
     transport->loop = loop;
     transport->options = *options;
     snprintf(transport->own_address, sizeof transport->own_address, "%s", options->own_address);
@@ -394,13 +380,11 @@ int raft_transport_open(struct loop *loop, const struct raft_transport_options *
     transport->uv.listen = raft_transport_listen;
     transport->uv.connect = raft_transport_connect;
     transport->uv.close = raft_transport_on_close;
-    transport->listener.data = transport;
+    transport->listener =
+        (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = transport};
     transport->listening = true;
-    err = tcp_listen(loop, &transport->listener, host, port, raft_transport_on_connection,
-                     raft_transport_on_listener_closed, &transport->port, msg);
+    err = listener_open(&transport->listener, host, port, &transport->port, msg);
     if (err != 0) {
-        loop_timer_close(transport->accept_retry);
-        transport->closing = true;
         transport->freeing = true;
         return err;
     }

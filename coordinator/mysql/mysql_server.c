@@ -4,12 +4,11 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/fair_share.h"
-#include "common/base/log.h"
 #include "common/base/metrics.h"
+#include "common/net/listener.h"
 #include "common/net/stream.h"
 #include "coordinator/mysql/mysql_session.h"
 #include "coordinator/parser/variables.h"
@@ -35,38 +34,20 @@ struct connection {
     uint64_t active_ms;     /* when the last statement started or ended */
     struct process process; /* listed from the login on */
     char peer[HOST_BYTES];
-    struct connection *prev, *next;
+    struct listener_entry entry;
 };
 
 struct mysql_server {
-    uv_tcp_t listener;
+    struct listener listener;
     struct loop *loop;
     struct frontend *frontend;
     struct mysql_server_options options;
     struct inbound_port clients;
-    struct loop_timer *sweep;
-    struct connection *connections;
-    unsigned connection_count;
     uint32_t last_id;
-    struct metric *connected, *refused, *started, *running;
-    bool closing;
-    bool listener_closed;
-    uint64_t close_by_ms;
-    void (*closed)(void *data);
-    void *closed_data;
+    struct metric *refused, *started, *running;
 };
 
 /* ---- Closing ---- */
-
-static void free_if_closed(struct mysql_server *server)
-{
-    if (!server->listener_closed || server->connections != NULL)
-        return;
-    loop_timer_close(server->sweep);
-    if (server->closed != NULL)
-        server->closed(server->closed_data);
-    free(server);
-}
 
 static void forget_call(struct connection *c)
 {
@@ -78,7 +59,6 @@ static void forget_call(struct connection *c)
 static void on_socket_closed(void *data)
 {
     struct connection *c = data;
-    struct mysql_server *server = c->server;
 
     if (c->call != NULL) {
         sql_call_cancel(c->call);
@@ -87,10 +67,8 @@ static void on_socket_closed(void *data)
     process_remove(&c->process);
     mysql_session_close(&c->session);
     buf_close(&c->sending);
-    DL_DELETE(server->connections, c);
-    metric_set(server->connected, --server->connection_count);
+    listener_remove(&c->server->listener, &c->entry);
     free(c);
-    free_if_closed(server);
 }
 
 static bool is_closing(const struct connection *c)
@@ -123,7 +101,7 @@ static void handle_input(struct connection *c)
 {
     struct mysql_session *s = &c->session;
 
-    while (s->in.len > 0 && !c->server->closing && inbound_take_turn(&c->client) &&
+    while (s->in.len > 0 && !c->server->listener.closing && inbound_take_turn(&c->client) &&
            mysql_session_advance(s))
         c->packet_ms = 0;
     if (s->in.len == 0 || s->running || c->sending.len > 0 || c->client.waiter.waiting)
@@ -151,7 +129,7 @@ static void advance(void *data)
         return;
     if (output->len > 0 || output->err != 0)
         send_output(c);
-    else if (c->server->closing && c->call == NULL)
+    else if (c->server->listener.closing && c->call == NULL)
         disconnect(c);
     else if (c->session.phase == MYSQL_ENDED)
         stream_shutdown(&c->stream);
@@ -186,7 +164,7 @@ static void on_read(void *data, const uint8_t *bytes, size_t len)
     const size_t total = in->len + len;
     struct tg_errmsg msg;
 
-    if (c->server->closing)
+    if (c->server->listener.closing)
         return;
     if (total > INBOUND_SMALL_BYTES && total > in->capacity && c->session.phase != MYSQL_ENDED &&
         !inbound_may_buffer(&c->client, total, false, &msg))
@@ -331,22 +309,16 @@ static bool admit(void *data, const char *user)
     return admitted;
 }
 
-static void on_connection(uv_stream_t *listener, int status)
+static void on_connection(void *data, uv_stream_t *socket)
 {
-    struct mysql_server *server = listener->data;
-
-    if (status != 0) {
-        log_warn("mysql", "could not accept connection error=%s", log_quote(uv_strerror(status)));
-        return;
-    }
+    struct mysql_server *server = data;
     struct connection *c = tg_must_calloc(1, sizeof *c);
     c->server = server;
     c->accepted_ms = c->active_ms = loop_now_ms(server->loop);
     stream_init(&c->stream, server->loop, &stream_handlers, c);
     inbound_open(&c->client, &server->clients, advance, disconnect, c);
-    DL_APPEND(server->connections, c);
-    metric_set(server->connected, ++server->connection_count);
-    if (uv_accept(listener, (uv_stream_t *)&c->stream.tcp) != 0 ||
+    listener_add(&server->listener, &c->entry, c);
+    if (uv_accept(socket, (uv_stream_t *)&c->stream.tcp) != 0 ||
         stream_set_reading(&c->stream, true) != 0) {
         disconnect(c);
         return;
@@ -391,23 +363,19 @@ static bool has_timed_out(const struct connection *c, uint64_t now_ms)
     return !session->running && waited_ms / 1000 >= variables_number(&session->sql, "wait_timeout");
 }
 
-static void sweep(void *data)
+static void sweep(void *connection, uint64_t now_ms)
 {
-    struct mysql_server *server = data;
-    uint64_t now_ms = loop_now_ms(server->loop);
-
-    for (struct connection *c = server->connections; c != NULL; c = c->next)
-        if (has_timed_out(c, now_ms) || (server->closing && now_ms >= server->close_by_ms))
-            disconnect(c);
+    if (has_timed_out(connection, now_ms))
+        disconnect(connection);
 }
 
-static void on_listener_closed(uv_handle_t *handle)
-{
-    struct mysql_server *server = handle->data;
-
-    server->listener_closed = true;
-    free_if_closed(server);
-}
+static const struct listener_ops LISTENER_OPS = {.name = "mysql",
+                                                 .accept = on_connection,
+                                                 .sweep_ms = SWEEP_INTERVAL_MS,
+                                                 .sweep = sweep,
+                                                 .stop = advance,
+                                                 .close = disconnect,
+                                                 .release = free};
 
 int mysql_server_open(struct loop *loop, struct frontend *frontend,
                       const struct mysql_server_options *options, struct mysql_server **out,
@@ -423,7 +391,7 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
         .loop = loop, .memory = options->memory, .connections_max = options->connections_max};
     /* A KILL that a load balancer sends to the wrong coordinator should match no connection. */
     server->last_id = (uint32_t)random_below(random_system(), INT32_MAX);
-    server->connected =
+    struct metric *connected =
         metric_gauge("tidegate_mysql_connections", "Open MySQL connections.", NULL, 0);
     server->refused = metric_counter("tidegate_mysql_connections_refused_total",
                                      "Connections beyond mysql_connections_max.", NULL, 0);
@@ -431,25 +399,16 @@ int mysql_server_open(struct loop *loop, struct frontend *frontend,
                                      "Statements started for MySQL clients.", NULL, 0);
     server->running = metric_gauge("tidegate_mysql_statements_running",
                                    "Statements in flight for MySQL clients.", NULL, 0);
-    server->listener.data = server;
-    int err = tcp_listen(loop, &server->listener, options->host, options->port, on_connection,
-                         on_listener_closed, &bound, msg);
-    if (err != 0)
-        return err; /* on_listener_closed frees the server */
-    server->sweep = loop_timer_open(loop, sweep, server);
-    loop_timer_start(server->sweep, SWEEP_INTERVAL_MS, SWEEP_INTERVAL_MS);
-    *out = server;
-    return 0;
+    server->listener =
+        (struct listener){.loop = loop, .ops = &LISTENER_OPS, .server = server, .gauge = connected};
+    int err = listener_open(&server->listener, options->host, options->port, &bound, msg);
+    if (err == 0)
+        *out = server;
+    return err;
 }
 
 void mysql_server_close(struct mysql_server *server, uint64_t grace_ms, void (*closed)(void *data),
                         void *data)
 {
-    server->closing = true;
-    server->close_by_ms = loop_now_ms(server->loop) + grace_ms;
-    server->closed = closed;
-    server->closed_data = data;
-    uv_close((uv_handle_t *)&server->listener, on_listener_closed);
-    for (struct connection *c = server->connections; c != NULL; c = c->next)
-        advance(c);
+    listener_close(&server->listener, grace_ms, closed, data);
 }

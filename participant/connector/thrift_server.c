@@ -13,7 +13,8 @@
 #include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/net/auth.h"
-#include "common/net/tcp.h"
+#include "common/net/listener.h"
+#include "common/net/stream.h"
 #include "participant/connector/scan_work.h"
 
 enum {
@@ -37,30 +38,26 @@ struct scanner {
 };
 
 struct connection {
-    uv_tcp_t socket;
+    struct stream stream;
     struct inbound client;
     struct thrift_server *server;
     struct buf in;
     struct thrift_call call;
     struct scanner *awaited; /* whose next output is the response */
-    uv_write_t write;
-    struct buf sending; /* empty unless a write is in flight */
-    bool is_paused;     /* not reading */
-    uint64_t used_ms;   /* of the last authenticated response, or when it was accepted */
-    struct connection *prev, *next;
+    struct buf sending;      /* empty unless a write is in flight */
+    uint64_t used_ms;        /* of the last authenticated response, or when it was accepted */
+    struct listener_entry entry;
 };
 
 struct thrift_server {
-    uv_tcp_t listener;
+    struct listener listener;
     const struct connector_resources *node;
     struct thrift_server_options options;
     struct loop_timer *sweep;
-    struct connection *connections;
     struct scanner *scanners;
-    unsigned connection_count, scanner_count;
+    unsigned scanner_count;
     struct inbound_port clients;
-    struct metric *connected, *refused, *open, *rows, *errors;
-    bool listener_closed;
+    struct metric *refused, *open, *rows, *errors;
 };
 
 static uint64_t now_ms(const struct thrift_server *server)
@@ -81,37 +78,25 @@ static void close_scanner(struct scanner *s)
     free(s);
 }
 
-static void free_if_closed(struct thrift_server *server)
+static void on_socket_closed(void *data)
 {
-    if (server->listener_closed && server->connections == NULL)
-        free(server);
-}
-
-static void on_socket_closed(uv_handle_t *handle)
-{
-    struct connection *c = handle->data;
-    struct thrift_server *server = c->server;
+    struct connection *c = data;
 
     buf_close(&c->in);
     buf_close(&c->sending);
-    DL_DELETE(server->connections, c);
-    metric_set(server->connected, --server->connection_count);
+    listener_remove(&c->server->listener, &c->entry);
     free(c);
-    free_if_closed(server);
-}
-
-static bool is_closing(const struct connection *c)
-{
-    return uv_is_closing((const uv_handle_t *)&c->socket);
 }
 
 /* The connection and its scanners stay valid. */
-static void disconnect(struct connection *c)
+static void disconnect(void *data)
 {
-    if (is_closing(c))
+    struct connection *c = data;
+
+    if (c->stream.closing)
         return;
     inbound_close(&c->client);
-    uv_close((uv_handle_t *)&c->socket, on_socket_closed);
+    stream_close(&c->stream);
     c->awaited = NULL;
     for (struct scanner *s = c->server->scanners; s != NULL; s = s->next) {
         if (s->owner == c) {
@@ -122,8 +107,6 @@ static void disconnect(struct connection *c)
 }
 
 /* ---- Responses ---- */
-
-static void on_written(uv_write_t *write, int status);
 
 static void account(struct connection *c)
 {
@@ -140,8 +123,7 @@ static void respond(struct connection *c, const struct thrift_response *response
     metric_add(c->server->errors, response->error != NULL);
     thrift_write_response(&c->call, response, &c->sending);
     const uv_buf_t bytes = {.base = (char *)c->sending.data, .len = c->sending.len};
-    if (c->sending.err != 0 ||
-        uv_write(&c->write, (uv_stream_t *)&c->socket, &bytes, 1, on_written) != 0)
+    if (c->sending.err != 0 || c->stream.closing || stream_write(&c->stream, &bytes, 1) < 0)
         disconnect(c);
     account(c);
 }
@@ -235,7 +217,7 @@ static int log_in(struct connection *c, const struct thrift_request *request, ch
     if (!copy_text(request->user, user, NAME_BYTES) || user[0] == 0 ||
         !copy_text(request->password, password, sizeof password))
         return tg_fail(msg, TG_DENIED, "Access denied; the user or password is missing or invalid");
-    tcp_peer(&c->socket, peer, sizeof peer);
+    tcp_peer(&c->stream.tcp, peer, sizeof peer);
     return guard_login(c->server->node->sql.guard, user, password, peer, msg);
 }
 
@@ -365,36 +347,27 @@ static void handle_input(struct connection *c)
     }
 }
 
-static void on_allocate(uv_handle_t *socket, size_t suggested, uv_buf_t *bytes)
+static uint8_t *read_space(void *data, size_t *len)
 {
-    struct connection *c = socket->data;
-    size_t len = LOOP_SCRATCH_BYTES;
+    struct connection *c = data;
 
-    (void)suggested;
-    inbound_read_space(&c->client, &len);
-    *bytes = uv_buf_init((char *)loop_scratch(c->server->node->sql.loop), (unsigned)len);
+    return inbound_read_space(&c->client, len);
 }
-
-static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes);
 
 /* Runs after every event. */
 static void advance(void *data)
 {
     struct connection *c = data;
-    uv_stream_t *socket = (uv_stream_t *)&c->socket;
 
     handle_input(c);
     account(c);
-    if (is_closing(c) || c->is_paused == c->client.waiter.waiting)
-        return;
-    c->is_paused = !c->is_paused;
-    if ((c->is_paused ? uv_read_stop(socket) : uv_read_start(socket, on_allocate, on_read)) != 0)
+    if (!c->stream.closing && stream_set_reading(&c->stream, !c->client.waiter.waiting) != 0)
         disconnect(c);
 }
 
-static void on_written(uv_write_t *write, int status)
+static void on_written(void *data, int status)
 {
-    struct connection *c = write->handle->data;
+    struct connection *c = data;
 
     buf_close(&c->sending);
     inbound_progress(&c->client);
@@ -403,49 +376,48 @@ static void on_written(uv_write_t *write, int status)
     advance(c);
 }
 
-static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes)
+static void on_read(void *data, const uint8_t *bytes, size_t len)
 {
-    struct connection *c = stream->data;
-
-    if (len < 0) {
-        disconnect(c);
-        return;
-    }
-    const size_t total = c->in.len + (size_t)len;
+    struct connection *c = data;
+    const size_t total = c->in.len + len;
     if (total > THRIFT_REQUEST_BYTES_MAX ||
         (total > MAX(c->in.capacity, INBOUND_SMALL_BYTES) &&
          !inbound_may_buffer(&c->client, total, false, NULL)) ||
-        buf_reserve(&c->in, (size_t)len) != 0)
+        buf_reserve(&c->in, len) != 0)
         refuse(c);
     else
-        buf_append(&c->in, bytes->base, (size_t)len);
+        buf_append(&c->in, bytes, len);
     advance(c);
 }
 
-static void on_connection(uv_stream_t *listener, int status)
+static void on_end(void *data, int status)
 {
-    struct thrift_server *server = listener->data;
+    (void)status;
+    disconnect(data);
+}
 
-    if (status != 0) {
-        log_warn("connector", "could not accept connection error=%s",
-                 log_quote(uv_strerror(status)));
-        return;
-    }
+static const struct stream_handlers STREAM_HANDLERS = {.space = read_space,
+                                                       .on_read = on_read,
+                                                       .on_end = on_end,
+                                                       .on_written = on_written,
+                                                       .on_closed = on_socket_closed};
+
+static void on_connection(void *data, uv_stream_t *socket)
+{
+    struct thrift_server *server = data;
     struct connection *c = tg_must_calloc(1, sizeof *c);
     c->server = server;
     c->used_ms = now_ms(server);
-    uv_tcp_init(listener->loop, &c->socket);
-    c->socket.data = c;
+    stream_init(&c->stream, server->node->sql.loop, &STREAM_HANDLERS, c);
     inbound_open(&c->client, &server->clients, advance, refuse, c);
-    DL_APPEND(server->connections, c);
-    metric_set(server->connected, ++server->connection_count);
-    if (uv_accept(listener, (uv_stream_t *)&c->socket) != 0 ||
-        uv_read_start((uv_stream_t *)&c->socket, on_allocate, on_read) != 0) {
+    listener_add(&server->listener, &c->entry, c);
+    if (uv_accept(socket, (uv_stream_t *)&c->stream.tcp) != 0 ||
+        stream_set_reading(&c->stream, true) != 0) {
         refuse(c);
         return;
     }
-    tcp_prepare(&c->socket);
-    uv_tcp_keepalive(&c->socket, 1, KEEPALIVE_S);
+    tcp_prepare(&c->stream.tcp);
+    uv_tcp_keepalive(&c->stream.tcp, 1, KEEPALIVE_S);
     struct connection *displaced = inbound_displace(&server->clients);
     if (displaced != NULL)
         refuse(displaced);
@@ -469,18 +441,16 @@ static void sweep(void *data)
             close_scanner(s);
         }
     }
-    for (struct connection *c = server->connections; c != NULL; c = c->next)
+    for (struct listener_entry *at = server->listener.entries; at != NULL; at = at->next) {
+        struct connection *c = at->connection;
+
         if (c->awaited == NULL && has_expired(server, c->used_ms, c->client.authenticated))
             disconnect(c);
+    }
 }
 
-static void on_listener_closed(uv_handle_t *listener)
-{
-    struct thrift_server *server = listener->data;
-
-    server->listener_closed = true;
-    free_if_closed(server);
-}
+static const struct listener_ops LISTENER_OPS = {
+    .name = "connector", .accept = on_connection, .stop = disconnect, .release = free};
 
 int thrift_server_open(const struct connector_resources *node,
                        const struct thrift_server_options *options, struct thrift_server **out,
@@ -493,7 +463,7 @@ int thrift_server_open(const struct connector_resources *node,
     server->clients = (struct inbound_port){.loop = node->sql.loop,
                                             .memory = options->memory,
                                             .connections_max = options->connections_max};
-    server->connected =
+    struct metric *connected =
         metric_gauge("tidegate_thrift_connections", "open Thrift connections", NULL, 0);
     server->refused =
         metric_counter("tidegate_thrift_connections_refused_total",
@@ -501,11 +471,12 @@ int thrift_server_open(const struct connector_resources *node,
     server->open = metric_gauge("tidegate_thrift_scanners", "open scanners", NULL, 0);
     server->rows = metric_counter("tidegate_thrift_rows_total", "rows sent by scanners", NULL, 0);
     server->errors = metric_counter("tidegate_thrift_errors_total", "failed Thrift calls", NULL, 0);
-    server->listener.data = server;
-    int err = tcp_listen(node->sql.loop, &server->listener, options->host, options->port,
-                         on_connection, on_listener_closed, &server->options.port, msg);
+    server->listener = (struct listener){
+        .loop = node->sql.loop, .ops = &LISTENER_OPS, .server = server, .gauge = connected};
+    int err =
+        listener_open(&server->listener, options->host, options->port, &server->options.port, msg);
     if (err != 0)
-        return err; /* on_listener_closed frees the server */
+        return err;
     server->sweep = loop_timer_open(node->sql.loop, sweep, server);
     loop_timer_start(server->sweep, SWEEP_INTERVAL_MS, SWEEP_INTERVAL_MS);
     *out = server;
@@ -522,9 +493,7 @@ void thrift_server_close(struct thrift_server *server)
     if (server == NULL)
         return;
     loop_timer_close(server->sweep);
-    uv_close((uv_handle_t *)&server->listener, on_listener_closed);
-    for (struct connection *c = server->connections; c != NULL; c = c->next)
-        disconnect(c);
+    listener_close(&server->listener, 0, NULL, NULL);
     while (server->scanners != NULL)
         close_scanner(server->scanners);
 }

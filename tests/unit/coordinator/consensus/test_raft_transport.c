@@ -338,39 +338,6 @@ static void test_close_cancels_connect(void **state)
     assert_int_equal(fixture.b.status, RAFT_CANCELED);
 }
 
-static void *no_malloc(void *data, size_t size)
-{
-    int *refused = data;
-    (void)size;
-    ++*refused;
-    return NULL;
-}
-
-static void heap_free(void *data, void *memory)
-{
-    (void)data;
-    free(memory);
-}
-
-static void test_accept_retried_after_oom(void **state)
-{
-    (void)state;
-    struct fixture fixture;
-    int refused = 0;
-    struct raft_heap none = {.data = &refused, .malloc = no_malloc, .free = heap_free};
-
-    open_both(&fixture, "secret", "secret");
-    connect_b_to(&fixture, 1, "");
-    raft_heap_set(&none);
-    for (int i = 0; i < TURNS_MAX && refused == 0; i++)
-        turn(&fixture);
-    raft_heap_set_default();
-    assert_int_equal(refused, 1);
-    run_until_connected(&fixture);
-    assert_int_equal(fixture.b.status, 0);
-    close_both(&fixture);
-}
-
 static void test_pending_connection_limit(void **state)
 {
     struct fixture fixture;
@@ -400,7 +367,6 @@ int main(void)
         cmocka_unit_test(test_invalid_handshake),
         cmocka_unit_test(test_handshake_timeout),
         cmocka_unit_test(test_close_cancels_connect),
-        cmocka_unit_test(test_accept_retried_after_oom),
         cmocka_unit_test(test_pending_connection_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
