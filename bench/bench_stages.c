@@ -166,7 +166,7 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
                                          : csv_splitter_open(&format, chunk, &splitter),
           "splitter");
     check(row_converter_init(&converter, &p->mapping, &p->options, &tally), "converter");
-    check(tablet_router_init(&router, &p->plan, emit, p), "router");
+    tablet_router_init(&router, &p->plan, emit, p);
     for (size_t at = 0; at < body->len;) {
         struct field_rows rows;
         struct row_batch batch;

@@ -199,9 +199,11 @@ static int open_frontend(struct coordinator *c, struct tg_errmsg *msg)
     int err =
         leader_link_open(&c->link, c->loop, &c->core.dispatch, c->options->cluster_secret, msg);
 
-    if (err == 0)
-        err = query_workers_open(c->loop, &c->core.dispatch.workers);
-    return err != 0 ? err : frontend_open(&c->link, &options, random_system(), &c->frontend);
+    if (err != 0)
+        return err;
+    c->core.dispatch.workers = query_workers_open(c->loop);
+    c->frontend = frontend_open(&c->link, &options, random_system());
+    return 0;
 }
 
 static int open_http(struct coordinator *c, struct tg_errmsg *msg)
@@ -258,14 +260,11 @@ static void on_tick(void *data)
     coordinator_core_tick(&c->core);
 }
 
-static int start_timers(struct coordinator *c)
+static void start_timers(struct coordinator *c)
 {
     c->tick = loop_timer_open(c->loop, on_tick, c);
-    if (c->tick == NULL)
-        return TG_NOMEM;
     loop_timer_start(c->tick, 0, COORDINATOR_TICK_MS);
     user_sync_start(&c->user_sync, c->loop, c->link.client, c->guard, true, c->core.dispatch.self);
-    return 0;
 }
 
 static void fail_start(struct coordinator *c, int err, const char *reason)
@@ -295,7 +294,7 @@ static void serve(struct coordinator *c)
     if (err == 0)
         err = open_mysql(c, &msg);
     if (err == 0)
-        err = start_timers(c);
+        start_timers(c);
     if (err != 0) {
         fail_start(c, err, msg.text);
         return;

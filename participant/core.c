@@ -62,7 +62,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->disk_free_bytes += atomic_load(&core->heartbeat.reusable_bytes);
     atomic_store(&core->heartbeat.disk_free_bytes, message->disk_free_bytes);
     if (err == 0)
-        err = compactor_report(core->compactor, message);
+        compactor_report(core->compactor, message);
     indexer_report(core->indexer, message);
     return err;
 }
@@ -221,7 +221,7 @@ static int open_links(struct participant_core *core, struct tg_errmsg *msg)
     return err;
 }
 
-static int open_clones(struct participant_core *core)
+static void open_clones(struct participant_core *core)
 {
     struct cloner_options options = {.store = core->store,
                                      .tablets = core->tablets,
@@ -237,13 +237,12 @@ static int open_clones(struct participant_core *core)
                                      .clock = core->env.clock,
                                      .bytes_per_s = core->env.options->scrub_bytes_per_s,
                                      .interval_ms = core->env.options->scrub_interval_s * 1000};
-    int err = cloner_open(&options, &core->cloner);
-    if (err == 0)
-        err = clone_source_open(core->store, core->tablets, core->env.clock, &core->source);
-    return err != 0 ? err : scrubber_open(&scrub, &core->scrubber);
+    core->cloner = cloner_open(&options);
+    core->source = clone_source_open(core->store, core->tablets, core->env.clock);
+    core->scrubber = scrubber_open(&scrub);
 }
 
-static int open_compactor(struct participant_core *core)
+static void open_compactor(struct participant_core *core)
 {
     const struct compactor_options options = {
         .store = core->store,
@@ -258,23 +257,16 @@ static int open_compactor(struct participant_core *core)
         .idle_ms = core->env.options->compaction_idle_ms,
     };
 
-    return compactor_open(&options, &core->compactor);
+    core->compactor = compactor_open(&options);
 }
 
-static int open_workers(struct participant_core *core, struct tg_errmsg *msg)
+static void open_workers(struct participant_core *core)
 {
-    int err = gc_open(core->store, core->tablets, &core->gc);
-
-    if (err == 0)
-        err = open_clones(core);
-    if (err == 0)
-        err = open_compactor(core);
-    if (err == 0)
-        err = indexer_open(core->store, core->tablets, core->env.clock, &core->indexer);
-    if (err == 0)
-        err =
-            tablet_reader_pool_open(core->store, core->tablets, &core->read_memory, &core->readers);
-    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+    core->gc = gc_open(core->store, core->tablets);
+    open_clones(core);
+    open_compactor(core);
+    core->indexer = indexer_open(core->store, core->tablets, core->env.clock);
+    core->readers = tablet_reader_pool_open(core->store, core->tablets, &core->read_memory);
 }
 
 static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
@@ -323,7 +315,7 @@ int participant_core_open(struct participant_core *core, const struct participan
     if (err == 0)
         err = open_links(core, msg);
     if (err == 0)
-        err = open_workers(core, msg);
+        open_workers(core);
     if (err == 0)
         err = open_loads(core, msg);
     core->handlers = (struct rpc_handlers){.loop = env->loop,

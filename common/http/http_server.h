@@ -125,7 +125,7 @@ struct http_server_options {
 };
 
 /* Starts listening; may be called before the loop runs. Copies options and handlers. Returns
- * TG_NOMEM, or TG_INVALID or TG_IO if it cannot listen on the address. */
+ * TG_INVALID or TG_IO if it cannot listen on the address. */
 int http_server_open(struct loop *loop, const struct http_server_options *options,
                      const struct http_server_handlers *handlers, struct http_server **server,
                      struct tg_errmsg *msg);

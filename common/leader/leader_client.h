@@ -34,8 +34,8 @@ struct leader_hooks {
     void *data;
 };
 
-/* addresses is a comma-separated list of coordinator RPC addresses. Returns TG_INVALID, TG_LIMIT or
- * TG_NOMEM on failure. */
+/* addresses is a comma-separated list of coordinator RPC addresses. Returns TG_INVALID or
+ * TG_LIMIT on failure. */
 int leader_client_open(struct loop *loop, const char *addresses, const char *secret,
                        struct leader_client **client, struct tg_errmsg *msg);
 /* Opens a client inside a coordinator. Copies hooks. */

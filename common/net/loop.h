@@ -17,7 +17,7 @@ struct loop;
 struct tls;
 struct uv_loop_s;
 
-/* Returns 0 or TG_IO/TG_NOMEM. Ignores SIGPIPE for the process. */
+/* Returns 0 or TG_IO. Ignores SIGPIPE for the process. */
 int loop_open(struct loop **loop, struct tg_errmsg *msg);
 /* Runs until loop_stop. */
 void loop_run(struct loop *loop);

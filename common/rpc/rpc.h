@@ -83,7 +83,7 @@ struct rpc_reply {
 typedef void rpc_done(void *data, const struct rpc_reply *reply);
 
 /* Copies address and secret; does not connect yet. May be called before the loop runs. Returns
- * TG_INVALID for a malformed address, or TG_NOMEM. */
+ * TG_INVALID for a malformed address. */
 int rpc_client_open(struct loop *loop, const char *address /* "127.0.0.1:9020" */,
                     const char *secret, struct rpc_client **client, struct tg_errmsg *msg);
 /* Copies header and payload. `done` is called exactly once, never from within this function. */

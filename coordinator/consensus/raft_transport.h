@@ -62,8 +62,8 @@ struct raft_transport_stats {
     uint64_t connect_failed;
 };
 
-/* Listens immediately, but rejects connections until libraft starts. Returns TG_IO, TG_INVALID or
- * TG_NOMEM. */
+/* Listens immediately, but rejects connections until libraft starts. Returns TG_IO or
+ * TG_INVALID. */
 int raft_transport_open(struct loop *loop, const struct raft_transport_options *options,
                         struct raft_transport **out, struct tg_errmsg *msg);
 /* Copies the list of known servers, including this one. Any other id below next_id belongs to a

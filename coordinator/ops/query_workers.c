@@ -36,14 +36,13 @@ struct query_workers {
     size_t bytes; /* of the tasks */
 };
 
-int query_workers_open(struct loop *loop, struct query_workers **workers)
+struct query_workers *query_workers_open(struct loop *loop)
 {
     struct query_workers *w = tg_must_calloc(1, sizeof *w);
 
     w->pool = thread_pool_open(&POOL);
     w->loop = loop;
-    *workers = w;
-    return 0;
+    return w;
 }
 
 static void complete(struct query_workers *w, struct task *task, int err)

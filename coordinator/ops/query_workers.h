@@ -10,8 +10,7 @@
 
 struct query_workers;
 
-/* Returns 0 or TG_NOMEM. */
-int query_workers_open(struct loop *loop, struct query_workers **workers);
+struct query_workers *query_workers_open(struct loop *loop);
 /* Waits for the work that is running, and completes all work with TG_NOT_LEADER. Later work is refused
  * in the same way. Accepts NULL. */
 void query_workers_stop(struct query_workers *workers);

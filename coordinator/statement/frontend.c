@@ -12,8 +12,8 @@ enum { PARTICIPANT_DOWN_MS = 500 };
 static const struct thread_pool_options SQL_WORKERS = {
     .threads_max = 4, .queue_max = 1024, .stack_bytes = 2 << 20};
 
-int frontend_open(struct leader_link *link, const struct frontend_options *options,
-                  struct random_source *random, struct frontend **frontend)
+struct frontend *frontend_open(struct leader_link *link, const struct frontend_options *options,
+                               struct random_source *random)
 {
     struct frontend *f = tg_must_calloc(1, sizeof *f);
 
@@ -25,8 +25,7 @@ int frontend_open(struct leader_link *link, const struct frontend_options *optio
     f->options = *options;
     f->random = random;
     backend_list_init(&f->backends, link);
-    *frontend = f;
-    return 0;
+    return f;
 }
 
 void frontend_close(struct frontend *frontend)

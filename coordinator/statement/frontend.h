@@ -37,9 +37,9 @@ struct frontend {
     struct thread_pool *sql_workers;
 };
 
-/* The link and the strings in options must outlive the frontend. Returns 0 or TG_NOMEM. */
-int frontend_open(struct leader_link *link, const struct frontend_options *options,
-                  struct random_source *random, struct frontend **frontend);
+/* The link and the strings in options must outlive the frontend. */
+struct frontend *frontend_open(struct leader_link *link, const struct frontend_options *options,
+                               struct random_source *random);
 /* Call after closing the servers and the leader link. */
 void frontend_close(struct frontend *frontend);
 /* Generates a unique, nonzero idempotency key. */

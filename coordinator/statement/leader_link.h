@@ -14,7 +14,7 @@ struct leader_link {
     struct rpc_pool pool;         /* for requests to a specific coordinator */
 };
 
-/* loop and dispatch must outlive the link. Returns TG_TOO_LARGE (secret) or TG_NOMEM on failure. */
+/* loop and dispatch must outlive the link. Returns TG_TOO_LARGE (secret) on failure. */
 int leader_link_open(struct leader_link *link, struct loop *loop, struct dispatch *dispatch,
                      const char *secret, struct tg_errmsg *msg);
 /* Completes pending calls with TG_CANCELED. Call after consensus is closed. Idempotent. */

@@ -527,7 +527,7 @@ static uint64_t merge_round(void *data)
     return run_round(data, WORKER_MERGE);
 }
 
-int compactor_open(const struct compactor_options *options, struct compactor **compactor)
+struct compactor *compactor_open(const struct compactor_options *options)
 {
     TG_CHECK(options->merge_runs >= 2 && options->block_rows > 0);
     struct compactor *c = tg_must_calloc(1, sizeof *c);
@@ -541,8 +541,7 @@ int compactor_open(const struct compactor_options *options, struct compactor **c
     /* The merge worker uses the last pool, which is therefore opened first and closed last. */
     for (int worker = WORKERS; worker-- > 0;)
         c->pools[worker] = thread_pool_open(&pools[worker]);
-    *compactor = c;
-    return 0;
+    return c;
 }
 
 void compactor_close(struct compactor *c)
@@ -618,13 +617,12 @@ static void report_tablet(struct compactor *c, tablet_id id, struct replica_repo
     report->span_count = usage.span_count;
 }
 
-int compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
+void compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
 {
     heartbeat->reports = tg_must_calloc(heartbeat->tablet_count + 1, sizeof *heartbeat->reports);
 
     for (uint32_t i = 0; i < heartbeat->tablet_count; i++)
         report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
-    return 0;
 }
 
 /* Requires the lock. An order that is lost for lack of memory is repeated. */

@@ -24,8 +24,8 @@ struct compactor_options {
 
 struct compactor;
 
-/* The store and the tablets must outlive the compactor. Returns 0 or TG_NOMEM. */
-int compactor_open(const struct compactor_options *options, struct compactor **compactor);
+/* The store and the tablets must outlive the compactor. */
+struct compactor *compactor_open(const struct compactor_options *options);
 /* Cancels running flushes and merges and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
@@ -34,8 +34,8 @@ void compactor_close(struct compactor *compactor);
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
 
-/* Adds a report for each of the heartbeat's tablets. No I/O. Returns 0 or TG_NOMEM. */
-int compactor_report(struct compactor *compactor, struct msg_heartbeat *heartbeat);
+/* Adds a report for each of the heartbeat's tablets. No I/O. */
+void compactor_report(struct compactor *compactor, struct msg_heartbeat *heartbeat);
 /* Notes the visible versions and starts on the orders. No I/O. */
 void compactor_on_heartbeat_response(struct compactor *compactor,
                                      const struct msg_heartbeat_reply *response);

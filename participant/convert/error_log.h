@@ -23,7 +23,7 @@ enum {
 
 /* The directory of all error logs. Thread-safe. */
 struct error_logs;
-/* Creates `dir` if it is missing. Returns 0, TG_IO or TG_NOMEM. */
+/* Creates `dir` if it is missing. Returns 0 or TG_IO. */
 int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
                     struct error_logs **logs, struct tg_errmsg *msg);
 void error_logs_close(struct error_logs *logs);

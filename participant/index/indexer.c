@@ -140,8 +140,7 @@ static uint64_t run_round(void *data)
     return POLL_MS;
 }
 
-int indexer_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
-                 struct indexer **indexer)
+struct indexer *indexer_open(struct store *store, struct tablet_set *tablets, struct clock *clock)
 {
     struct indexer *x = tg_must_calloc(1, sizeof *x);
 
@@ -153,8 +152,7 @@ int indexer_open(struct store *store, struct tablet_set *tablets, struct clock *
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .on_idle = run_round, .data = x};
     x->pool = thread_pool_open(&options);
-    *indexer = x;
-    return 0;
+    return x;
 }
 
 void indexer_close(struct indexer *x)

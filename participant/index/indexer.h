@@ -10,9 +10,8 @@
 
 struct indexer;
 
-/* The arguments must outlive the indexer. Returns 0 or TG_NOMEM. */
-int indexer_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
-                 struct indexer **indexer);
+/* The arguments must outlive the indexer. */
+struct indexer *indexer_open(struct store *store, struct tablet_set *tablets, struct clock *clock);
 /* Cancels the work and joins the thread. Accepts NULL. */
 void indexer_close(struct indexer *indexer);
 

@@ -375,9 +375,9 @@ static int open_output(struct load_pipeline *pipeline)
                                          .epoch = pipeline->epoch,
                                          .stopped = must_stop,
                                          .ctx = pipeline};
-    int err = tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
+    tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
 
-    return err != 0 ? err : replicator_open(&options, &pipeline->replicator);
+    return replicator_open(&options, &pipeline->replicator);
 }
 
 static uint8_t level2_rule(const struct row_target *target)

@@ -38,7 +38,7 @@ struct replicator_options {
 
 struct replicator;
 
-/* Copies options; what they point to must outlive the replicator. Returns TG_NOMEM, or TG_CORRUPT
+/* Copies options; what they point to must outlive the replicator. Returns TG_CORRUPT
  * if the plan has a replica on an unlisted node. */
 int replicator_open(const struct replicator_options *options, struct replicator **replicator);
 /* Must be called after tablets or nodes were appended to the plan. Errors as above. */

@@ -16,14 +16,13 @@ enum {
     HELPER_LIMIT_DIVISOR = 2 * ROUTER_FLUSHES_MAX
 };
 
-int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
-                       tablet_router_emit *emit, void *ctx)
+void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
+                        tablet_router_emit *emit, void *ctx)
 {
     struct tablet_router *r = router;
 
     *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
     r->distribution = tg_must_calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
-    return 0;
 }
 
 static void close_flush(struct tablet_flush *f)

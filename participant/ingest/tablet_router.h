@@ -64,8 +64,8 @@ struct tablet_router {
     const struct vector **distribution;
 };
 
-int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
-                       tablet_router_emit *emit, void *ctx);
+void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
+                        tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);
 
 /* Sets the pool for later flushes. NULL, the default, also completes those in progress and frees their

@@ -15,8 +15,7 @@
 
 struct peer_clients;
 
-/* The loop must outlive peers. Copies secret. Returns TG_TOO_LARGE (secret) or TG_NOMEM on
- * failure. */
+/* The loop must outlive peers. Copies secret. Returns TG_TOO_LARGE (secret) on failure. */
 int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients **peers,
                       struct tg_errmsg *msg);
 void peer_clients_close(struct peer_clients *peers); /* on the loop; calls end with TG_CANCELED */

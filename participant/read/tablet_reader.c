@@ -312,8 +312,8 @@ static void run_work(void *data)
     free(work);
 }
 
-int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
-                            struct memory_budget *memory, struct tablet_reader_pool **pool)
+struct tablet_reader_pool *tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
+                                                   struct memory_budget *memory)
 {
     struct tablet_reader_pool *p = tg_must_calloc(1, sizeof *p);
 
@@ -330,8 +330,7 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
                                           .on_idle = cache_expire,
                                           .data = p};
     p->threads = thread_pool_open(&options);
-    *pool = p;
-    return 0;
+    return p;
 }
 
 void tablet_reader_pool_close(struct tablet_reader_pool *pool)

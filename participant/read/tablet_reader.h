@@ -18,9 +18,9 @@ enum {
     TABLET_READER_IDLE_MS = 5000 /* lifetime of a cached cursor */
 };
 
-/* store and tablets must outlive the pool. Returns 0 or TG_NOMEM. */
-int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
-                            struct memory_budget *memory, struct tablet_reader_pool **pool);
+/* store and tablets must outlive the pool. */
+struct tablet_reader_pool *tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
+                                                   struct memory_budget *memory);
 /* Fails unfinished requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void tablet_reader_pool_close(struct tablet_reader_pool *pool);
 

@@ -107,7 +107,6 @@ static struct part_pin *pin_local_part(struct transfer *t, const struct rowset_m
     return pin;
 }
 
-/* Returns NULL if out of memory. */
 static struct part_copy *find_or_add_part(struct transfer *t, const struct rowset_meta *meta)
 {
     struct part_copy *part = t->copy->parts;

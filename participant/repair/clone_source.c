@@ -316,8 +316,8 @@ static void handle_request(void *data)
     finish(r, err);
 }
 
-int clone_source_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
-                      struct clone_source **source)
+struct clone_source *clone_source_open(struct store *store, struct tablet_set *tablets,
+                                       struct clock *clock)
 {
     struct clone_source *s = tg_must_calloc(1, sizeof *s);
     const struct thread_pool_options options = {.threads_min = 1,
@@ -331,8 +331,7 @@ int clone_source_open(struct store *store, struct tablet_set *tablets, struct cl
     s->clock = clock;
     pthread_mutex_init(&s->lock, NULL);
     s->pool = thread_pool_open(&options);
-    *source = s;
-    return 0;
+    return s;
 }
 
 void clone_source_close(struct clone_source *source)

@@ -23,8 +23,8 @@ struct clone_source;
  * ownership of the buffers, which are empty on error. */
 typedef void clone_source_done(void *data, int err, struct buf *header, struct buf *payload);
 
-int clone_source_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
-                      struct clone_source **source);
+struct clone_source *clone_source_open(struct store *store, struct tablet_set *tablets,
+                                       struct clock *clock);
 /* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void clone_source_close(struct clone_source *source);
 /* Decodes and queues a request without blocking. `node` is the local node id; a request addressed

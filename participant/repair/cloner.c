@@ -303,7 +303,7 @@ static uint64_t on_idle(void *data)
     return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
 }
 
-int cloner_open(const struct cloner_options *options, struct cloner **cloner)
+struct cloner *cloner_open(const struct cloner_options *options)
 {
     struct cloner *c = tg_must_calloc(1, sizeof *c);
     const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
@@ -316,8 +316,7 @@ int cloner_open(const struct cloner_options *options, struct cloner **cloner)
     throttle_init(&c->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&c->lock, NULL);
     c->pool = thread_pool_open(&pool_options);
-    *cloner = c;
-    return 0;
+    return c;
 }
 
 void cloner_close(struct cloner *cloner)

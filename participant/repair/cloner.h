@@ -27,7 +27,7 @@ struct cloner_options {
 
 struct cloner;
 
-int cloner_open(const struct cloner_options *options, struct cloner **cloner);
+struct cloner *cloner_open(const struct cloner_options *options);
 /* Cancels all clones and joins the threads. Accepts NULL. */
 void cloner_close(struct cloner *cloner);
 

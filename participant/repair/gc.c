@@ -60,7 +60,7 @@ static void run_drop(void *data)
     free(drop);
 }
 
-int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc)
+struct gc *gc_open(struct store *store, struct tablet_set *tablets)
 {
     const struct thread_pool_options options = {
         .threads_min = 1, .threads_max = 1, .queue_max = GC_QUEUE_MAX};
@@ -70,8 +70,7 @@ int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc)
     g->store = store;
     g->tablets = tablets;
     pthread_mutex_init(&g->lock, NULL);
-    *gc = g;
-    return 0;
+    return g;
 }
 
 void gc_close(struct gc *gc)

@@ -15,8 +15,8 @@ enum { GC_QUEUE_MAX = 8192 };
 
 struct gc;
 
-/* `store` and `tablets` must outlive the collector. Returns 0 or TG_NOMEM. */
-int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc);
+/* `store` and `tablets` must outlive the collector. */
+struct gc *gc_open(struct store *store, struct tablet_set *tablets);
 /* Waits for the running drop and discards the queued ones. Accepts NULL. */
 void gc_close(struct gc *gc);
 /* Queue a drop, unless it is already pending, without blocking. False if it could not be queued. */

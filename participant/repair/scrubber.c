@@ -125,7 +125,7 @@ static void *scrubber_main(void *data)
     return NULL;
 }
 
-int scrubber_open(const struct scrubber_options *options, struct scrubber **scrubber)
+struct scrubber *scrubber_open(const struct scrubber_options *options)
 {
     struct scrubber *s = tg_must_calloc(1, sizeof *s);
 
@@ -134,8 +134,7 @@ int scrubber_open(const struct scrubber_options *options, struct scrubber **scru
     pthread_mutex_init(&s->lock, NULL);
     cond_init(&s->wake);
     TG_CHECK_MEMORY(pthread_create(&s->thread, NULL, scrubber_main, s) == 0);
-    *scrubber = s;
-    return 0;
+    return s;
 }
 
 void scrubber_close(struct scrubber *scrubber)

@@ -36,7 +36,7 @@ struct scrubber_state {
 
 struct scrubber;
 
-int scrubber_open(const struct scrubber_options *options, struct scrubber **scrubber);
+struct scrubber *scrubber_open(const struct scrubber_options *options);
 /* Interrupts the current pass and joins the thread. Accepts NULL. */
 void scrubber_close(struct scrubber *scrubber);
 /* Copies the statistics. Thread-safe; does no I/O. */

@@ -51,7 +51,7 @@ typedef void (*version_store_done)(void *data, int err);
 
 /* Applies the binds in order and sets their `bytes`, without blocking.
  * `binds` and `status` have `count` items and must
- * stay valid until `done`. On TG_BUSY, TG_CLOSED or TG_NOMEM, `done` is not called. */
+ * stay valid until `done`. On TG_BUSY or TG_CLOSED, `done` is not called. */
 int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t count,
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data);

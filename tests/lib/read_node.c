@@ -69,8 +69,7 @@ void read_node_open(struct read_node *node, struct loop_thread *thread, node_id 
                                            .store = node->store,
                                            .tablets = node->tablets,
                                            .identity = &node->identity};
-    TG_CHECK(tablet_reader_pool_open(node->store, node->tablets, NULL, &node->handlers.readers) ==
-             0);
+    node->handlers.readers = tablet_reader_pool_open(node->store, node->tablets, NULL);
     node->context = (struct table_reader_context){.store = node->store,
                                                   .tablets = node->tablets,
                                                   .peers = node->peers,

@@ -18,8 +18,8 @@ void sim_router_on_plan(sim_router_planned *planned)
     on_plan = planned;
 }
 
-int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
-                       tablet_router_emit *emit, void *ctx)
+void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
+                        tablet_router_emit *emit, void *ctx)
 {
     const struct load_pipeline *run = ctx;
     *router = (struct tablet_router){
@@ -31,7 +31,6 @@ int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_
     struct memory_account *account = memory_account_enter(NULL); /* the checker outlives it */
     on_plan(run->request->data, plan);
     memory_account_enter(account);
-    return 0;
 }
 
 void tablet_router_close(struct tablet_router *router)

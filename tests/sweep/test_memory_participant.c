@@ -216,13 +216,10 @@ static int run_pipeline(void *data)
 {
     struct pipeline *p = data;
     uint64_t rows = 0;
-    int err = tablet_router_init(&p->router, &p->plan, discard_segment, NULL);
+    tablet_router_init(&p->router, &p->plan, discard_segment, NULL);
 
-    if (err == 0)
-        p->helpers =
-            thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2});
-    if (err == 0)
-        err = tablet_router_set_helpers(&p->router, p->helpers);
+    p->helpers = thread_pool_open(&(struct thread_pool_options){.threads_max = 2, .queue_max = 2});
+    int err = tablet_router_set_helpers(&p->router, p->helpers);
     if (err == 0)
         err = parse_body(p);
     if (err == 0)

@@ -96,7 +96,7 @@ static int open_fixture(void **state, bool strict)
                                            .strict_expect = strict,
                                            .call_timeout_ms = 300,
                                            .txn_timeout_ms = 300};
-    assert_int_equal(frontend_open(&f->link, &f->options, random_system(), &f->frontend), 0);
+    f->frontend = frontend_open(&f->link, &f->options, random_system());
     assert_int_equal(http_server_open(f->loop, &options,
                                       &(struct http_server_handlers){.on_request = api_handle,
                                                                      .ctx = f->frontend},

@@ -323,7 +323,7 @@ static void test_scrubber_discards_corrupt_run(void **state)
                                              .corruption = &list,
                                              .clock = clock_system(),
                                              .interval_ms = 1000};
-    assert_int_equal(scrubber_open(&options, &scrubber), 0);
+    scrubber = scrubber_open(&options);
     for (; progress.passes == 0; usleep(1000))
         scrubber_get_state(scrubber, &progress);
     scrubber_close(scrubber);
@@ -363,7 +363,7 @@ static void test_background_compaction_settles(void **state)
 
     (void)state;
     open_world(true, false, 1);
-    assert_int_equal(compactor_open(local, &compactor), 0);
+    compactor = compactor_open(local);
     while (stats.merges < 3) {
         load_random(false);
         check_all_modes(world.version);
@@ -391,7 +391,7 @@ static void test_failing_flush_is_not_backlog(void **state)
     load_keys(3);
     load_keys(3);
     assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
-    assert_int_equal(compactor_open(local, &compactor), 0);
+    compactor = compactor_open(local);
     for (; stats.failures == 0; usleep(1000))
         compactor_stats(compactor, &stats);
     assert_int_equal(stats.tail_max, 2);
@@ -655,7 +655,7 @@ static struct replica_report carry_out(struct compactor *compactor, uint64_t com
 
         compactor_on_heartbeat_response(
             compactor, &(struct msg_heartbeat_reply){.orders = &order, .order_count = 1});
-        assert_int_equal(compactor_report(compactor, &heartbeat), 0);
+        compactor_report(compactor, &heartbeat);
         struct replica_report report = heartbeat.reports[0];
         heartbeat.tablets = NULL;
         heartbeat.tablet_count = 0;
@@ -681,7 +681,7 @@ static void test_orders(void **state)
     assert_int_equal(manifest()->span_count, 2);
     load_one(0, true);
     local->flush_rowsets = 0;
-    assert_int_equal(compactor_open(local, &compactor), 0);
+    compactor = compactor_open(local);
     struct replica_report before = carry_out(compactor, 1, 0);
     assert_true(before.compaction.items > 0 && before.clean.items == 0 && before.span_count > 0);
     assert_int_equal(before.reclaimable_bytes, 0);

@@ -517,7 +517,7 @@ static void test_queue_limit_and_close(void **state)
 
     pthread_mutex_init(&flood.lock, NULL);
     load_three(f);
-    assert_int_equal(tablet_reader_pool_open(f->node.store, f->node.tablets, NULL, &pool), 0);
+    pool = tablet_reader_pool_open(f->node.store, f->node.tablets, NULL);
     pthread_mutex_lock(&flood.gate);
     for (unsigned i = 0; i < 3000; i++) {
         struct msg_read_tablet message = message_of(f, 3, 0, READ_TABLET_ROWS);

@@ -69,8 +69,7 @@ static inline int setup(void **state)
     pair->there = fixture;
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
     assert_int_equal(tablet_set_open(pair->there->store, &pair->there_set), 0);
-    assert_int_equal(
-        clone_source_open(pair->there->store, pair->there_set, clock_system(), &pair->source), 0);
+    pair->source = clone_source_open(pair->there->store, pair->there_set, clock_system());
     corruption_list_init(&pair->corruption);
     throttle_init(&pair->throttle, clock_system(), 0);
     pair->calls = (struct clone_calls){.ctx = pair, .call = call_source};

@@ -225,7 +225,7 @@ static void test_start_and_poll(void **state)
     struct cloner *cloner;
 
     add_version(pair->there, pair->there_set, 1, SMALL);
-    assert_int_equal(cloner_open(&options, &cloner), 0);
+    cloner = cloner_open(&options);
     do
         assert_int_equal(cloner_request(cloner, &order, &reply), 0);
     while (reply.state == CLONE_RUNNING);

@@ -164,7 +164,7 @@ static version_t scrub(struct pair *pair)
                                        .interval_ms = 1};
     struct scrubber *scrubber;
 
-    assert_int_equal(scrubber_open(&options, &scrubber), 0);
+    scrubber = scrubber_open(&options);
     version_t version = corruption(pair);
     scrubber_close(scrubber);
     return version;
@@ -182,7 +182,7 @@ static version_t start(struct pair *pair)
 
     reopen_set(pair);
     options.tablets = pair->here_set;
-    assert_int_equal(cloner_open(&options, &cloner), 0);
+    cloner = cloner_open(&options);
     version_t version = corruption(pair);
     cloner_close(cloner);
     return version;

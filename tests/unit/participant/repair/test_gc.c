@@ -20,7 +20,7 @@ static int setup(void **state)
 
     fixture_setup((void **)&f->store);
     assert_int_equal(tablet_set_open(f->store->store, &f->tablets), 0);
-    assert_int_equal(gc_open(f->store->store, f->tablets, &f->gc), 0);
+    f->gc = gc_open(f->store->store, f->tablets);
     *state = f;
     return 0;
 }

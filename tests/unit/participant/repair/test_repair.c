@@ -32,7 +32,7 @@ static int call(void *ctx, node_id node, const char *address, uint16_t type, str
     (void)ctx, (void)address, (void)canceled, (void)msg;
     calls++;
     if (sources[node - 1] == NULL)
-        assert_int_equal(clone_source_open(o->store, o->tablets, o->clock, &sources[node - 1]), 0);
+        sources[node - 1] = clone_source_open(o->store, o->tablets, o->clock);
     if (err == 0)
         err = source_call(sources[node - 1], node, type, header, response, payload);
     buf_close(header);

@@ -19,7 +19,7 @@ static struct scrubber *begin(struct pair *pair, uint64_t bytes_per_s, uint64_t 
                                        .interval_ms = interval_ms};
     struct scrubber *scrubber = NULL;
 
-    assert_int_equal(scrubber_open(&options, &scrubber), 0);
+    scrubber = scrubber_open(&options);
     return scrubber;
 }
 
