@@ -127,6 +127,42 @@ static int print_buffered(const struct http_reply *reply, struct tg_errmsg *msg)
     return err;
 }
 
+int cli_print_json(const struct json_value *value, struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+
+    json_value_print(value, &text);
+    const char *line = buf_cstr(&text);
+    int err = line != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
+    if (line != NULL)
+        puts(line);
+    buf_close(&text);
+    return err;
+}
+
+int cli_call(const struct cli_connect *connect, const char *method, struct buf *target,
+             void (*print)(const struct json_value *data))
+{
+    struct tg_errmsg msg = {{0}};
+    struct json_doc *doc = NULL;
+    const struct json_value *data;
+    struct client *client;
+    int rc = cli_connect(connect, &client);
+
+    if (rc == CLI_OK) {
+        int err = client_call(client, method, buf_cstr(target), &doc, &data, &msg);
+
+        if (err == 0 && print != NULL)
+            print(data);
+        else if (err != 0 || cli_print_json(data, &msg) != 0)
+            rc = cli_failed(&msg);
+        client_close(client);
+    }
+    json_doc_close(doc);
+    buf_close(target);
+    return rc;
+}
+
 static bool write_stdout(void *data, const void *bytes, size_t len)
 {
     int *error = data;

@@ -83,6 +83,12 @@ int cli_output_failed(int error);
 void cli_parameter(struct buf *out, const char *name, const char *value);
 /* Prints the response body, adding a final newline if it has none. */
 void cli_print_body(const struct http_reply *reply);
+/* Prints one line. Returns 0 or TG_NOMEM. */
+int cli_print_json(const struct json_value *value, struct tg_errmsg *msg);
+/* Connects, sends one request and prints the "data" of its response, as JSON if print is NULL. Closes
+ * target. Returns CLI_OK, or prints an error and returns CLI_FAILED. */
+int cli_call(const struct cli_connect *connect, const char *method, struct buf *target,
+             void (*print)(const struct json_value *data));
 /* Streams the response of a GET to a sink, or to stdout if that is NULL. Prints any error other than
  * the sink's. Closes target; the caller closes the zeroed reply. */
 int cli_download(struct client *client, struct buf *target, client_sink *sink, void *data,

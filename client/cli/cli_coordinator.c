@@ -13,9 +13,7 @@
 
 static void print_text(const struct json_value *member, const char *key, int width)
 {
-    struct slice text = json_value_text(json_value_get(member, key));
-
-    printf(" %-*.*s", width, (int)text.len, text.len > 0 ? (const char *)text.data : "");
+    printf(" %-*.*s", width, MEMBER(member, key));
 }
 
 static void print_list(const struct json_value *data)

@@ -57,25 +57,6 @@ static void print(const struct json_value *data)
     }
 }
 
-static int run(struct client *client, const char *db, const char *table, const char *tablet,
-               bool force)
-{
-    struct buf target = BUF_INIT;
-    struct json_doc *doc = NULL;
-    const struct json_value *data = NULL;
-    struct tg_errmsg msg = {{0}};
-
-    client_target(&target, db, table, "_declare_lost");
-    cli_parameter(&target, "tablet", tablet);
-    cli_parameter(&target, "force", force ? "true" : NULL);
-    int err = client_call(client, "POST", buf_cstr(&target), &doc, &data, &msg);
-    if (err == 0)
-        print(data);
-    json_doc_close(doc);
-    buf_close(&target);
-    return err != 0 ? cli_failed(&msg) : CLI_OK;
-}
-
 int cli_declare_lost(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
@@ -93,7 +74,7 @@ int cli_declare_lost(int argc, char **argv)
         "what was lost. Fails while a replica is healthy, is being repaired, or is on a\n"
         "participant that is merely unreachable.",
         flags, sizeof flags / sizeof flags[0]};
-    struct client *client;
+    struct buf target = BUF_INIT;
     struct cli_args args;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
 
@@ -101,10 +82,8 @@ int cli_declare_lost(int argc, char **argv)
         return rc;
     if (args.count != 2)
         return cli_usage_error(&usage, "DB and TABLE are required");
-    rc = cli_connect(&connect, &client);
-    if (rc != CLI_OK)
-        return rc;
-    rc = run(client, args.items[0], args.items[1], tablet, force);
-    client_close(client);
-    return rc;
+    client_target(&target, args.items[0], args.items[1], "_declare_lost");
+    cli_parameter(&target, "tablet", tablet);
+    cli_parameter(&target, "force", force ? "true" : NULL);
+    return cli_call(&connect, "POST", &target, print);
 }

@@ -14,8 +14,6 @@
 
 static void print_node(const struct json_value *node, int address_width)
 {
-    struct slice http = json_value_text(json_value_get(node, "http"));
-    struct slice state = json_value_text(json_value_get(node, "state"));
     struct slice zone = json_value_text(json_value_get(node, "zone"));
     uint64_t waits = client_json_uint(node, "waits_for_txn");
     struct slice error = json_value_text(json_value_get(node, "placement_error"));
@@ -28,11 +26,11 @@ static void print_node(const struct json_value *node, int address_width)
     size_text(client_json_uint(node, "disk_total_bytes"), disk_total);
     printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64
            " %-12s %-12s %.*s",
-           client_json_uint(node, "id"), address_width, (int)http.len, (const char *)http.data,
-           json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", (int)state.len,
-           (const char *)state.data, client_json_uint(node, "tablets"),
-           client_json_uint(node, "behind"), client_json_uint(node, "live_loads"), disk_free,
-           disk_total, (int)zone.len, (const char *)zone.data);
+           client_json_uint(node, "id"), address_width, MEMBER(node, "http"),
+           json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", MEMBER(node, "state"),
+           client_json_uint(node, "tablets"), client_json_uint(node, "behind"),
+           client_json_uint(node, "live_loads"), disk_free, disk_total, (int)zone.len,
+           (const char *)zone.data);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
     if (error.len > 0)
@@ -40,7 +38,7 @@ static void print_node(const struct json_value *node, int address_width)
     putchar('\n');
 }
 
-static int print_list(const struct json_value *data)
+static void print_list(const struct json_value *data)
 {
     struct json_iter iter;
     const struct json_value *node;
@@ -60,47 +58,19 @@ static int print_list(const struct json_value *data)
     if (client_json_uint(data, "tablets_low") > 0)
         printf("%" PRIu64 " tablets are under-replicated.\n",
                client_json_uint(data, "tablets_low"));
-    return CLI_OK;
-}
-
-static int request_and_print(struct client *client, const char *method, const char *target,
-                             bool as_json, int (*print)(const struct json_value *data))
-{
-    struct tg_errmsg msg = {{0}};
-    struct json_doc *doc = NULL;
-    const struct json_value *data = NULL;
-    int rc;
-
-    if (client_call(client, method, target, &doc, &data, &msg) != 0) {
-        rc = cli_failed(&msg);
-    } else if (as_json) {
-        struct buf text = BUF_INIT;
-
-        json_value_print(data, &text);
-        printf("%.*s\n", (int)text.len, text.len > 0 ? (const char *)text.data : "");
-        buf_close(&text);
-        rc = CLI_OK;
-    } else {
-        rc = print(data);
-    }
-    json_doc_close(doc);
-    return rc;
 }
 
 /* ---- admin commands ---- */
 
-static int print_state(const struct json_value *data)
+static void print_state(const struct json_value *data)
 {
-    struct slice state = json_value_text(json_value_get(data, "state"));
-
-    printf("participant %" PRIu64 " is %.*s\n", client_json_uint(data, "id"), (int)state.len,
-           (const char *)state.data);
-    return CLI_OK;
+    printf("participant %.*s is %.*s\n", MEMBER(data, "id"), MEMBER(data, "state"));
 }
 
-static int run_admin_command(struct client *client, const char *verb, const char *id, bool as_json)
+static int run_admin_command(const struct cli_connect *connect, const char *verb, const char *id,
+                             bool as_json)
 {
-    char target[64];
+    struct buf target = BUF_INIT;
     char *end;
     unsigned long node = strtoul(id, &end, 10);
 
@@ -110,8 +80,8 @@ static int run_admin_command(struct client *client, const char *verb, const char
         tg_fail(&msg, TG_INVALID, "invalid participant ID '%s'", id);
         return cli_failed(&msg);
     }
-    snprintf(target, sizeof target, "/api/nodes/%lu/%s", node, verb);
-    return request_and_print(client, "POST", target, as_json, print_state);
+    buf_printf(&target, "/api/nodes/%lu/%s", node, verb);
+    return cli_call(connect, "POST", &target, as_json ? NULL : print_state);
 }
 
 /* ---- add ---- */
@@ -172,7 +142,7 @@ int cli_node(int argc, char **argv)
         "                are rebuilt elsewhere",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
-    struct client *client;
+    struct buf target = BUF_INIT;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
@@ -186,11 +156,8 @@ int cli_node(int argc, char **argv)
                                needs_id ? "a participant ID is required" : "too many arguments");
     if (strcmp(verb, "add") == 0)
         return run_add(dir, &options);
-    rc = cli_connect(&connect, &client);
-    if (rc != CLI_OK)
-        return rc;
-    rc = needs_id ? run_admin_command(client, verb, args.items[1], as_json)
-                  : request_and_print(client, "GET", "/api/nodes", as_json, print_list);
-    client_close(client);
-    return rc;
+    if (needs_id)
+        return run_admin_command(&connect, verb, args.items[1], as_json);
+    buf_append_str(&target, "/api/nodes");
+    return cli_call(&connect, "GET", &target, as_json ? NULL : print_list);
 }

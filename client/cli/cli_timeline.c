@@ -23,19 +23,6 @@ struct listing {
     char next_cursor[NUMBER_BYTES];
 };
 
-static int print_json(const struct json_value *instant, struct tg_errmsg *msg)
-{
-    struct buf text = BUF_INIT;
-
-    json_value_print(instant, &text);
-    const char *line = buf_cstr(&text);
-    int err = line != NULL ? 0 : tg_fail(msg, TG_NOMEM, "out of memory");
-    if (line != NULL)
-        puts(line);
-    buf_close(&text);
-    return err;
-}
-
 static int print_page(struct listing *list, const struct json_value *data, struct tg_errmsg *msg)
 {
     const struct json_value *instant;
@@ -48,7 +35,7 @@ static int print_page(struct listing *list, const struct json_value *data, struc
     json_iter_init(&iter, json_value_get(data, "instants"));
     while (err == 0 && list->printed < list->limit && json_iter_element(&iter, &instant)) {
         if (list->json)
-            err = print_json(instant, msg);
+            err = cli_print_json(instant, msg);
         else if (list->verbose)
             instant_print_details(instant, list->printed == 0);
         else

@@ -77,26 +77,20 @@ static int run_operation(struct client *client, const char *db, const char *oper
     return rc;
 }
 
-static int run_state(struct client *client, const char *db, const struct txn_call *call)
+static void print_state(const struct json_value *data)
+{
+    struct slice state = json_value_text(data);
+
+    printf("%.*s\n", (int)state.len, state.len > 0 ? (const char *)state.data : "");
+}
+
+static int run_state(const struct cli_connect *connect, const char *label)
 {
     struct buf target = BUF_INIT;
-    struct tg_errmsg msg = {{0}};
-    struct json_doc *doc = NULL;
-    const struct json_value *data;
-    int rc = CLI_OK;
 
-    client_target(&target, db, NULL, "get_load_state");
-    cli_parameter(&target, "label", call->label);
-    if (client_call(client, "GET", buf_cstr(&target), &doc, &data, &msg) != 0) {
-        rc = cli_failed(&msg);
-    } else {
-        struct slice state = json_value_text(data);
-
-        printf("%.*s\n", (int)state.len, state.len > 0 ? (const char *)state.data : "");
-    }
-    json_doc_close(doc);
-    buf_close(&target);
-    return rc;
+    client_target(&target, connect->db, NULL, "get_load_state");
+    cli_parameter(&target, "label", label);
+    return cli_call(connect, "GET", &target, print_state);
 }
 
 static bool is_operation(const char *word)
@@ -145,11 +139,12 @@ int cli_txn(int argc, char **argv)
                                state ? "--label is required" : "--label or --txn is required");
     if (call.label != NULL && call.txn != NULL) /* the server would ignore one of them */
         return cli_usage_error(&usage, "--label and --txn are mutually exclusive");
+    if (state)
+        return run_state(&connect, call.label);
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
-    rc = state ? run_state(client, connect.db, &call)
-               : run_operation(client, connect.db, args.items[0], &call);
+    rc = run_operation(client, connect.db, args.items[0], &call);
     client_close(client);
     return rc;
 }

@@ -13,7 +13,7 @@
 #include "common/base/time_text.h"
 
 const struct operation op_table[] = {
-#define OPERATION(name, number, handler, ...) {.kind = QUERY_##name, __VA_ARGS__},
+#define OPERATION(name, number, type, handler, ...) {.kind = QUERY_##name, __VA_ARGS__},
 #include "common/proto/operation_list.h"
     {.kind = 0}};
 
@@ -125,8 +125,8 @@ int op_args_check(const struct op_args *args, struct tg_errmsg *msg)
         const struct op_parameter *p = &args->op->parameters[i];
 
         if (p->rule == OP_REQUIRED && !args->values[i].given)
-            return tg_fail(msg, TG_INVALID, "%s%s is required",
-                           args->syntax == OP_URL ? "parameter " : "",
+            return tg_fail(msg, TG_INVALID,
+                           args->syntax == OP_URL ? "parameter '%s' is required" : "%s is required",
                            op_spell(p, args->syntax, name));
         if (p->rule == OP_ONE_OF) {
             chosen += args->values[i].given;

@@ -56,17 +56,21 @@ struct op_column {
 /* An operation may lack a path, `sql` or a command. Arrays end at the first zeroed element. */
 struct operation {
     enum query_kind kind;
+    /* The feature level that it needs. Both the coordinator that has the connection and the leader
+     * check it, because either may be too old to know the operation. */
+    uint32_t level;
     uint32_t need;    /* on its {table} or {db}; see common/access/users.h */
     bool writes_rows; /* a MySQL client would expect ROLLBACK to undo it */
 
     const char *method, *path, *other_path;
     bool takes_body;       /* instead of parameters; the handler finds it in call->text */
     bool has_doris_errors; /* with HTTP status 200 */
+    bool has_filters;      /* ?db= and ?table= instead of parameters, in call->db and call->table */
 
-    /* The keywords that select it, then more keywords, {table} and {parameter}s. The remaining
-     * parameters follow in any order, as KEYWORD [=] value. */
+    /* The keywords that select it, then more keywords, {db}, {table} and {parameter}s. The remaining
+     * parameters follow in any order, as KEYWORD [=] value. A synonym has as many words as `keywords`. */
     struct {
-        const char *keywords, *operands;
+        const char *keywords, *operands, *synonym;
     } sql;
 
     /* One word or two. Of the operations that share the first word, only the first has help. */
@@ -109,7 +113,7 @@ int op_args_set(struct op_args *args, const struct op_parameter *parameter, cons
 /* Checks the rules once all parameters are set. Returns 0 or TG_INVALID. */
 int op_args_check(const struct op_args *args, struct tg_errmsg *msg);
 
-/* The operation must have a parameter of this name. */
+/* The operation must have a parameter of this name; test_openapi.py checks the handlers for that. */
 const struct op_parameter *op_parameter(const struct operation *op, struct slice name);
 const struct op_value *op_arg(const struct op_args *args, const char *name);
 /* "dry_run", "DRY_RUN" or "--dry-run". Returns `out`. */

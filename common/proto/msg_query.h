@@ -15,13 +15,9 @@ enum query_kind {
     QUERY_COUNT = 5,      /* db, table */
     QUERY_HEALTH = 7,
     QUERY_CLUSTER = 8,
-    QUERY_NODES = 9,
-    QUERY_REPLICAS = 10,           /* db, table; "" matches all */
     QUERY_INFORMATION_SCHEMA = 20, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_USERS =
         22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
-    QUERY_TABLES = 26, /* db, table; "" matches all */
-    QUERY_UNFINISHED = 27,
 /* db, table; text: the query string of the URL, or the body. */
 #define OPERATION(name, number, ...) QUERY_##name = number,
 #include "common/proto/operation_list.h"

@@ -2,11 +2,11 @@
 /* The operations. A row is all that the HTTP route, the SQL statement and the command of an operation
  * need; tests compare docs/reference/openapi.yaml with it.
  *
- *     OPERATION(NAME, number, handler, members of struct operation...)
+ *     OPERATION(NAME, number, type, handler, members of struct operation...)
  *
  * QUERY_<NAME> = number identifies the operation in a MSG_QUERY, so a released number never changes.
- * A new one is higher than all here and in msg_query.h.
- * The handler is a query_step in coordinator/ops, which runs on the leader. The other members are
+ * A new one is higher than all here and in msg_query.h. The handler is a query_<type> in
+ * coordinator/ops, which runs on the leader once its state is current. The other members are
  * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
  * the file, which therefore has no guard. */
 #ifndef OPERATION
@@ -35,7 +35,7 @@
 
 /* ---- History ---- */
 
-OPERATION(TIMELINE, 6, op_timeline, .need = NEED_ANY,
+OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_timeline", .other_path = "/api/{db}/_timeline",
     .has_doris_errors = true,
     .sql = {"SHOW TIMELINE", "FROM {table}"},
@@ -59,8 +59,8 @@ OPERATION(TIMELINE, 6, op_timeline, .need = NEED_ANY,
         {"Bytes", NULL, RESULT_NUMBER}, {"Reason", NULL, RESULT_TEXT},
         {"NextCursor", NULL, RESULT_TEXT}})
 
-OPERATION(RESTORE, 19, op_restore, .need = PRIV_LOAD | PRIV_ALTER, .writes_rows = true,
-    .method = "POST", .path = "/api/{db}/{table}/_restore",
+OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_restore", .writes_rows = true,
     .sql = {"RESTORE TABLE", "{table}"},
     .command = "restore",
     .help = {"DB.TABLE --version N | --savepoint NAME | --as-of TIME",
@@ -86,7 +86,7 @@ OPERATION(RESTORE, 19, op_restore, .need = PRIV_LOAD | PRIV_ALTER, .writes_rows 
 
 /* ---- Retention ---- */
 
-OPERATION(SAVEPOINT_CREATE, 13, op_create_savepoint, .need = PRIV_ALTER,
+OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_savepoint",
     .sql = {"CREATE SAVEPOINT", "{name} ON {table}"},
     .command = "savepoint create",
@@ -99,21 +99,21 @@ OPERATION(SAVEPOINT_CREATE, 13, op_create_savepoint, .need = PRIV_ALTER,
          .flag = {"N", "version to keep (default: the latest)"}}},
     .columns = SAVEPOINT_COLUMNS)
 
-OPERATION(SAVEPOINT_DROP, 14, op_drop_savepoint, .need = PRIV_ALTER,
+OPERATION(SAVEPOINT_DROP, 14, step, op_drop_savepoint, .level = 1, .need = PRIV_ALTER,
     .method = "DELETE", .path = "/api/{db}/{table}/_savepoint",
     .sql = {"DROP SAVEPOINT", "{name} ON {table}"},
     .command = "savepoint drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
-OPERATION(SAVEPOINT_LIST, 15, op_list_savepoints, .need = NEED_ANY,
+OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_savepoint",
     .sql = {"SHOW SAVEPOINTS", "FROM {table}"},
     .command = "savepoint list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
 
-OPERATION(HOLD_SET, 16, op_set_hold, .need = PRIV_SELECT,
+OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
     .method = "POST", .path = "/api/{db}/{table}/_hold",
     .sql = {"CREATE HOLD", "{name} ON {table}"},
     .command = "hold create",
@@ -129,21 +129,21 @@ OPERATION(HOLD_SET, 16, op_set_hold, .need = PRIV_SELECT,
          .flag = {"SECONDS", "time until it expires (default 86400)"}}},
     .columns = HOLD_COLUMNS)
 
-OPERATION(HOLD_DROP, 17, op_drop_hold, .need = PRIV_SELECT,
+OPERATION(HOLD_DROP, 17, step, op_drop_hold, .level = 1, .need = PRIV_SELECT,
     .method = "DELETE", .path = "/api/{db}/{table}/_hold",
     .sql = {"DROP HOLD", "{name} ON {table}"},
     .command = "hold drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
-OPERATION(HOLD_LIST, 18, op_list_holds, .need = NEED_ANY,
+OPERATION(HOLD_LIST, 18, step, op_list_holds, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_hold",
     .sql = {"SHOW HOLDS", "FROM {table}"},
     .command = "hold list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "holds", .columns = HOLD_COLUMNS)
 
-OPERATION(CLEAN, 12, op_clean, .need = PRIV_ALTER,
+OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_clean",
     .sql = {"CLEAN TABLE", "{table}"},
     .command = "clean",
@@ -167,7 +167,7 @@ OPERATION(CLEAN, 12, op_clean, .need = PRIV_ALTER,
 
 /* ---- Layout ---- */
 
-OPERATION(CLUSTERING, 21, op_cluster, .need = PRIV_ALTER,
+OPERATION(CLUSTERING, 21, step, op_cluster, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_cluster",
     .sql = {"CLUSTER TABLE", "{table}"},
     .command = "recluster",
@@ -183,7 +183,7 @@ OPERATION(CLUSTERING, 21, op_cluster, .need = PRIV_ALTER,
         WAIT_PARAMETER},
     .columns = ACTION_COLUMNS)
 
-OPERATION(COMPACT, 11, op_compact, .need = PRIV_ALTER,
+OPERATION(COMPACT, 11, step, op_compact, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_compact",
     .sql = {"COMPACT TABLE", "{table}"},
     .command = "compact",
@@ -192,23 +192,37 @@ OPERATION(COMPACT, 11, op_compact, .need = PRIV_ALTER,
     .parameters = {WAIT_PARAMETER},
     .columns = ACTION_COLUMNS)
 
+/* ---- Overviews ---- */
+
+OPERATION(NODES, 9, printer, op_nodes, .level = 1, .need = PRIV_ADMIN,
+    .method = "GET", .path = "/api/nodes", .has_doris_errors = true)
+
+OPERATION(REPLICAS, 10, printer, op_replicas, .level = 1, .need = PRIV_ADMIN,
+    .method = "GET", .path = "/api/_replicas", .has_doris_errors = true, .has_filters = true)
+
+OPERATION(TABLES, 26, printer, op_tables, .level = 1, .need = NEED_LOGIN,
+    .method = "GET", .path = "/api/_tables", .has_doris_errors = true, .has_filters = true)
+
+OPERATION(UNFINISHED, 27, printer, op_unfinished, .level = 1, .need = NEED_LOGIN,
+    .method = "GET", .path = "/api/_transactions", .has_doris_errors = true)
+
 /* ---- The steps of tidegate backup ---- */
 
-OPERATION(BACKUP, 23, op_backup, .need = PRIV_SELECT,
+OPERATION(BACKUP, 23, step, op_backup, .level = 1, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_backup")
 
-OPERATION(LABELS_LIST, 24, op_list_labels, .need = PRIV_SELECT,
+OPERATION(LABELS_LIST, 24, step, op_list_labels, .level = 1, .need = PRIV_SELECT,
     .method = "GET", .path = "/api/{db}/_labels",
     .parameters = {
         {"first_txn", NULL, OP_NUMBER, .max = INT64_MAX},
         {"time_us", NULL, OP_NUMBER, .max = INT64_MAX, .fallback = UINT64_MAX}})
 
-OPERATION(LABELS_IMPORT, 25, op_import_labels, .need = PRIV_ADMIN,
+OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .level = 1, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
 
 /* ---- Statements of Doris, with its names for the columns ---- */
 
-OPERATION(SHOW_BACKENDS, 28, op_show_backends, .need = NEED_LOGIN,
+OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_LOGIN,
     .sql = {"SHOW BACKENDS", ""},
     .columns = {
         {"BackendId", NULL, RESULT_NUMBER}, {"Host", NULL, RESULT_TEXT},
@@ -218,7 +232,7 @@ OPERATION(SHOW_BACKENDS, 28, op_show_backends, .need = NEED_LOGIN,
         {"LaggingTabletNum", NULL, RESULT_NUMBER}, {"AvailBytes", NULL, RESULT_NUMBER},
         {"TotalBytes", NULL, RESULT_NUMBER}, {"Zone", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_FRONTENDS, 29, op_show_frontends, .need = NEED_LOGIN,
+OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEED_LOGIN,
     .sql = {"SHOW FRONTENDS", ""},
     .columns = {
         {"Name", NULL, RESULT_TEXT}, {"Host", NULL, RESULT_TEXT},
@@ -227,12 +241,26 @@ OPERATION(SHOW_FRONTENDS, 29, op_show_frontends, .need = NEED_LOGIN,
         {"ArrowFlightSqlPort", NULL, RESULT_NUMBER}, {"Role", NULL, RESULT_TEXT},
         {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT}})
 
-OPERATION(SHOW_PARTITIONS, 30, op_show_partitions, .need = NEED_ANY,
+OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = NEED_ANY,
     .sql = {"SHOW PARTITIONS", "FROM {table}"},
     .columns = {
         {"PartitionId", NULL, RESULT_NUMBER}, {"PartitionName", NULL, RESULT_TEXT},
         {"VisibleVersion", NULL, RESULT_NUMBER}, {"PartitionKey", NULL, RESULT_TEXT},
         {"Range", NULL, RESULT_TEXT}, {"Buckets", NULL, RESULT_NUMBER},
         {"RowCount", NULL, RESULT_NUMBER}})
+
+OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .level = 1, .need = NEED_ANY,
+    .sql = {"SHOW CREATE DATABASE", "{db}", "SHOW CREATE SCHEMA"},
+    .columns = {{"Database", NULL, RESULT_TEXT}, {"Create Database", NULL, RESULT_TEXT}})
+
+OPERATION(SHOW_CREATE_TABLE, 32, lister, op_show_create_table, .level = 1, .need = NEED_ANY,
+    .sql = {"SHOW CREATE TABLE", "{table}"},
+    .columns = {{"Table", NULL, RESULT_TEXT}, {"Create Table", NULL, RESULT_TEXT}})
+
+OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
+    .sql = {"DESCRIBE", "{table}", "DESC"},
+    .columns = {
+        {"Field", NULL, RESULT_TEXT}, {"Type", NULL, RESULT_TEXT}, {"Null", NULL, RESULT_TEXT},
+        {"Key", NULL, RESULT_TEXT}, {"Default", NULL, RESULT_TEXT}, {"Extra", NULL, RESULT_TEXT}})
 
 #undef OPERATION

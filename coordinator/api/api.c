@@ -112,47 +112,6 @@ static void get_cluster(void *ctx, struct http_exchange *exchange, const struct 
     api_cluster(request);
 }
 
-static void query_tables(void *ctx, struct http_exchange *exchange, enum query_kind kind)
-{
-    struct api_request *request = api_request_accept(ctx, exchange);
-    char db[NAME_BYTES] = "";
-    char table[NAME_BYTES] = "";
-
-    http_query_text(&request->query, "db", db, sizeof db);
-    http_query_text(&request->query, "table", table, sizeof table);
-    api_request_query(request, kind, db, table, "", slice_of(NULL, 0));
-}
-
-static void get_replicas(void *ctx, struct http_exchange *exchange,
-                         const struct http_params *params)
-{
-    (void)params;
-    query_tables(ctx, exchange, QUERY_REPLICAS);
-}
-
-static void get_tables(void *ctx, struct http_exchange *exchange, const struct http_params *params)
-{
-    (void)params;
-    query_tables(ctx, exchange, QUERY_TABLES);
-}
-
-static void get_transactions(void *ctx, struct http_exchange *exchange,
-                             const struct http_params *params)
-{
-    struct api_request *request = api_request_accept(ctx, exchange);
-
-    (void)params;
-    api_request_query(request, QUERY_UNFINISHED, "", "", "", slice_of(NULL, 0));
-}
-
-static void get_nodes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
-{
-    struct api_request *request = api_request_accept(ctx, exchange);
-
-    (void)params;
-    api_request_query(request, QUERY_NODES, "", "", "", slice_of(NULL, 0));
-}
-
 /* ---- statements ---- */
 
 static void post_query(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -276,8 +235,6 @@ static const struct http_route routes[] = {
     {"GET", "/ui/", console_redirect, HTTP_NO_BODY, NEED_NOTHING},
     {"GET", "/ui/{file}", console_get_file, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/_whoami", get_whoami, HTTP_NO_BODY, NEED_LOGIN},
-    {"GET", "/api/_tables", get_tables, HTTP_NO_BODY, NEED_LOGIN},
-    {"GET", "/api/_transactions", get_transactions, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/_load_stats", api_load_stats, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/_load_errors", api_load_errors, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/bootstrap", get_bootstrap, HTTP_ANY_BODY, NEED_NOTHING},
@@ -285,7 +242,6 @@ static const struct http_route routes[] = {
     {"GET", "/api/backends", api_backends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
     {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
     {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY, PRIV_ADMIN},
-    {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY,
      PRIV_SELECT | VERSIONED | DORIS},
     {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
@@ -295,7 +251,6 @@ static const struct http_route routes[] = {
     {"GET", "/api/coordinators", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/state", get_state, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/coordinators/{action}", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
-    {"GET", "/api/nodes", get_nodes, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/nodes/{id}/_load_error_log", api_forward_error_log, HTTP_NO_BODY, NEED_NOTHING},
     {"POST", "/api/nodes/{id}/{action}", api_node_admin, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/query/{catalog}/{db}", post_query, HTTP_ANY_BODY, NEED_LOGIN | DORIS},

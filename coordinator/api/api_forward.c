@@ -147,12 +147,11 @@ static void start(struct api_request *request)
 
 void api_forward_load(struct api_request *request)
 {
-    const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
     struct tg_errmsg msg;
 
     request->forward = FORWARD_LOAD;
     /* An older participant would respond with 404, and the client would drop its rows. */
-    if (state_require_level(state, 2, "_load", &msg) != 0)
+    if (state_require_level(frontend_state(request->frontend), 2, "_load", &msg) != 0)
         api_respond_status(request, 503, msg.text);
     else
         start(request);
@@ -177,7 +176,7 @@ void api_forward_error_log(void *ctx, struct http_exchange *exchange,
                            const struct http_params *params)
 {
     struct api_request *request = api_request_open(ctx, exchange);
-    const struct state *state = consensus_state(request->frontend->link->dispatch->consensus);
+    const struct state *state = frontend_state(request->frontend);
     uint64_t node = http_query_parse_uint(&request->query, "id", params->value[0], 1, NODE_ID_MAX);
     const struct participant_info *participant =
         participants_find(&state->participants, (node_id)node);

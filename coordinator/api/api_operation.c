@@ -40,6 +40,23 @@ static void send_body(struct api_request *request)
         send_query(request, buf_slice(&request->body));
 }
 
+/* A 0.1.0 leader ignores the query string of those that have no parameters, so it is read here. */
+static void send_with_doris_errors(struct api_request *request, const struct operation *op,
+                                   const char *db, const char *table, const char *query)
+{
+    char db_filter[NAME_BYTES] = "", table_filter[NAME_BYTES] = "";
+    const bool has_parameters = op->parameters[0].name != NULL;
+
+    request->query.text = has_parameters ? "" : query;
+    if (op->has_filters) {
+        http_query_text(&request->query, "db", db_filter, sizeof db_filter);
+        http_query_text(&request->query, "table", table_filter, sizeof table_filter);
+        db = db_filter;
+        table = table_filter;
+    }
+    api_request_query(request, op->kind, db, table, "", slice_str(has_parameters ? query : ""));
+}
+
 static const struct operation *find(const char *method, const char *pattern)
 {
     const struct operation *op = op_table;
@@ -60,11 +77,14 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     const char *db = http_param(params, "{db}"), *table = http_param(params, "{table}");
     struct api_request *request = api_request_open(ctx, exchange);
     struct msg_query *message = &request->operation;
+    struct tg_errmsg msg;
 
     message->kind = op->kind;
     memcpy(message->user, params->user, sizeof message->user);
-    if (op->has_doris_errors) {
-        api_request_query(request, op->kind, db, table, "", slice_str(http->query));
+    if (state_require_level(frontend_state(ctx), op->level, op->path, &msg) != 0) {
+        api_respond_failure(request, TG_UNSUPPORTED, msg.text);
+    } else if (op->has_doris_errors) {
+        send_with_doris_errors(request, op, db, table, http->query);
     } else if (op->writes_rows && (http_request_raw_header(http, "if_version") != NULL ||
                                    http_request_raw_header(http, "if_unchanged_since") != NULL)) {
         /* A load takes them there, so ignoring them would lose the condition. */

@@ -64,21 +64,39 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 
 /* ---- Routing ---- */
 
-/* A kind has one of the two. An operation's handler runs once the state is current. */
+/* A kind has at most one of the three. */
 static const struct {
-    query_step *operation;
-    query_printer *print;
-} kinds[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = {.print = query_print_schema},
-    [QUERY_COUNT] = {.print = query_print_count},
-    [QUERY_CLUSTER] = {.print = query_print_cluster},
-    [QUERY_NODES] = {.print = query_print_nodes},
-    [QUERY_REPLICAS] = {.print = query_print_replicas},
-    [QUERY_TABLES] = {.print = query_print_table_sizes},
-    [QUERY_UNFINISHED] = {.print = query_print_unfinished},
-#define OPERATION(name, number, handler, ...) [number] = {.operation = handler},
+    query_step *step;
+    query_lister *lister;
+    query_printer *printer;
+} handlers[QUERY_KIND_END] = {
+    [QUERY_SCHEMA] = {.printer = query_print_schema},
+    [QUERY_COUNT] = {.printer = query_print_count},
+    [QUERY_CLUSTER] = {.printer = query_print_cluster},
+#define OPERATION(name, number, type, handler, ...) [number] = {.type = handler},
 #include "common/proto/operation_list.h"
 };
+
+static int run_handler(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct operation *op = call->args.op;
+
+    if (op != NULL &&
+        state_require_level(query_state(call), op->level,
+                            call->args.syntax == OP_SQL ? op->sql.keywords : op->path, msg) != 0)
+        return TG_UNSUPPORTED;
+    if (op != NULL && handlers[op->kind].step != NULL)
+        return handlers[op->kind].step(call, msg);
+    query_finish(call);
+    return 0;
+}
+
+static void start_handler(struct query_call *call, enum query_kind kind)
+{
+    call->list = handlers[kind].lister;
+    call->print = handlers[kind].printer;
+    query_after_barrier(call, run_handler);
+}
 
 /* The route has checked the privilege. */
 static int bind_url(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
@@ -112,7 +130,7 @@ static int start_statement(struct query_call *call, struct tg_errmsg *msg)
     buf_close(&statement.select);
     if (statement.kind == STATEMENT_OPERATION) {
         if ((err = bind_sql(call, statement.op, msg)) == 0)
-            query_after_barrier(call, kinds[statement.op->kind].operation);
+            start_handler(call, statement.op->kind);
     } else if (statement.kind == STATEMENT_SHOW_VARIABLES ||
                statement.kind == STATEMENT_SHOW_WARNINGS) {
         memcpy(call->ddl.pattern, statement.pattern, sizeof call->ddl.pattern);
@@ -128,15 +146,16 @@ static int start_statement(struct query_call *call, struct tg_errmsg *msg)
 static int start(struct query_call *call, const struct msg_query *message, struct tg_errmsg *msg)
 {
     const enum query_kind kind = message->kind;
+    const struct operation *op = operation_of_kind(kind);
     int err = 0;
 
     if (kind == QUERY_STATEMENT) {
         err = start_statement(call, msg);
-    } else if (kinds[kind].operation != NULL) {
-        if ((err = bind_url(call, operation_of_kind(kind), msg)) == 0)
-            query_after_barrier(call, kinds[kind].operation);
-    } else if (kinds[kind].print != NULL) {
-        query_read(call, kinds[kind].print);
+    } else if (op != NULL && op->path != NULL) {
+        if ((err = bind_url(call, op, msg)) == 0)
+            start_handler(call, kind);
+    } else if (handlers[kind].printer != NULL) {
+        start_handler(call, kind);
     } else if (kind == QUERY_INFORMATION_SCHEMA) {
         query_list(call, query_list_information);
     } else if (kind == QUERY_USERS) {

@@ -48,8 +48,8 @@ typedef void query_done(void *data, int err, const char *error, struct slice hea
 /* Copies the message and the context. What the context points to must outlive the query. */
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data);
-/* The same for two requests that have messages and replies of their own, which 0.1.0 coordinators send
- * and expect. */
+/* The same for two requests that are not operations: 0.1.0 coordinators send and expect their messages,
+ * so a row could only be a second path. That also holds for MSG_COORDINATOR. */
 void query_node_admin(const struct query_context *context, const struct msg_node_admin *message,
                       query_done *done, void *data);
 void query_declare_lost(const struct query_context *context, const struct msg_declare_lost *message,

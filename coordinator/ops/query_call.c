@@ -261,12 +261,6 @@ void query_list(struct query_call *call, query_lister *list)
     query_after_barrier(call, finish_read);
 }
 
-void query_read(struct query_call *call, query_printer *print)
-{
-    call->print = print;
-    query_after_barrier(call, finish_read);
-}
-
 /* ---- Searches for transactions ---- */
 
 static int start_search(struct query_call *call, struct tg_errmsg *msg)

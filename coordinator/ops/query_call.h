@@ -96,7 +96,6 @@ void query_after_barrier(struct query_call *call, query_step *step);
 void query_offload(struct query_call *call, query_work *work, query_step *step);
 /* Waits for a barrier, then responds with the function's output. */
 void query_list(struct query_call *call, query_lister *list);
-void query_read(struct query_call *call, query_printer *print);
 /* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
  * data is the call. done also gets the errors of the search. */
 void query_search(struct query_call *call, txn_search_done *done);
@@ -138,7 +137,7 @@ int query_find_table(const struct query_call *call, const struct table **table,
 int query_check_size(const struct buf *out, struct tg_errmsg *msg);
 
 /* The handlers of the operations. Each finds its parameters in call->args. */
-#define OPERATION(name, number, handler, ...) query_step handler;
+#define OPERATION(name, number, type, handler, ...) query_##type handler;
 #include "common/proto/operation_list.h"
 
 /* Parses call->text with ddl_parse() and executes it. */
@@ -161,15 +160,10 @@ const char **query_information_tables(size_t *count);
 query_printer query_print_schema;
 query_printer query_print_count;
 query_printer query_print_health;
-query_printer query_print_replicas;
 query_printer query_print_cluster;
-query_printer query_print_nodes;
-query_printer query_print_table_sizes;
-query_printer query_print_unfinished;
 
 query_lister query_list_grants;
 query_lister query_list_jobs;
-query_lister query_list_create_database;
 query_lister query_list_columns;
 query_lister query_list_variables;
 query_lister query_list_warnings;
@@ -177,7 +171,5 @@ query_lister query_list_information;
 query_lister query_list_databases;
 query_lister query_list_tables;
 query_lister query_list_indexes;
-query_lister query_list_create_table;
-query_lister query_list_describe;
 
 #endif

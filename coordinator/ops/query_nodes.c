@@ -100,7 +100,7 @@ static void print_node(const struct query_call *call, const struct participant_i
     json_writer_object_end(out);
 }
 
-int query_print_nodes(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+int op_nodes(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
     struct node_counts by_node[NODES_MAX] = {{0}};
@@ -235,7 +235,7 @@ static void print_flag(bool value, struct result *out)
     result_text(out, value ? "true" : "false");
 }
 
-static int list_backends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+int op_show_backends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
     struct node_counts by_node[NODES_MAX] = {{0}};
@@ -264,15 +264,7 @@ static int list_backends(const struct query_call *call, struct result *out, stru
     return 0;
 }
 
-int op_show_backends(struct query_call *call, struct tg_errmsg *msg)
-{
-    (void)msg;
-    call->list = list_backends;
-    query_finish(call);
-    return 0;
-}
-
-static int list_frontends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+int op_show_frontends(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct query_context *context = &call->context;
     const struct coordinators *coordinators = &query_state(call)->coordinators;
@@ -298,13 +290,5 @@ static int list_frontends(const struct query_call *call, struct result *out, str
                                                             clock_monotonic_us(context->clock))),
                    out);
     }
-    return 0;
-}
-
-int op_show_frontends(struct query_call *call, struct tg_errmsg *msg)
-{
-    (void)msg;
-    call->list = list_frontends;
-    query_finish(call);
     return 0;
 }

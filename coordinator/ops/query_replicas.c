@@ -52,8 +52,7 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_writer_object_end(out);
 }
 
-int query_print_replicas(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg)
+int op_replicas(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct catalog *catalog = &query_state(call)->catalog;
     uint64_t count = 0;

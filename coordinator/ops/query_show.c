@@ -75,21 +75,18 @@ int query_list_tables(const struct query_call *call, struct result *out, struct 
     return print_names(call, column, call->ddl.full ? "BASE TABLE" : NULL, names, count, out, msg);
 }
 
-int query_list_create_database(const struct query_call *call, struct result *out,
-                               struct tg_errmsg *msg)
+int op_show_create_database(const struct query_call *call, struct result *out,
+                            struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"Database", RESULT_TEXT},
-                                                   {"Create Database", RESULT_TEXT}};
     const struct database *db;
     struct buf text = BUF_INIT;
-    int err = ddl_is_information_schema(call->ddl.db) ? 0 : query_find_db(call, &db, msg);
+    int err = ddl_is_information_schema(call->db) ? 0 : query_find_db(call, &db, msg);
 
     if (err != 0)
         return err;
     buf_append_str(&text, "CREATE DATABASE ");
-    ascii_backquote(call->ddl.db, &text);
-    result_begin(out, RESULT_COLUMNS(columns));
-    result_text(out, call->ddl.db);
+    ascii_backquote(call->db, &text);
+    result_text(out, call->db);
     result_take(out, &text);
     return 0;
 }
@@ -134,7 +131,7 @@ static void print_partition(const struct table *table, const struct partition *p
     result_uint(out, partition->row_estimate);
 }
 
-static int list_partitions(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+int op_show_partitions(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
     const struct table *table;
     uint32_t count;
@@ -146,14 +143,6 @@ static int list_partitions(const struct query_call *call, struct result *out, st
     for (uint32_t i = 0; i < count; i++)
         print_partition(table, sorted[i], out);
     free(sorted);
-    return 0;
-}
-
-int op_show_partitions(struct query_call *call, struct tg_errmsg *msg)
-{
-    (void)msg;
-    call->list = list_partitions;
-    query_finish(call);
     return 0;
 }
 
@@ -209,18 +198,14 @@ int query_list_indexes(const struct query_call *call, struct result *out, struct
     return 0;
 }
 
-int query_list_describe(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+int op_describe(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {
-        {"Field", RESULT_TEXT}, {"Type", RESULT_TEXT},    {"Null", RESULT_TEXT},
-        {"Key", RESULT_TEXT},   {"Default", RESULT_TEXT}, {"Extra", RESULT_TEXT}};
     const struct table *table;
     struct buf text = BUF_INIT;
     int err = query_find_table(call, &table, msg);
 
     if (err != 0)
         return err;
-    result_begin(out, RESULT_COLUMNS(columns));
     for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++) {
         const struct schema_column *column = &table->schema.columns[i];
 
@@ -238,11 +223,8 @@ int query_list_describe(const struct query_call *call, struct result *out, struc
     return 0;
 }
 
-int query_list_create_table(const struct query_call *call, struct result *out,
-                            struct tg_errmsg *msg)
+int op_show_create_table(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
 {
-    static const struct result_column columns[] = {{"Table", RESULT_TEXT},
-                                                   {"Create Table", RESULT_TEXT}};
     const struct table *table;
     struct buf text = BUF_INIT;
     int err = query_find_table(call, &table, msg);
@@ -250,7 +232,6 @@ int query_list_create_table(const struct query_call *call, struct result *out,
     if (err != 0)
         return err;
     table_text_print(table, &text);
-    result_begin(out, RESULT_COLUMNS(columns));
     result_text(out, table->name);
     result_take(out, &text);
     return 0;

@@ -239,8 +239,6 @@ static const struct statement_handler {
     [DDL_SHOW_INDEX] = {NEED_ANY, .list = query_list_indexes},
     [DDL_SHOW_DATABASES] = {NEED_LOGIN, .list = query_list_databases},
     [DDL_SHOW_TABLES] = {NEED_ANY, .list = query_list_tables},
-    [DDL_SHOW_CREATE_TABLE] = {NEED_ANY, .list = query_list_create_table},
-    [DDL_SHOW_CREATE_DATABASE] = {NEED_ANY, .list = query_list_create_database},
     [DDL_SHOW_COLUMNS] = {NEED_ANY, .list = query_list_columns},
     [DDL_SET_TIME_ZONE] = {PRIV_ADMIN, .run = query_set_time_zone},
     [DDL_SHOW_TRANSACTION] = {NEED_ANY, .run = query_show_transactions},
@@ -253,7 +251,6 @@ static const struct statement_handler {
     [DDL_CONTROL_JOBS] = {NEED_LOAD_IN_DB, .run = query_change_jobs},
     [DDL_SHOW_JOBS] = {NEED_LOGIN, .list = query_list_jobs},
     [DDL_SHOW_TASKS] = {NEED_LOGIN, .list = query_list_jobs},
-    [DDL_DESCRIBE] = {NEED_ANY, .list = query_list_describe},
 };
 
 /* Grants follow names, so a rename must not give its user access to the table's rows. */

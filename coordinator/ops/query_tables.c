@@ -54,8 +54,7 @@ static void print_table(const struct query_call *call, const struct database *db
     json_writer_object_end(out);
 }
 
-int query_print_table_sizes(const struct query_call *call, struct json_writer *out,
-                            struct tg_errmsg *msg)
+int op_tables(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct catalog *catalog = &query_state(call)->catalog;
     uint64_t count = 0;

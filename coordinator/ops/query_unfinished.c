@@ -61,8 +61,7 @@ static void print_list(const struct query_call *call, const struct txn_list *lis
     }
 }
 
-int query_print_unfinished(const struct query_call *call, struct json_writer *out,
-                           struct tg_errmsg *msg)
+int op_unfinished(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     uint64_t count = 0;
 

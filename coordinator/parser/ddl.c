@@ -249,18 +249,6 @@ static int parse_from_table(struct sql_lexer *lexer, struct ddl *ddl)
     return ddl_parse_from(lexer, ddl);
 }
 
-static int parse_show_create(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    if (take_database_keyword(lexer)) {
-        ddl->kind = DDL_SHOW_CREATE_DATABASE;
-        return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
-    }
-    sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
-    ddl->kind = DDL_SHOW_CREATE_TABLE;
-    sql_lexer_expect(lexer, "TABLE");
-    return parse_table_name(lexer, ddl);
-}
-
 /* The SHOW statements on databases and tables. */
 static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
 {
@@ -279,8 +267,10 @@ static int parse_show_catalog(struct sql_lexer *lexer, struct ddl *ddl)
         ddl_parse_from(lexer, ddl);
         return parse_like(lexer, ddl);
     }
-    if (sql_lexer_take(lexer, "CREATE"))
-        return parse_show_create(lexer, ddl);
+    if (!ddl->full && sql_lexer_take(lexer, "CREATE")) { /* the supported forms are operations */
+        sql_lexer_reject(lexer, "SHOW CREATE", (const char *const[]){"ROUTINE LOAD", "LOAD", NULL});
+        return sql_lexer_fail(lexer, "TABLE");
+    }
     if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
         sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
         ddl->kind = DDL_SHOW_INDEX;
@@ -394,10 +384,6 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
                                                  : parse_set_global(lexer, ddl);
     if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
-    if (sql_lexer_take(lexer, "DESCRIBE") || sql_lexer_take(lexer, "DESC")) {
-        ddl->kind = DDL_DESCRIBE;
-        return parse_table_name(lexer, ddl);
-    }
     return lexer->err != 0 ? lexer->err
                            : sql_lexer_fail(lexer, "a statement such as SELECT, CREATE or SHOW");
 }

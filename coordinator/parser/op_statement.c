@@ -11,6 +11,11 @@
 
 enum { KEYWORDS_MAX = 4, KEYWORD_BYTES = 32 };
 
+static bool are_keywords(const char *keywords, const char *words)
+{
+    return keywords != NULL && strcasecmp(keywords, words) == 0;
+}
+
 int op_statement_find(struct slice text, const struct operation **op)
 {
     char words[KEYWORDS_MAX * KEYWORD_BYTES] = "";
@@ -23,7 +28,7 @@ int op_statement_find(struct slice text, const struct operation **op)
         len += (size_t)snprintf(words + len, sizeof words - len, "%s%.*s", i > 0 ? " " : "",
                                 KEYWORD_BYTES - 1, lexer.token.text);
         for (const struct operation *row = op_table; row->kind != 0; row++)
-            if (row->sql.keywords != NULL && strcasecmp(row->sql.keywords, words) == 0)
+            if (are_keywords(row->sql.keywords, words) || are_keywords(row->sql.synonym, words))
                 *op = row;
         sql_lexer_step(&lexer);
     }
@@ -36,9 +41,6 @@ static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, s
     const char *implied = p->type == OP_SWITCH ? "true" : p->implied;
     struct tg_errmsg msg;
 
-    /* As in FOR VERSION AS OF. */
-    if (implied == NULL && !sql_lexer_take(lexer, "=") && sql_lexer_take(lexer, "AS"))
-        sql_lexer_expect(lexer, "OF");
     if (implied == NULL && (lexer->token.kind == SQL_END || lexer->token.kind == SQL_SYMBOL))
         sql_lexer_fail(lexer, "a name, number or string");
     else if (op_args_set(args, p, implied != NULL ? implied : lexer->token.text, &msg) != 0)
@@ -57,6 +59,8 @@ static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[
         snprintf(word, sizeof word, "%.*s", (int)len, pattern);
         if (strcmp(word, "{table}") == 0)
             ddl_parse_table_name(lexer, db, table);
+        else if (strcmp(word, "{db}") == 0)
+            sql_lexer_name(lexer, "a database name", db, NAME_BYTES);
         else if (word[0] == '{')
             parse_value(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
         else
@@ -72,6 +76,10 @@ static void parse_option(struct sql_lexer *lexer, struct op_args *args)
         if (p->keyword == NULL)
             continue;
         if (sql_lexer_take(lexer, p->keyword)) {
+            /* As in FOR VERSION AS OF. */
+            if (p->type != OP_SWITCH && p->implied == NULL && !sql_lexer_take(lexer, "=") &&
+                sql_lexer_take(lexer, "AS"))
+                sql_lexer_expect(lexer, "OF");
             parse_value(lexer, p, args);
             return;
         }
@@ -89,7 +97,8 @@ int op_statement_parse(struct slice text, const struct operation *op, char db[NA
 
     op_args_init(args, op, OP_SQL);
     if (err == 0) {
-        parse_pattern(&lexer, op->sql.keywords, db, table, args);
+        for (const char *word = op->sql.keywords; word != NULL; word = strchr(word + 1, ' '))
+            sql_lexer_step(&lexer);
         parse_pattern(&lexer, op->sql.operands, db, table, args);
         if (op->parameters[0].name != NULL)
             sql_lexer_take(&lexer, "TO");

@@ -8,7 +8,7 @@
 
 /* Sets *op to the operation whose keywords start the text, or to NULL. Returns 0 or TG_NOMEM. */
 int op_statement_find(struct slice text, const struct operation **op);
-/* Binds the statement of that operation. db is unchanged unless the statement names one. Returns 0,
+/* Binds the same text to that operation. db is unchanged unless the statement names one. Returns 0,
  * TG_SYNTAX, TG_INVALID or TG_NOMEM. */
 int op_statement_parse(struct slice text, const struct operation *op, char db[NAME_BYTES],
                        char table[NAME_BYTES], struct op_args *args, struct tg_errmsg *msg);

@@ -42,6 +42,11 @@ struct frontend *frontend_open(struct leader_link *link, const struct frontend_o
                                struct random_source *random);
 /* Call after closing the servers and the leader link. */
 void frontend_close(struct frontend *frontend);
+/* This node's copy, which may be behind the leader's. */
+static inline const struct state *frontend_state(const struct frontend *frontend)
+{
+    return consensus_state(frontend->link->dispatch->consensus);
+}
 /* Generates a unique, nonzero idempotency key. */
 void frontend_next_key(struct frontend *frontend, uint64_t *hi, uint64_t *lo);
 /* Takes the result (common/operation/result.h) from the reply to a MSG_QUERY that wanted one. The caller

@@ -371,7 +371,7 @@ static void parse(void *data)
 
 /* ---- On all nodes ---- */
 
-static void on_processes(void *data, int err, const char *message, struct slice result)
+static void respond(void *data, int err, const char *message, struct slice result)
 {
     struct sql_call *call = data;
 
@@ -440,20 +440,24 @@ static void on_started(struct loop_call *step)
     if (!is_on_processes && statement.kind != STATEMENT_INSERT_OR_DELETE)
         list_process(call);
     if (err == TG_NOMEM || (err != 0 && is_on_processes))
-        on_processes(call, err, msg.text, slice_of(NULL, 0));
+        respond(call, err, msg.text, slice_of(NULL, 0));
     else if (is_on_processes)
-        process_call_start(call->frontend, call->open.session.user, &statement, on_processes, call);
+        process_call_start(call->frontend, call->open.session.user, &statement, respond, call);
     else if (call->is_select)
         submit(call, parse);
     else if (statement.kind == STATEMENT_INSERT_OR_DELETE)
         backend_list_choose(&call->frontend->backends, &call->wait);
+    else if (statement.op != NULL &&
+             state_require_level(frontend_state(call->frontend), statement.op->level,
+                                 statement.op->sql.keywords, &msg) != 0)
+        respond(call, TG_UNSUPPORTED, msg.text, slice_of(NULL, 0));
     else
         run_on_leader(call);
 }
 
 const char *sql_cluster_zone(const struct frontend *frontend)
 {
-    return consensus_state(frontend->link->dispatch->consensus)->time_zone;
+    return frontend_state(frontend)->time_zone;
 }
 
 struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,

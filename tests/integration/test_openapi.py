@@ -14,6 +14,7 @@ import routes
 import tide
 
 SPEC = yaml.load((tide.SOURCE / "docs/reference/openapi.yaml").read_text(), yaml.CSafeLoader)
+PARAMETER = r'\{"(\w+)", (?:"\w+", |NULL, |\.type = )*OP_([^{}]*)'
 
 
 def expand(node):
@@ -67,7 +68,8 @@ def members(schema):
 def test_parameters_and_columns_of_operations():
     described = {(method, path): op for role, method, path, op in operations() if role[0] == "c"}
     for name, row in routes.operations().items():
-        parameters = re.findall(r'\{"(\w+)", (?:"\w+", |NULL, |\.type = )*OP_([^{}]*)', row)
+        parameters = re.findall(PARAMETER, row)
+        parameters += [("db", ""), ("table", "")] if ".has_filters" in row else []
         columns = re.findall(r'"(\w+)", RESULT_', row) + re.findall(r'\.list = "(\w+)"', row)
         for route in routes.of_operation(row):
             op = described[route.method, route.pattern]
@@ -77,6 +79,31 @@ def test_parameters_and_columns_of_operations():
             }, name
             assert set(columns) <= members(op["responses"]["200"]), name
             assert ("requestBody" in op) == route.takes_body, name
+
+
+def test_handlers_read_exactly_their_parameters():
+    """Reading a parameter that the row lacks stops the leader. One that is not read is ignored."""
+    bodies = {}  # by (file, name); the file is None unless the function is static
+    for path in (tide.SOURCE / "coordinator/ops").glob("*.c"):
+        text = re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
+        assert not re.search(r'query_arg\((?!call, "\w+"\))|\bop_arg\(', text), path
+        found = re.findall(r"^(\w[^(;\n]*?)(\w+)\([^{;]*\)\n\{(.*?)^\}", text, re.S | re.M)
+        for start, name, body in found:
+            bodies[path if "static" in start else None, name] = path, body
+
+    def reads(key, seen):
+        seen.add(key)
+        path, body = bodies[key]
+        names = set(re.findall(r'query_arg\(call, "(\w+)"', body))
+        for word in re.findall(r'(?<![".>\w])\w+', body):
+            for callee in (path, word), (None, word):
+                if callee in bodies and callee not in seen:
+                    names |= reads(callee, seen)
+        return names
+
+    for name, row in routes.operations().items():
+        handler = row.split(",")[2].strip()
+        assert reads((None, handler), set()) == dict(re.findall(PARAMETER, row)).keys(), name
 
 
 def send_example(node, method, path, operation, **extra):

@@ -314,6 +314,8 @@ STATEMENTS = """
     SHOW CREATE TABLE u
     DROP TABLE u
     DESC t
+    DESCRIBE d.t
+    SHOW CREATE SCHEMA d
     SHOW FULL COLUMNS FROM t
     SHOW PARTITIONS FROM t
     SHOW GRANTS
@@ -337,6 +339,10 @@ ROUTES = [
     ("GET", "d/t/_hold"),
     ("GET", "d/t/_hold?name=h"),
     ("POST", "d/t/_clean?keep=0"),
+    ("GET", "_replicas?db=d&table=t"),
+    ("GET", "_tables?db=d&table=none"),
+    ("GET", "_transactions?db=d"),
+    ("GET", "nodes?id=1"),
     ("POST", "d/t/_declare_lost"),
     ("POST", "nodes/1/recommission"),
 ]
@@ -372,7 +378,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.load_ok("t", b"1\ta\n", {"label": label})
     c.sql("CREATE SAVEPOINT kept ON d.t VERSION 1")
     expected = responses(old)
-    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 3
+    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 5
 
     new.stop()
     new.programs = tide.BIN

@@ -11,6 +11,11 @@
 
 #include <cmocka.h>
 
+#include "common/access/users.h"
+#include "common/proto/msg_register.h"
+
+static const enum query_kind LEVEL_1_KIND_MAX = QUERY_DESCRIBE; /* 0.1.0 can execute these */
+
 static bool has_placeholder(const char *pattern, const char *name)
 {
     char placeholder[NAME_BYTES];
@@ -19,12 +24,12 @@ static bool has_placeholder(const char *pattern, const char *name)
     return strstr(pattern, placeholder) != NULL;
 }
 
-static size_t count_placeholders(const char *pattern)
+static size_t count_char(const char *pattern, char c)
 {
     size_t count = 0;
 
     for (; *pattern != '\0'; pattern++)
-        count += *pattern == '{';
+        count += *pattern == c;
     return count;
 }
 
@@ -35,9 +40,17 @@ static void test_rows_are_consistent(void **state)
     for (const struct operation *op = op_table; op->kind != 0; op++) {
         const char *operands = op->sql.keywords != NULL ? op->sql.operands : "";
         const char *line = op->line != NULL ? op->line : "";
-        size_t in_sql = has_placeholder(operands, "table"), in_line = 0;
+        size_t in_sql = has_placeholder(operands, "db") + has_placeholder(operands, "table");
+        size_t in_line = 0;
 
         assert_int_not_equal(op->need, 0);
+        assert_in_range(op->level, op->kind <= LEVEL_1_KIND_MAX ? 1 : 2, FEATURE_LEVEL_MAX);
+        if (op->sql.synonym != NULL)
+            assert_int_equal(count_char(op->sql.synonym, ' '), count_char(op->sql.keywords, ' '));
+        /* A route checks the privilege on the names in its path, not on filters. */
+        if (op->has_filters)
+            assert_true(op->has_doris_errors && op->parameters[0].name == NULL &&
+                        (op->need == NEED_LOGIN || op->need == PRIV_ADMIN));
         assert_null(op->parameters[OP_PARAMETERS_MAX].name);
         for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
             in_sql += has_placeholder(operands, p->name);
@@ -47,10 +60,10 @@ static void test_rows_are_consistent(void **state)
         }
         for (const struct op_column *c = op->columns; c->name != NULL || c->member != NULL; c++)
             in_line += c->member != NULL && has_placeholder(line, c->member);
-        assert_int_equal(in_sql, count_placeholders(operands));
-        assert_int_equal(in_line, count_placeholders(line));
-        if (op->command != NULL)
-            assert_int_equal(count_placeholders(op->path),
+        assert_int_equal(in_sql, count_char(operands, '{'));
+        assert_int_equal(in_line, count_char(line, '{'));
+        if (op->path != NULL)
+            assert_int_equal(count_char(op->path, '{'),
                              has_placeholder(op->path, "db") + has_placeholder(op->path, "table"));
     }
 }

@@ -246,6 +246,30 @@ static void test_describe(void **state)
                 "\"Yes\",\"false\",null,\"NONE\"]]");
 }
 
+static void test_operands(void **state)
+{
+    expect_part(*state, QUERY_STATEMENT, "", "describe internal.d.t;", "[[\"k\",\"INT\"");
+    expect_part(*state, QUERY_STATEMENT, "", "SHOW CREATE SCHEMA `d`", "CREATE DATABASE `d`");
+    expect_error(*state, QUERY_STATEMENT, "", "", "SHOW CREATE DATABASE e", TG_NOT_FOUND,
+                 "Unknown database 'e'");
+    expect_part(*state, QUERY_STATEMENT, "", "CREATE HOLD as ON t VERSION AS OF 0", "[[\"as\",0,");
+}
+
+/* Every operation has level 1 so far, so the state gets one that no cluster has. */
+static void test_operation_needs_its_level(void **state)
+{
+    struct fixture *f = *state;
+    struct response response;
+
+    fake_consensus_state(f->scene.fake)->feature_level = 0;
+    start(f, QUERY_STATEMENT, "", "", "SHOW HOLDS FROM t", &response);
+    assert_int_equal(response.err, TG_UNSUPPORTED);
+    assert_non_null(strstr(response.error, "SHOW HOLDS needs feature level 1"));
+    start(f, QUERY_NODES, "", "", "", &response);
+    assert_int_equal(response.err, TG_UNSUPPORTED);
+    assert_non_null(strstr(response.error, "/api/nodes needs feature level 1"));
+}
+
 static void test_truncate_waits_for_visibility(void **state)
 {
     struct fixture *f = *state;
@@ -579,6 +603,8 @@ int main(void)
         TEST(test_placement_on_live_nodes),
         TEST(test_show_create_table_round_trip),
         TEST(test_describe),
+        TEST(test_operands),
+        TEST(test_operation_needs_its_level),
         TEST(test_user_change_waits_for_every_lease),
         TEST(test_rename_gains_no_access),
         TEST(test_truncate_waits_for_visibility),

@@ -98,7 +98,6 @@ static void test_other_statements(void **state)
     assert_int_equal(ddl.filter, DDL_FILTER_LIKE);
     assert_int_equal(parse("SHOW FULL TABLES FROM d", &ddl, &msg), 0);
     assert_string_equal(ddl.db, "d");
-    assert_int_equal(parse("SHOW CREATE TABLE d.t", &ddl, &msg), 0);
     assert_int_equal(parse("SHOW TRANSACTION FROM d WHERE label LIKE 'x%'", &ddl, &msg), 0);
     assert_int_equal(ddl.filter, DDL_FILTER_LIKE);
     assert_string_equal(ddl.pattern, "x%");
@@ -106,8 +105,6 @@ static void test_other_statements(void **state)
     assert_int_equal(ddl.filter_id, 12);
     assert_int_equal(parse("SHOW TRANSACTION WHERE status='visible'", &ddl, &msg), 0);
     assert_int_equal(ddl.filter, DDL_FILTER_STATUS);
-    assert_int_equal(parse("DESC t", &ddl, &msg), 0);
-    assert_int_equal(ddl.kind, DDL_DESCRIBE);
 }
 
 static void test_error_positions(void **state)
