@@ -11,9 +11,13 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/json.h"
+#include "common/base/memory_account.h"
 #include "common/base/utf8.h"
 
 enum { HEADER_FIXED_BYTES = 128, HEADER_ENTRY_BYTES = 16 /* for each field and each buffer */ };
+
+/* An estimate of what nanoarrow allocates for a field: its schema, array, view and encoded header. */
+enum { LIBRARY_NODE_BYTES = 1024 };
 
 /* A NULL STRUCT is stored in four bytes at most, but Arrow has a value for each of its fields. */
 enum {
@@ -37,6 +41,7 @@ struct arrow_writer {
     struct ArrowArrayView view;
     struct ArrowIpcEncoder encoder;
     struct ArrowBuffer header;
+    struct memory_charge library;
     struct json_pool *pool;
     int64_t padding_left; /* bytes, for the current batch */
     uint32_t node_count;
@@ -118,9 +123,14 @@ int arrow_writer_open(const struct result_column *columns, uint32_t count,
         TG_CHECK(type_is_nested(columns[i].type) == (columns[i].tree != NULL));
         nodes += columns[i].tree != NULL ? columns[i].tree->size : 1;
     }
-    struct arrow_writer *w = *writer = tg_must_calloc(1, sizeof *w + nodes * sizeof *w->nodes);
+    /* A statement can repeat a nested column, so no schema limits `nodes`. */
+    struct arrow_writer *w = *writer = memory_calloc(sizeof *w + nodes * sizeof *w->nodes);
+    if (w == NULL)
+        return TG_NOMEM;
     ArrowSchemaInit(&w->schema);
     ArrowBufferInit(&w->header);
+    if (!memory_charge_set(&w->library, nodes * LIBRARY_NODE_BYTES))
+        return TG_NOMEM;
     bool ok = ArrowSchemaSetTypeStruct(&w->schema, count) == 0;
     for (uint32_t i = 0; ok && i < count; i++) {
         const struct type_node scalar = {.type = columns[i].type, .size = 1};
@@ -155,7 +165,8 @@ void arrow_writer_close(struct arrow_writer *w)
         ArrowArrayRelease(&w->empty);
     if (w->schema.release != NULL)
         ArrowSchemaRelease(&w->schema);
-    free(w);
+    memory_charge_set(&w->library, 0);
+    memory_free(w);
 }
 
 /* ---- Splitting nested values ---- */

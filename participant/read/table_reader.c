@@ -127,10 +127,13 @@ struct reader {
     uint64_t left; /* rows until the limit */
 };
 
+/* Charged, because a merge has a set for each tablet. Returns NULL if out of memory. */
 static struct vector *new_vectors(const struct columns *columns)
 {
-    struct vector *vectors = tg_must_calloc(columns->count + 1, sizeof *vectors);
+    struct vector *vectors = memory_alloc((columns->count + 1) * sizeof *vectors);
 
+    if (vectors == NULL)
+        return NULL;
     for (uint32_t i = 0; i < columns->count; i++)
         vector_init(&vectors[i], columns->types[i]);
     vector_init(&vectors[columns->count], (struct column_type){.kind = TYPE_BIGINT});
@@ -141,7 +144,7 @@ static void close_vectors(struct vector *vectors, const struct columns *columns)
 {
     for (uint32_t i = 0; vectors != NULL && i <= columns->count; i++)
         vector_close(&vectors[i]);
-    free(vectors);
+    memory_free(vectors);
 }
 
 static bool must_stop(const struct reader *r)
@@ -187,6 +190,8 @@ static int run_unordered(struct reader *r, struct tg_errmsg *msg)
         int err;
 
         input->vectors = new_vectors(&r->columns);
+        if (input->vectors == NULL)
+            return TG_NOMEM;
         do {
             err = refill(r, input, r->left < BLOCK_ROWS ? (uint32_t)r->left : BLOCK_ROWS, msg);
             if (err == 0 && input->rows > 0)
@@ -270,18 +275,23 @@ static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
     uint64_t skip = r->read->skip_rows;
 
     r->merged = new_vectors(&r->columns);
+    if (r->merged == NULL)
+        return TG_NOMEM;
     r->heap = tg_must_calloc(r->input_count + 1, sizeof(struct input *));
     for (uint32_t i = 0; i < r->input_count; i++) {
         r->inputs[i].source.message.skip_rows = skip;
         r->inputs[i].vectors = new_vectors(&r->columns);
-        int err = refill(r, &r->inputs[i], batch, msg);
+        int err = r->inputs[i].vectors == NULL ? TG_NOMEM : refill(r, &r->inputs[i], batch, msg);
 
         if (err != 0)
             return err;
         if (skip > 0)
             skip = rows_left_to_skip(r, &r->inputs[i]);
-        if (r->inputs[i].rows == 0)
+        if (r->inputs[i].rows == 0) {
+            close_vectors(r->inputs[i].vectors, &r->columns);
+            r->inputs[i].vectors = NULL;
             continue;
+        }
         r->inputs[i].lead = lead_of(r, &r->inputs[i]);
         r->heap[r->heap_count++] = &r->inputs[i];
     }

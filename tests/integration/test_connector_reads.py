@@ -306,6 +306,17 @@ def test_stalled_scanner_yields_its_memory(cluster):
             drain(client, scanners[0])
 
 
+def test_repeated_nested_column_is_charged(cluster):
+    c = cluster(1, 1, participant=["memory_bytes=128m"])
+    c.sql("CREATE DATABASE d")
+    fields = ",".join(f"f{i}:INT" for i in range(200))
+    c.create_table("t", f"k INT, s STRUCT<{fields}>")
+    assert read(make_plan(c, "s, s")) == []
+    with pytest.raises(ScanError, match="memory limit exceeded"):
+        read(make_plan(c, ",".join(["s"] * 2000)))
+    assert tide.is_sanitized() or c.participants[0].proc_status("VmHWM") < 200 << 10
+
+
 def test_abandoned_reads_expire(cluster):
     options = ["thrift_idle_s=3", "scan_plan_ttl_s=1"]
     c = start(cluster, coordinator=tide.AGGRESSIVE_EXPIRY, participant=options)

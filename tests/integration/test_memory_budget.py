@@ -150,6 +150,21 @@ def test_reads_that_expand(cluster):
         assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
 
 
+def test_ordered_scan_of_many_wide_tablets(cluster):
+    c = start(cluster, 64)
+    node = c.participants[0]
+    columns = ", ".join(f"c{i} INT" for i in range(1000))
+    partitions = ", ".join(f"PARTITION p{i} VALUES LESS THAN ('{i}')" for i in range(1, 5))
+    c.sql(
+        f"CREATE TABLE d.sparse (k INT, {columns}) DUPLICATE KEY(k) "
+        f"PARTITION BY RANGE(k) ({partitions}) DISTRIBUTED BY HASH(k) BUCKETS 1024"
+    )
+    c.load_ok("sparse", b"0\n1\n2\n3\n", {"columns": "k"})
+    lines = scan(node, "sparse", "&order=key").text().splitlines()
+    assert lines == [str(k) + ",\\N" * 1000 for k in range(4)]
+    assert tide.is_sanitized() or node.proc_status("VmHWM") < 200 << 10
+
+
 def test_background_work_on_rows_that_expand(cluster):
     c = start(cluster, 256)
     node = c.participants[0]
