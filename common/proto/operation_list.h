@@ -38,7 +38,7 @@
 OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_timeline", .other_path = "/api/{db}/_timeline",
     .has_doris_errors = true,
-    .sql = {"SHOW TIMELINE", "FROM {table}"},
+    .sql = {.keywords = "SHOW TIMELINE", .operands = "FROM {table}"},
     .parameters = {
         {"from", "SINCE", .type = OP_TIME},
         {"to", "UNTIL", OP_TIME, .fallback = UINT64_MAX},
@@ -61,7 +61,7 @@ OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
 
 OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_restore", .writes_rows = true,
-    .sql = {"RESTORE TABLE", "{table}"},
+    .sql = {.keywords = "RESTORE TABLE", .operands = "{table}"},
     .command = "restore",
     .help = {"DB.TABLE --version N | --savepoint NAME | --as-of TIME",
         "return a table to an earlier version",
@@ -88,7 +88,7 @@ OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_AL
 
 OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_savepoint",
-    .sql = {"CREATE SAVEPOINT", "{name} ON {table}"},
+    .sql = {.keywords = "CREATE SAVEPOINT", .operands = "{name} ON {table}"},
     .command = "savepoint create",
     .help = {"create|drop|list DB.TABLE [NAME]",
         "create, drop or list named versions that never expire",
@@ -101,21 +101,21 @@ OPERATION(SAVEPOINT_CREATE, 13, step, op_create_savepoint, .level = 1, .need = P
 
 OPERATION(SAVEPOINT_DROP, 14, step, op_drop_savepoint, .level = 1, .need = PRIV_ALTER,
     .method = "DELETE", .path = "/api/{db}/{table}/_savepoint",
-    .sql = {"DROP SAVEPOINT", "{name} ON {table}"},
+    .sql = {.keywords = "DROP SAVEPOINT", .operands = "{name} ON {table}"},
     .command = "savepoint drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
 OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_savepoint",
-    .sql = {"SHOW SAVEPOINTS", "FROM {table}"},
+    .sql = {.keywords = "SHOW SAVEPOINTS", .operands = "FROM {table}"},
     .command = "savepoint list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
 
 OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
     .method = "POST", .path = "/api/{db}/{table}/_hold",
-    .sql = {"CREATE HOLD", "{name} ON {table}"},
+    .sql = {.keywords = "CREATE HOLD", .operands = "{name} ON {table}"},
     .command = "hold create",
     .help = {"create|drop|list DB.TABLE [NAME]",
         "keep changes for a consumer that has yet to read them",
@@ -131,21 +131,21 @@ OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
 
 OPERATION(HOLD_DROP, 17, step, op_drop_hold, .level = 1, .need = PRIV_SELECT,
     .method = "DELETE", .path = "/api/{db}/{table}/_hold",
-    .sql = {"DROP HOLD", "{name} ON {table}"},
+    .sql = {.keywords = "DROP HOLD", .operands = "{name} ON {table}"},
     .command = "hold drop",
     .parameters = {NAME_PARAMETER},
     .columns = DROPPED_COLUMNS)
 
 OPERATION(HOLD_LIST, 18, step, op_list_holds, .level = 1, .need = NEED_ANY,
     .method = "GET", .path = "/api/{db}/{table}/_hold",
-    .sql = {"SHOW HOLDS", "FROM {table}"},
+    .sql = {.keywords = "SHOW HOLDS", .operands = "FROM {table}"},
     .command = "hold list",
     .parameters = {{"name", .type = OP_NAME}},
     .list = "holds", .columns = HOLD_COLUMNS)
 
 OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_clean",
-    .sql = {"CLEAN TABLE", "{table}"},
+    .sql = {.keywords = "CLEAN TABLE", .operands = "{table}"},
     .command = "clean",
     .help = {"DB.TABLE [--keep N] [--dry-run]",
         "delete old versions now, or show what keeps them",
@@ -169,7 +169,7 @@ OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
 
 OPERATION(CLUSTERING, 21, step, op_cluster, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_cluster",
-    .sql = {"CLUSTER TABLE", "{table}"},
+    .sql = {.keywords = "CLUSTER TABLE", .operands = "{table}"},
     .command = "recluster",
     .help = {"DB.TABLE [--partition NAME] [--buckets N]",
         "sort a table fully, or change its number of buckets",
@@ -185,7 +185,7 @@ OPERATION(CLUSTERING, 21, step, op_cluster, .level = 1, .need = PRIV_ALTER,
 
 OPERATION(COMPACT, 11, step, op_compact, .level = 1, .need = PRIV_ALTER,
     .method = "POST", .path = "/api/{db}/{table}/_compact",
-    .sql = {"COMPACT TABLE", "{table}"},
+    .sql = {.keywords = "COMPACT TABLE", .operands = "{table}"},
     .command = "compact",
     .help = {"DB.TABLE", "merge a table's data now",
         "Flushes and merges the table on every replica now. The results of reads do not change."},
@@ -223,7 +223,7 @@ OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .level = 1, .need = PRIV_AD
 /* ---- Statements of Doris, with its names for the columns ---- */
 
 OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_LOGIN,
-    .sql = {"SHOW BACKENDS", ""},
+    .sql = {.keywords = "SHOW BACKENDS", .operands = ""},
     .columns = {
         {"BackendId", NULL, RESULT_NUMBER}, {"Host", NULL, RESULT_TEXT},
         {"HttpPort", NULL, RESULT_NUMBER}, {"BrpcPort", NULL, RESULT_NUMBER},
@@ -233,7 +233,7 @@ OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_
         {"TotalBytes", NULL, RESULT_NUMBER}, {"Zone", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEED_LOGIN,
-    .sql = {"SHOW FRONTENDS", ""},
+    .sql = {.keywords = "SHOW FRONTENDS", .operands = ""},
     .columns = {
         {"Name", NULL, RESULT_TEXT}, {"Host", NULL, RESULT_TEXT},
         {"EditLogPort", NULL, RESULT_NUMBER}, {"HttpPort", NULL, RESULT_NUMBER},
@@ -242,7 +242,7 @@ OPERATION(SHOW_FRONTENDS, 29, lister, op_show_frontends, .level = 1, .need = NEE
         {"IsMaster", NULL, RESULT_TEXT}, {"Alive", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_PARTITIONS, 30, lister, op_show_partitions, .level = 1, .need = NEED_ANY,
-    .sql = {"SHOW PARTITIONS", "FROM {table}"},
+    .sql = {.keywords = "SHOW PARTITIONS", .operands = "FROM {table}"},
     .columns = {
         {"PartitionId", NULL, RESULT_NUMBER}, {"PartitionName", NULL, RESULT_TEXT},
         {"VisibleVersion", NULL, RESULT_NUMBER}, {"PartitionKey", NULL, RESULT_TEXT},
@@ -254,11 +254,11 @@ OPERATION(SHOW_CREATE_DB, 31, lister, op_show_create_database, .level = 1, .need
     .columns = {{"Database", NULL, RESULT_TEXT}, {"Create Database", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_CREATE_TABLE, 32, lister, op_show_create_table, .level = 1, .need = NEED_ANY,
-    .sql = {"SHOW CREATE TABLE", "{table}"},
+    .sql = {.keywords = "SHOW CREATE TABLE", .operands = "{table}"},
     .columns = {{"Table", NULL, RESULT_TEXT}, {"Create Table", NULL, RESULT_TEXT}})
 
 OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
-    .sql = {"DESCRIBE", "{table}", "DESC"},
+    .sql = {.keywords = "DESCRIBE", .operands = "{table}", .synonym = "DESC"},
     .columns = {
         {"Field", NULL, RESULT_TEXT}, {"Type", NULL, RESULT_TEXT}, {"Null", NULL, RESULT_TEXT},
         {"Key", NULL, RESULT_TEXT}, {"Default", NULL, RESULT_TEXT}, {"Extra", NULL, RESULT_TEXT}})

@@ -53,7 +53,9 @@ def test_configuration_is_kept(prefix):
 
 def test_every_flag_is_in_the_manual_and_completes(prefix):
     table = re.findall(r'\{"([\w-]+)",\s+cli_', (tide.SOURCE / "client/cli/main.c").read_text())
-    assert table and complete(prefix, "tidegate", "") == table
+    operations = (tide.SOURCE / "common/proto/operation_list.h").read_text()
+    table = sorted({*table, *re.findall(r'\.command = "([\w-]+)', operations)})
+    assert table and sorted(complete(prefix, "tidegate", "")) == table
     servers = [["tidegate-coordinator"], ["tidegate-participant"]]
     for words in servers + [["tidegate", name] for name in table]:
         section = "8" if words in servers else "1"
