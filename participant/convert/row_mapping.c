@@ -308,9 +308,11 @@ bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t ind
 
     if (own != NULL && type_is_document(own->type))
         return true;
-    for (const struct row_target *t = mapping->targets;
-         t < mapping->targets + mapping->target_count; t++)
+    for (uint32_t i = 0; i < mapping->target_count; i++) {
+        const struct row_target *t = &mapping->targets[i];
+
         copies += t->is_copy && t->copied == index && takes_words(t);
+    }
     /* In any other expression a boolean is a number, as in SQL. */
     return field->mentions == copies &&
            (own == NULL || own->type.kind == TYPE_BOOLEAN ? field->input != NULL && !field->is_sign
