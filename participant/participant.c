@@ -402,7 +402,7 @@ static void close_workers(struct loop_work *work)
 
     task_service_close(p->tasks);
     kafka_source_close(&p->kafka);
-    sql_service_close(p->sql);
+    sql_service_join(p->sql);
     thread_pool_close(p->api.connectors.pool);
     participant_core_close_workers(&p->core); /* before the reads, which loads use */
     read_service_close(p->api.read);
@@ -450,6 +450,7 @@ static void close_rest(struct participant *p)
     memory_trim_stop(&p->trim);
     participant_core_close_store(&p->core);
     loop_close(p->loop);
+    sql_service_close(p->sql);
     tls_close(p->tls);
     participant_core_close(&p->core);
     guard_close(p->api.login.guard);

@@ -265,10 +265,14 @@ void sql_service_stop(struct sql_service *service)
     }
 }
 
-void sql_service_close(struct sql_service *service)
+void sql_service_join(struct sql_service *service)
 {
     thread_pool_close(service->pool);
     thread_pool_close(service->node.reader.helpers);
+}
+
+void sql_service_close(struct sql_service *service)
+{
     free(service);
 }
 

@@ -16,6 +16,8 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
 void sql_service_stop(struct sql_service *service);
 /* Waits for the workers. Call after sql_service_stop() and the shutdown of the leader client, from
  * another thread while the loop runs, and before closing reads and loads. */
+void sql_service_join(struct sql_service *service);
+/* Call after the loop has stopped: the calls that the workers posted last still use the service. */
 void sql_service_close(struct sql_service *service);
 /* Loop only. */
 void sql_service_update_metrics(const struct sql_service *service);
