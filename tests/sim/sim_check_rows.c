@@ -30,11 +30,23 @@ static bool is_bulk(const struct check_version *version, uint64_t tablet)
     return false;
 }
 
+/* The final reads also ask dropped tablets for later versions, which no client does. If a restore has
+ * dropped the partition and narrowed the column, that version's type does not hold their values. */
+static uint32_t readable_width(const struct check_table *model, const struct sim_query *query)
+{
+    const struct check_version *read = &model->versions[MAX(query->version, query->columns_of) - 1];
+
+    if (!query->changes && (read->dropped & sim_tablet_bit(model, query->tablet)) != 0)
+        return read->extra.width;
+    return sizeof(int64_t);
+}
+
 static void append_version(const struct check_table *model, const struct sim_query *query,
                            version_t number, struct buf *out)
 {
     const struct check_version *version = &model->versions[number - 1];
     uint32_t extra = model->versions[MAX(query->version, query->columns_of) - 1].extra.id;
+    uint32_t width = readable_width(model, query);
     for (uint32_t i = 0; i < version->rowset_count; i++) {
         if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
             continue;
@@ -46,9 +58,10 @@ static void append_version(const struct check_table *model, const struct sim_que
             row->omitted = model->merge_on_write ? sim_content_omitted(version->rowsets[i]) : 0;
             row->has_extra = version->load_extras[i].id == extra;
             if (extra != 0)
-                row->extra = row->has_extra
-                                 ? sim_sign_extend(row->id, version->load_extras[i].width)
-                                 : SIM_EXTRA_DEFAULT;
+                row->extra =
+                    row->has_extra
+                        ? sim_sign_extend(row->id, MIN(version->load_extras[i].width, width))
+                        : SIM_EXTRA_DEFAULT;
             if (row->key >= MAX(query->from, query->first_live) && row->key < query->to)
                 buf_append(out, row, sizeof *row);
         }
