@@ -85,7 +85,7 @@ tidegate_module(coordinator            USES coordinator/core coordinator/api coo
 tidegate_program(tidegate-coordinator coordinator)
 # Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
 set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=uv_fs_fdatasync
-                   -Wl,--wrap=uv_fs_scandir)
+                   -Wl,--wrap=uv_fs_scandir,--wrap=UvWriterSubmit)
 target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 
 # ---- participant -------------------------------------------------------------------------------

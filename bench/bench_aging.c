@@ -9,6 +9,7 @@
  *   bench_aging CLUSTER_DIR TIDEGATE_PROGRAM retain|clean LOADS */
 #include <fcntl.h>
 #include <ftw.h>
+#include <math.h>
 #include <pthread.h>
 #include <spawn.h>
 #include <stdatomic.h>
@@ -277,13 +278,11 @@ static double disk_mb(const struct aging *a, const char *node)
 
 static double gauge_mb(struct http_reply *metrics, const char *name)
 {
-    char prefix[64];
+    double bytes = bench_metric(metrics, name);
 
-    snprintf(prefix, sizeof prefix, "\ntidegate_%s ", name);
-    const char *line = strstr(buf_cstr(&metrics->body), prefix);
-    if (line == NULL)
+    if (isnan(bytes))
         bench_die("no metric %s", name);
-    return strtod(line + strlen(prefix), NULL) / 1e6;
+    return bytes / 1e6;
 }
 
 /* The sizes are those of one participant, which has a replica of every tablet. Its other data is

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Measures two-phase loads of 100 rows with three replicas, until visible: loads/s, p50, p99 and
- * CPU time per load. Three interleaved rounds spread noise over all client counts.
+/* Measures loads of 100 rows with three replicas, until visible: loads/s, p50 and p99, and per load
+ * the CPU time, Raft entries, syncs, bytes written, messages and sleeps of all nodes, background
+ * work included. Three interleaved rounds spread noise over all client counts.
  *
- *   bench_small CLUSTER_DIR [SECONDS=3] [CLIENTS=1,8,32] */
+ *   bench_small CLUSTER_DIR [SECONDS=3] [CLIENTS=1,8,32] [PHASES=2] [BUCKETS=1] */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,9 @@
 #include "bench/support.h"
 
 enum { ROWS = 100, CLIENTS_MAX = 512, ROUNDS = 3 };
+enum { ROW_STRIDE = 5 /* more than the rows of an order, so that each row is hashed separately */ };
+
+static unsigned phases, buckets;
 
 struct worker {
     pthread_t thread;
@@ -29,8 +33,8 @@ static void one_load(struct client *http, struct worker *c, unsigned n, const st
     struct http_reply reply;
 
     snprintf(headers, sizeof headers,
-             "label: small-%ld-%u-%u-%u-%u\r\ncolumn_separator: ,\r\ntwo_phase_commit: true\r\n",
-             (long)getpid(), c->clients, c->round, c->number, n);
+             "label: small-%ld-%u-%u-%u-%u\r\ncolumn_separator: ,\r\ntwo_phase_commit: %s\r\n",
+             (long)getpid(), c->clients, c->round, c->number, n, phases == 2 ? "true" : "false");
     bench_request(http, "PUT", "/api/bench/small/_stream_load", headers, body->data, body->len,
                   &reply);
     bench_field(&reply, "Status", status, sizeof status);
@@ -38,6 +42,8 @@ static void one_load(struct client *http, struct worker *c, unsigned n, const st
     if (strcmp(status, "Success") != 0)
         bench_die("load failed: %s", buf_cstr(&reply.body));
     http_reply_close(&reply);
+    if (phases == 1)
+        return;
     snprintf(headers, sizeof headers, "txn_id: %s\r\ntxn_operation: commit\r\n", txn);
     bench_request(http, "PUT", "/api/bench/_stream_load_2pc", headers, NULL, 0, &reply);
     bench_field(&reply, "status", status, sizeof status);
@@ -52,7 +58,8 @@ static void *run(void *data)
     struct client *http = bench_connect(c->participant);
     struct buf body = BUF_INIT;
 
-    bench_rows(c->number * 1000000ull, ROWS, &body);
+    for (uint64_t row = 0; row < ROWS; row++)
+        bench_rows(c->number * 1000000ull + row * ROW_STRIDE, 1, &body);
     for (unsigned n = 0; bench_now_s() < c->until; n++) {
         double begin = bench_now_s();
 
@@ -70,8 +77,10 @@ static void run_round(const struct bench_cluster *cluster, unsigned clients, uns
     static struct worker list[CLIENTS_MAX];
     struct bench_samples all = {0};
     struct bench_usage usage;
+    struct bench_counts counts;
     char costs[512] = "";
 
+    bench_counts_take(cluster, &counts);
     bench_usage_take(cluster, &usage);
     for (unsigned i = 0; i < clients; i++) {
         list[i] = (struct worker){.participant =
@@ -94,11 +103,13 @@ static void run_round(const struct bench_cluster *cluster, unsigned clients, uns
     double p50 = bench_samples_percentile(&all, 0.5);
     double p99 = bench_samples_percentile(&all, 0.99);
     bench_usage_print(cluster, &usage, (double)count, costs, sizeof costs);
+    bench_counts_print(cluster, &counts, (double)count, costs, sizeof costs);
     bench_memory_print(cluster, costs, sizeof costs);
-    bench_print("small_2pc",
-                "\"clients\":%u,\"round\":%u,\"loads\":%zu,\"loads_per_s\":%.0f,\"p50_ms\":%.2f,"
-                "\"p99_ms\":%.2f%s",
-                clients, round + 1, count, (double)count / took, p50 * 1e3, p99 * 1e3, costs);
+    bench_print(phases == 2 ? "small_2pc" : "small_1pc",
+                "\"clients\":%u,\"buckets\":%u,\"round\":%u,\"loads\":%zu,\"loads_per_s\":%.0f,"
+                "\"p50_ms\":%.2f,\"p99_ms\":%.2f%s",
+                clients, buckets, round + 1, count, (double)count / took, p50 * 1e3, p99 * 1e3,
+                costs);
     bench_samples_close(&all);
 }
 
@@ -109,8 +120,10 @@ int main(int argc, char **argv)
     unsigned counts[16];
     unsigned count = 0;
 
-    if (argc < 2)
-        bench_die("usage: bench_small CLUSTER_DIR [SECONDS] [CLIENTS,…]");
+    phases = argc > 4 ? (unsigned)strtoul(argv[4], NULL, 10) : 2;
+    buckets = argc > 5 ? (unsigned)strtoul(argv[5], NULL, 10) : 1;
+    if (argc < 2 || phases < 1 || phases > 2)
+        bench_die("usage: bench_small CLUSTER_DIR [SECONDS] [CLIENTS,…] [1|2] [BUCKETS]");
     bench_cluster_read(argv[1], &cluster);
     double seconds = argc > 2 ? strtod(argv[2], NULL) : 3;
     for (char *one = strtok(argc > 3 ? argv[3] : fallback, ","); one != NULL && count < 16;
@@ -121,7 +134,7 @@ int main(int argc, char **argv)
         count++;
     }
     struct client *coordinator = bench_connect(cluster.coordinators[0].http);
-    bench_create_table(coordinator, "small", 1, cluster.participant_count < 3 ? 1 : 3);
+    bench_create_table(coordinator, "small", buckets, cluster.participant_count < 3 ? 1 : 3);
     client_close(coordinator);
     for (unsigned round = 0; round < ROUNDS; round++)
         for (unsigned i = 0; i < count; i++)

@@ -45,6 +45,28 @@ void bench_usage_print(const struct bench_cluster *cluster, const struct bench_u
 /* Appends ,"own_mb_coordinator":…,"own_mb_participant":…: the largest of each kind. */
 void bench_memory_print(const struct bench_cluster *cluster, char *out, size_t cap);
 
+/* A sample of the work done by all nodes together. A sleep is a voluntary context switch. */
+enum {
+    BENCH_RAFT_ENTRIES,
+    BENCH_COORDINATOR_SYNCS,
+    BENCH_PARTICIPANT_SYNCS,
+    BENCH_KB_WRITTEN,
+    BENCH_RPC_MESSAGES,
+    BENCH_RAFT_MESSAGES,
+    BENCH_SLEEPS, /* since the previous sample */
+    BENCH_COUNTS
+};
+struct bench_counts {
+    double values[BENCH_COUNTS];
+};
+void bench_counts_take(const struct bench_cluster *cluster, struct bench_counts *counts);
+/* Appends the counts per operation since `begin`, which must be the last sample. Omits those that
+ * the nodes do not report. */
+void bench_counts_print(const struct bench_cluster *cluster, const struct bench_counts *begin,
+                        double operations, char *out, size_t cap);
+/* Returns the value of tidegate_<name> in a response of /metrics, or NAN. */
+double bench_metric(struct http_reply *metrics, const char *name);
+
 /* Samples the private memory of a process every few milliseconds, on a thread. */
 struct bench_watch;
 struct bench_watch *bench_watch_start(long pid);

@@ -120,6 +120,10 @@ static void set_raft_metrics(const struct raft_node_stats *raft)
                         raft->commands_proposed);
     metrics_set_counter("tidegate_raft_bytes_proposed_total", "bytes proposed",
                         raft->bytes_proposed);
+    metrics_set_counter("tidegate_raft_messages_sent_total",
+                        "messages to other coordinators, heartbeats included", raft->messages_sent);
+    metrics_set_counter("tidegate_raft_syncs_total", "disk syncs of the log and of snapshots",
+                        raft->syncs);
     metrics_set_counter("tidegate_raft_snapshots_taken_total", "snapshots taken",
                         raft->snapshots_taken);
     metrics_set_counter("tidegate_raft_snapshots_refused_total",

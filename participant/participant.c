@@ -223,6 +223,9 @@ static void refresh_compaction_metrics(struct participant *p)
                       stats.live_bytes);
     metrics_set_gauge("tidegate_reclaimable_bytes",
                       "estimated bytes that only expired versions need", stats.reclaimable_bytes);
+    metrics_set_counter("tidegate_store_commits_total",
+                        "LMDB transactions in the store's files; each took two disk syncs",
+                        store_commits(p->core.store));
     metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's files",
                       atomic_load(&p->core.heartbeat.reusable_bytes));
     metrics_set_gauge("tidegate_store_map_used_percent",

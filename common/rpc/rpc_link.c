@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/metrics.h"
 #include "common/net/tcp.h"
 
 struct rpc_segment {
@@ -116,6 +117,7 @@ void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *h
     frame->payload = payload == NULL ? slice_of(NULL, 0) : slice_of(payload->data, payload->len);
     uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
     rpc_frame_encode(frame, preamble);
+    metric_add(link->sent, 1);
     rpc_link_append(link, preamble, sizeof preamble);
     if (frame->text.len > 0)
         rpc_link_append(link, frame->text.data, frame->text.len);
@@ -280,6 +282,8 @@ void rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service
     link->loop = loop;
     link->handlers = handlers;
     link->data = data;
+    link->sent = metric_counter("tidegate_rpc_messages_sent_total",
+                                "RPC requests and responses sent to other nodes", NULL, 0);
     link->queue_end = &link->queue;
     link->timeout = loop_timer_open(loop, rpc_link_on_timeout, link);
     stream_init(&link->stream, loop, &rpc_link_stream_handlers, link);

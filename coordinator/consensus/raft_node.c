@@ -651,6 +651,8 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->links_connected = links->connected;
     stats->links_refused = links->refused_malformed + links->refused_auth +
                            links->refused_identity + links->refused_timeout + links->refused_limit;
+    stats->messages_sent = core->guard.messages_sent;
+    stats->syncs = raft_sync_count();
     stats->append_ms = core->closed ? 0 : raft_guard_append_ms(&core->guard);
     stats->disk = node->local_disk;
     stats->stalls = node->stalls;

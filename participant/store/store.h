@@ -78,6 +78,8 @@ struct store_usage {
 int store_measure(struct store *store, struct store_usage *usage);
 /* Only reusable_bytes, or 0 after an error. Blocks. */
 uint64_t store_reusable_bytes(struct store *store);
+/* The LMDB transactions that have written to the store's files since they were created. */
+uint64_t store_commits(const struct store *store);
 
 /* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */
 #define RUN_PART_ID_MIN (UINT64_C(1) << 63)

@@ -41,6 +41,18 @@ int store_measure(struct store *store, struct store_usage *usage)
     return err;
 }
 
+static uint64_t commits_of(const struct lmdb_env *env)
+{
+    MDB_envinfo info;
+    return mdb_env_info(env->env, &info) == 0 ? info.me_last_txnid : 0;
+}
+
+uint64_t store_commits(const struct store *store)
+{
+    return commits_of(&store->meta) + commits_of(&store->blocks[BLOCKS_64K]) +
+           commits_of(&store->blocks[BLOCKS_256K]);
+}
+
 uint64_t store_reusable_bytes(struct store *store)
 {
     struct store_usage usage;

@@ -32,11 +32,18 @@ def test_metrics_follow_the_cluster(cluster):
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT", buckets=2)
     assert leader.metric("tidegate_transaction_oldest_seconds") == 0
+    counters = [(leader, "raft_syncs"), (first, "store_commits"), (first, "rpc_messages_sent")]
+
+    def counts():
+        return [node.metric(f"tidegate_{name}_total") for node, name in counters]
+
+    before = counts()
     c.load_ok("t", "1\n", {"two_phase_commit": "true"}, node=first.http)
     assert 0 < leader.metric("tidegate_transaction_oldest_seconds") < tide.DEADLINE_S
     loads = 'tidegate_http_request_duration_seconds_%s{route="/api/{db}/{table}/_stream_load"}'
     tide.wait_until("the load is timed", lambda: first.metric(loads % "count") == 1)
     assert 0 < first.metric(loads % "sum") < tide.DEADLINE_S
+    tide.wait_until("its work is counted", lambda: all(a < b for a, b in zip(before, counts())))
 
     def health():
         names = "participants_offline", "tablets_under_replicated", "tablets_without_quorum"

@@ -184,6 +184,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *message, raft_io_send_cb cb)
 {
     struct raft_guard *guard = guard_of(io);
+    guard->messages_sent++;
     if (message->type == RAFT_INSTALL_SNAPSHOT) {
         /* libraft built this message before reading the snapshot, so it may be out of date. The
          * backend keeps only the payload, which lets us pass a corrected copy. */

@@ -31,6 +31,7 @@ struct raft_guard {
     struct raft_message held;
     char held_address[ADDRESS_BYTES];
     bool holding;
+    uint64_t messages_sent;
 };
 
 /* Whether a snapshot may be taken now. If not, the state machine returns RAFT_BUSY, and libraft

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Exits when a sync or directory listing fails. */
+/* Exits when a sync or directory listing fails, and counts syncs. */
 #include "coordinator/consensus/libraft_compat/raft_sync.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -19,6 +20,10 @@ int __real_uv_fs_fdatasync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_f
     __attribute__((weak));
 int __real_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, int flags,
                          uv_fs_cb cb) __attribute__((weak));
+int __real_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], unsigned count,
+                          size_t offset, raft_sync_written cb) __attribute__((weak));
+
+static atomic_uint_fast64_t syncs;
 
 static void exit_on_sync_error(int fd)
 {
@@ -34,6 +39,7 @@ static void exit_on_sync_error(int fd)
 
 int __wrap_fsync(int fd)
 {
+    syncs++;
     int result = __real_fsync(fd);
     if (result != 0 && errno == EIO)
         exit_on_sync_error(fd);
@@ -42,6 +48,7 @@ int __wrap_fsync(int fd)
 
 int __wrap_fdatasync(int fd)
 {
+    syncs++;
     int result = __real_fdatasync(fd);
     if (result != 0 && errno == EIO)
         exit_on_sync_error(fd);
@@ -50,6 +57,7 @@ int __wrap_fdatasync(int fd)
 
 int __wrap_uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb cb)
 {
+    syncs++;
     int result = __real_uv_fs_fsync(loop, request, file, cb);
     if (result == UV_EIO)
         exit_on_sync_error(file);
@@ -58,6 +66,7 @@ int __wrap_uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb
 
 int __wrap_uv_fs_fdatasync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb cb)
 {
+    syncs++;
     int result = __real_uv_fs_fdatasync(loop, request, file, cb);
     if (result == UV_EIO)
         exit_on_sync_error(file);
@@ -75,6 +84,18 @@ int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
         _exit(RAFT_SYNC_EXIT_STATUS);
     }
     return result;
+}
+
+int __wrap_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], unsigned count,
+                          size_t offset, raft_sync_written cb)
+{
+    syncs++;
+    return __real_UvWriterSubmit(writer, request, bufs, count, offset, cb);
+}
+
+uint64_t raft_sync_count(void)
+{
+    return syncs;
 }
 
 int raft_sync_is_linked(void)

@@ -20,6 +20,14 @@ int __wrap_uv_fs_fdatasync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_f
 int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, int flags,
                          uv_fs_cb cb);
 
+/* libraft's private function that starts one synchronous write of any number of entries. */
+typedef void (*raft_sync_written)(void *request, int status);
+int __wrap_UvWriterSubmit(void *writer, void *request, const uv_buf_t bufs[], unsigned count,
+                          size_t offset, raft_sync_written cb);
+
+/* The syncs and writes of entries so far. Thread-safe. */
+uint64_t raft_sync_count(void);
+
 /* True if this program is linked with the wrappers. */
 int raft_sync_is_linked(void);
 
