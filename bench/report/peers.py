@@ -4,6 +4,8 @@
 import itertools
 import random
 import time
+import uuid
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
 from statistics import median
@@ -25,18 +27,29 @@ from tidegate import Tidegate
 
 BULK_ROWS, JSON_ROWS = 5_000_000, 2_000_000
 HISTORY_KEYS, REVISIONS = 1_000_000, 20
+ARCHIVED_LOADS = 20_000
+# {(key model, PostgreSQL's standbys): {clients: target}}
+SMALL_TARGETS = {
+    ("DUPLICATE", 2): {1: 1.0, 32: 1.6},
+    ("DUPLICATE", 1): {1: 0.8, 32: 1.5},
+    ("UNIQUE", 1): {1: 0.7, 32: 1.3},
+}
 
 
-def row(work, unit, ours, peer, theirs):
-    """One line of the table. Units that end in /s are rates; of the others, less is better."""
+def row(work, unit, ours, peer, theirs, target=None):
+    """One line of the table. Units that end in /s are rates; of the others, less is better.
+
+    The target is a bound on ours / theirs: the least of a rate, and the most of any other unit.
+    """
     ours, theirs = ([document.rounded(value) for value in side] for side in (ours, theirs))
-    return {"work": work, "unit": unit, "ours": ours, "peer": peer, "theirs": theirs}
+    line = {"work": work, "unit": unit, "ours": ours, "peer": peer, "theirs": theirs}
+    return line | ({"target": target} if target else {})
 
 
-def compare(run, work, unit, ours, peers):
+def compare(run, work, unit, ours, peers, target=None):
     """Alternates `ours` with the functions of {peer name: function}."""
     samples = run.alternate({None: ours, **peers})
-    return [row(work, unit, samples[None], name, samples[name]) for name in peers]
+    return [row(work, unit, samples[None], name, samples[name], target) for name in peers]
 
 
 def repeated(seconds, action):
@@ -123,27 +136,44 @@ def size(run):
         lz4, zstd = (peer.stored_bytes(dataset, c) / dataset.rows for c in ("LZ4", "ZSTD(3)"))
         retained, cleaned = our_sizes(run, dataset, dataset.rows // 10 + 1)
         small_retained, small_cleaned = our_sizes(run, dataset, 1000)
-        rows += [
-            row(f"store {dataset.name}, {state}", "bytes/row", [ours], peer.name + codec, [theirs])
-            for state, ours, codec, theirs in (
-                ("10 loads, cleaned", cleaned, "", lz4),
-                ("10 loads, cleaned", cleaned, ", zstd", zstd),
-                ("10 loads, retained", retained, "", lz4),
-                ("1,000-row loads, cleaned", small_cleaned, "", lz4),
-                ("1,000-row loads, retained", small_retained, "", lz4),
-            )
-        ]
+        real = dataset.name == "flights"
+        for state, ours, against, theirs, target in (
+            ("10 loads, cleaned", cleaned, peer.name, lz4, 0.9 if real else None),
+            ("10 loads, cleaned", cleaned, f"{peer.name}, zstd", zstd, None),
+            ("10 loads, retained", retained, peer.name, lz4, None),
+            ("1,000-row loads, cleaned", small_cleaned, peer.name, lz4, None),
+            ("1,000-row loads, retained", small_retained, peer.name, lz4, None),
+            ("1,000-row loads, retained", small_retained, "Tidegate, 10 loads", retained, 1.25),
+        ):
+            work = f"store {dataset.name}, {state}"
+            rows.append(row(work, "bytes/row", [ours], against, [theirs], target))
     return rows
+
+
+def archive(run):
+    """bytes of the archive per load"""
+    ours, dataset, loads = Tidegate(run), datasets.lineorder(run, 1), run.scaled(ARCHIVED_LOADS)
+    line = dataset.path.read_bytes()
+    ours.create(dataset, buckets=1)
+    with ThreadPoolExecutor(32) as pool:
+        list(pool.map(lambda _: ours.load(dataset, line, label=str(uuid.uuid4())), range(loads)))
+    ours.sql(f"DROP TABLE {dataset.name} FORCE")
+    # Only now, so that the batches are as large as those of the default options.
+    ours.restart(archive_after_s=0, timeline_memory=1)
+    ours.wait_for_archive(loads)
+    size = ours.stored_bytes() / len(ours.participants) / loads
+    return [row("archive a load", "bytes", [size], "", [], 100)]
 
 
 def small(run):
     """100-row two-phase loads (PostgreSQL, Delta Lake)"""
     dataset = datasets.lineorder(run, 100)
     ours, delta = Tidegate(run), Delta(run)
-    postgres = [Postgres(run, programs) for programs in INSTALLATIONS]
+    postgres = [Postgres(run, programs, n) for n in (2, 1) for programs in INSTALLATIONS]
+    tables = {"DUPLICATE": (1, ""), "UNIQUE": (3, ", UNIQUE, 3 buckets")}
 
-    def our_loads(clients):
-        ours.create(dataset, buckets=1)
+    def our_loads(model, clients):
+        ours.create(dataset, buckets=tables[model][0], model=model)
         loads, rate = ours.small_loads(dataset, clients)
         expect("rows in Tidegate", ours.count(dataset), 100 * loads)
         ours.sql(f"DROP TABLE {dataset.name} FORCE")
@@ -154,10 +184,20 @@ def small(run):
         (32, "32 clients", {}),
         (1, "1 client", {delta.name: partial(delta.small_commits, dataset)}),
     ):
-        peers = {p.name: partial(p.small_loads, dataset, clients) for p in postgres} | others
-        rows += compare(
-            run, f"100-row loads, {text}", "loads/s", partial(our_loads, clients), peers
+        samples = run.alternate(
+            {model: partial(our_loads, model, clients) for model in tables}
+            | {p.name: partial(p.small_loads, dataset, clients) for p in postgres}
+            | others
         )
+        pairs = [
+            (model, p.name, targets[clients])
+            for (model, standbys), targets in SMALL_TARGETS.items()
+            for p in postgres
+            if p.standbys == standbys
+        ]
+        for model, peer, target in pairs + [("DUPLICATE", name, None) for name in others]:
+            work = f"100-row loads, {text}{tables[model][1]}"
+            rows.append(row(work, "loads/s", samples[model], peer, samples[peer], target))
     return rows
 
 
@@ -168,64 +208,85 @@ def decisions(run):
     return compare(run, work, "writes/s", lambda: 2 * ours.transactions(256)[1], peers)
 
 
-def history(run):
-    """read past versions (MariaDB, Delta Lake)"""
-    keys = run.scaled(HISTORY_KEYS)
+def load_history(run, ours, revisions, on_revision=lambda dataset: None):
+    """Loads all keys `revisions` times. Returns the dataset and the time of each version."""
+    keys, generator, times = run.scaled(HISTORY_KEYS), ClickHouse(run), []
     dataset = replace(datasets.HISTORY, rows=keys, path=run.directory / "history.csv")
-    ours, mariadb, delta, generator = Tidegate(run), MariaDB(run), Delta(run), ClickHouse(run)
     ours.create(dataset, model="UNIQUE")
-    times = []
-    for revision in range(REVISIONS):
+    for revision in range(revisions):
         generator.sql(f"""SELECT number AS id, {revision} AS revision, {datasets.HISTORY_VALUES}
             FROM numbers({keys}) ORDER BY id INTO OUTFILE '{dataset.path}' TRUNCATE
             FORMAT CustomSeparated SETTINGS format_custom_field_delimiter = ','""")
         ours.load(dataset)
         times.append(ours.version_time(dataset))
-        delta.overwrite(dataset)
-    mariadb.load_history(dataset, REVISIONS)
+        on_revision(dataset)
     ours.wait_for_compaction()
+    return dataset, times
 
-    def our_table(revision):
-        query = f"format=arrow&as_of={times[revision]}"
-        return pa.ipc.open_stream(ours.scan(dataset, query)).read_all()
 
-    middle = REVISIONS // 2
-    total = pyarrow.compute.sum(our_table(middle)["amount"]).as_py()
-    expect(
-        "past sum in Delta Lake", pyarrow.compute.sum(delta.read(middle)["amount"]).as_py(), total
-    )
-    mariadb.verify(dataset, middle, total)
+def arrow_table(ours, dataset, time_us):
+    return pa.ipc.open_stream(ours.scan(dataset, f"format=arrow&as_of={time_us}")).read_all()
 
-    def our_reads(span, clients):
-        return ours.reads(dataset, span, clients, times)[1]
 
-    def against_mariadb(work, unit, span, clients):
+def total_amount(table):
+    return pyarrow.compute.sum(table["amount"]).as_py()
+
+
+def gets(run):
+    """get the latest version (Tidegate's as-of get of the same rows)"""
+    ours = Tidegate(run)
+    dataset, times = load_history(run, ours, 1)
+    peers = {"Tidegate, as-of get": lambda: ours.reads(dataset, 1, 8, times)[1]}
+    work = "latest get, 8 clients"
+    return compare(run, work, "gets/s", lambda: ours.reads(dataset, 1, 8)[1], peers, 0.5)
+
+
+def history(run):
+    """read past versions (MariaDB)"""
+    ours, mariadb, middle = Tidegate(run), MariaDB(run), REVISIONS // 2
+    dataset, times = load_history(run, ours, REVISIONS)
+    mariadb.load_history(dataset, REVISIONS)
+    mariadb.verify(dataset, middle, total_amount(arrow_table(ours, dataset, times[middle])))
+
+    def reads(work, unit, span, clients):
         factor = span if unit == "rows/s" else 1
         peers = {mariadb.name: lambda: factor * mariadb.reads(dataset, span, clients)}
-        return compare(run, work, unit, lambda: factor * our_reads(span, clients), peers)
+        return compare(
+            run, work, unit, lambda: factor * ours.reads(dataset, span, clients, times)[1], peers
+        )
+
+    return [
+        *reads("as-of get, 8 clients", "gets/s", 1, 8),
+        *reads("as-of range of 1,000 keys, 8 clients", "reads/s", min(1000, dataset.rows), 8),
+        *reads("as-of scan", "rows/s", dataset.rows, 1),
+    ]
+
+
+def lake(run):
+    """the same with an embedded peer (Delta Lake)"""
+    ours, delta, middle = Tidegate(run), Delta(run), REVISIONS // 2
+    dataset, times = load_history(run, ours, REVISIONS, delta.overwrite)
+
+    def our_table(revision):
+        return arrow_table(ours, dataset, times[revision])
 
     def tables(read):
         def one():
-            expect("rows of a version", len(read(random.randrange(REVISIONS))), keys)
+            expect("rows of a version", len(read(random.randrange(REVISIONS))), dataset.rows)
 
-        return keys * repeated(run.seconds / 2, one)
+        return dataset.rows * repeated(run.seconds / 2, one)
+
+    def our_gets():
+        return ours.reads(dataset, 1, 1, times)[1]
 
     def delta_gets():
         return repeated(run.seconds / 2, lambda: delta.get(dataset, random.randrange(REVISIONS)))
 
-    arrow, one_get = "as-of scan into Arrow", "as-of get, 1 client"
+    expect("past sum", total_amount(our_table(middle)), total_amount(delta.read(middle)))
+    scans = {delta.name: partial(tables, delta.read)}
     return [
-        *against_mariadb("as-of get, 8 clients", "gets/s", 1, 8),
-        *against_mariadb("as-of range of 1,000 keys, 8 clients", "reads/s", min(1000, keys), 8),
-        *against_mariadb("as-of scan", "rows/s", keys, 1),
-        *compare(run, one_get, "gets/s", partial(our_reads, 1, 1), {delta.name: delta_gets}),
-        *compare(
-            run,
-            arrow,
-            "rows/s",
-            partial(tables, our_table),
-            {delta.name: partial(tables, delta.read)},
-        ),
+        *compare(run, "as-of get, 1 client", "gets/s", our_gets, {delta.name: delta_gets}),
+        *compare(run, "as-of scan into Arrow", "rows/s", partial(tables, our_table), scans, 1.0),
     ]
 
 
@@ -250,8 +311,9 @@ def buckets(run):
             samples[n],
             "Tidegate, 1 bucket",
             samples[1],
+            target,
         )
-        for n in (16, 128)
+        for n, target in ((16, 1.3), (128, 2))
     ]
 
 
@@ -260,7 +322,7 @@ def advantage(row):
     return ratio if row["unit"].endswith("/s") else 1 / ratio
 
 
-def show(rows):
+def show_comparisons(rows):
     def cell(samples):
         spread = (max(samples) - min(samples)) / 2 / median(samples)
         return number(median(samples)) + (f" ±{spread:.0%}" if len(samples) > 1 else "")
@@ -279,6 +341,29 @@ def show(rows):
     )
 
 
+def show_targets(rows):
+    def line(r):
+        figure, is_rate = median(r["ours"]) / median(r["theirs"] or [1]), r["unit"].endswith("/s")
+        met = figure >= r["target"] if is_rate else figure <= r["target"]
+        unit = "×" if r["theirs"] else r["unit"]
+        target = f"{'≥' if is_rate else '≤'} {r['target']:g}"
+        return [
+            r["work"],
+            r["peer"],
+            f"{number(figure)} {unit}",
+            target,
+            "yes" if met else "**no**",
+        ]
+
+    return document.table(["Work", "Against", "Ours", "Target", "Met"], map(line, rows), 2)
+
+
+def show(rows):
+    parts = (show_comparisons, "theirs"), (show_targets, "target")
+    selected = ((table, [r for r in rows if r.get(field)]) for table, field in parts)
+    return "\n\n".join(table(some) for table, some in selected if some)
+
+
 def write(results):
     rows = [row for result in results.values() for row in result["data"]]
     versions = {n: v for result in results.values() for n, v in result["versions"].items()}
@@ -289,6 +374,7 @@ def write(results):
         document.paragraph(f"Versions: {listed}."),
         show(rows),
     )
+    rows = [r for r in rows if r["theirs"]]
     bars = "\n".join(
         f'"{r["work"]} / {r["peer"]}" {advantage(r):.3g} "{number(advantage(r))}"' for r in rows
     )
@@ -312,5 +398,17 @@ def write(results):
 
 
 if __name__ == "__main__":
-    subjects = bulk, json_lines, flights, size, small, buckets, decisions, history
+    subjects = (
+        bulk,
+        json_lines,
+        flights,
+        size,
+        archive,
+        small,
+        buckets,
+        decisions,
+        gets,
+        history,
+        lake,
+    )
     harness.main("peers", __doc__, {s.__name__: s for s in subjects}, show, write)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""PostgreSQL: a primary and one synchronous standby."""
+"""PostgreSQL: a primary whose commits wait for one standby."""
 
 import signal
 import subprocess
@@ -17,30 +17,35 @@ max_wal_size = 8GB
 checkpoint_timeout = 30min
 max_prepared_transactions = 100
 jit = off
-synchronous_standby_names = '*'
+synchronous_standby_names = 'ANY 1 (*)'
 """
 
 
 class Postgres:
-    def __init__(self, run, programs):
-        self.run, self.port = run, next(run.ports)
+    def __init__(self, run, programs, standbys=1):
+        self.run, self.port, self.standbys = run, next(run.ports), standbys
         version = output(programs / "postgres", "--version").split()[2]
         self.name = f"PostgreSQL {version.partition('.')[0]}"
         run.versions[self.name] = version
-        primary, standby = (run.server_directory(f"{role}-{version}") for role in ("pg", "standby"))
+        self.name += f", 1 of {standbys} standbys" * (standbys > 1)
+        primary, *copies = (
+            run.server_directory(f"postgres-{self.port}-{i}") for i in range(1 + standbys)
+        )
         initdb = programs / "initdb", "--username=bench", "--auth=trust", "--no-locale", "--no-sync"
         output(*initdb, primary, **run.as_server())
         with (primary / "postgresql.conf").open("a") as file:
             file.write(SETTINGS)
-        output("cp", "-a", f"{primary}/.", standby)
-        (standby / "standby.signal").touch()
+        for standby in copies:
+            output("cp", "-a", f"{primary}/.", standby)
+            (standby / "standby.signal").touch()
         follow = f"--primary_conninfo=host=127.0.0.1 port={self.port} user=bench"
         postgres = programs / "postgres"
         run.serve(postgres, "-D", primary, "-p", self.port, stop=signal.SIGQUIT)
         wait_until(self.name, lambda: self.sql("SELECT 1", stderr=subprocess.DEVNULL))
-        run.serve(postgres, "-D", standby, "-p", next(run.ports), follow, stop=signal.SIGQUIT)
-        state = "SELECT sync_state FROM pg_stat_replication"
-        wait_until(f"the standby of {self.name}", lambda: self.sql(state) == "sync")
+        for standby in copies:
+            run.serve(postgres, "-D", standby, "-p", next(run.ports), follow, stop=signal.SIGQUIT)
+        ready = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum'"
+        wait_until(f"the standbys of {self.name}", lambda: int(self.sql(ready)) == standbys)
 
     def sql(self, *statements, **options):
         address = f"host=127.0.0.1 port={self.port} user=bench dbname=postgres"

@@ -38,10 +38,7 @@ class Tidegate:
         self.run, self.directory = run, run.directory / "tidegate"
         run.callback(self.remove)
         self.control("start", "--port-offset", PORT_OFFSET, "--participants", participants)
-        manifest = json.loads((self.directory / "cluster.json").read_text())
-        self.coordinators, self.participants = manifest["coordinators"], manifest["participants"]
-        self.nodes = self.coordinators + self.participants
-        run.pids.update(node["pid"] for node in self.nodes)
+        self.find_nodes()
         self.sql("CREATE DATABASE bench", db="")
 
     def __enter__(self):
@@ -52,6 +49,19 @@ class Tidegate:
 
     def control(self, *command):
         output(BIN / "tidegate", "cluster", *command, "--dir", self.directory)
+
+    def find_nodes(self):
+        manifest = json.loads((self.directory / "cluster.json").read_text())
+        self.coordinators, self.participants = manifest["coordinators"], manifest["participants"]
+        self.nodes = self.coordinators + self.participants
+        self.run.pids.update(node["pid"] for node in self.nodes)
+
+    def restart(self, **coordinator_options):
+        for path in self.directory.glob("coordinator-*/*.conf"):
+            with path.open("a") as file:
+                file.writelines(f"{name} = {v}\n" for name, v in coordinator_options.items())
+        self.control("restart")
+        self.find_nodes()
 
     def remove(self):
         if self.directory.exists():
@@ -91,9 +101,9 @@ class Tidegate:
     def count(self, dataset):
         return self.value(f"SELECT count(*) FROM {dataset.name}")
 
-    def load(self, dataset, rows=None, times=1):
+    def load(self, dataset, rows=None, times=1, **headers):
         """Loads the dataset's file, repeated, or the given CSV bytes. Returns once visible."""
-        headers = {"column_separator": ",", "strict_mode": "true", **AUTHORIZATION}
+        headers |= {"column_separator": ",", "strict_mode": "true", **AUTHORIZATION}
         if not rows and dataset.path.suffix == ".json":
             headers |= {"format": "json", "read_json_by_line": "true"}
         headers["Content-Length"] = len(rows) if rows else times * dataset.path.stat().st_size
@@ -149,6 +159,13 @@ class Tidegate:
             return not any(self.metric(node, "compaction_tablets") for node in self.participants)
 
         wait_until("compaction", idle, MAINTENANCE_WAIT_S)
+
+    def wait_for_archive(self, transactions):
+        def archived():
+            return self.metric(self.coordinators[0], "transactions_archived_total") >= transactions
+
+        wait_until("the archive", archived, MAINTENANCE_WAIT_S)
+        self.wait_for_compaction()
 
     def stored_bytes(self):
         """The pages in use in all participants' files, once that has stopped changing."""
