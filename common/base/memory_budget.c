@@ -52,6 +52,8 @@ bool memory_budget_charge_leaving(struct memory_budget *budget, uint64_t bytes, 
             free_bytes(budget, used + budget->limit - memory_budget_limit_leaving(budget, spare)))
             return false;
     } while (!atomic_compare_exchange_weak(&budget->used, &used, used + bytes));
+    if (used + bytes > atomic_load(&budget->peak))
+        atomic_store(&budget->peak, used + bytes);
     if (memory_budget_charge_leaving(budget->parent, bytes, spare))
         return true;
     atomic_fetch_sub(&budget->used, bytes);

@@ -31,6 +31,7 @@ struct memory_budget {
     const char *holders; /* for messages, in the plural: "loads" */
     const char *advice;  /* ends them: "retry later or raise loads_memory_bytes" */
     atomic_uint_fast64_t used;
+    atomic_uint_fast64_t peak;         /* of `used`, roughly, since memory_trim.h last reset it */
     atomic_uint waiters;               /* threads that wait for memory; see memory_account.h */
     atomic_uint_fast64_t waiters_hold; /* the part of `used` that is theirs */
     struct memory_user users[MEMORY_USERS_MAX]; /* only in the root */

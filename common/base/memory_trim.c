@@ -13,7 +13,7 @@ enum {
         64 << 20, /* that each arena may keep at its top, beyond the reach of malloc_trim */
     GROWTH_BYTES = 32 << 20, /* since the last trim; less is not worth another */
     IDLE_BYTES = 8 << 20,    /* a node whose requests hold less is idle */
-    IDLE_SAMPLES = 4,
+    IDLE_SAMPLES = 20, /* a bulk load that follows a trim takes a sixth longer */
     SAMPLE_MS = 500,
     BUSY_SAMPLE_MS = 50
 };
@@ -27,7 +27,9 @@ void memory_trim_configure(uint64_t limit)
 
 bool memory_trim_is_due(struct memory_trim *t, uint64_t resident)
 {
-    const bool idle = atomic_load(&t->budget->used) < IDLE_BYTES;
+    /* A whole request may fit between two samples. */
+    const uint64_t peak = atomic_exchange(&t->budget->peak, 0);
+    const bool idle = MAX(peak, atomic_load(&t->budget->used)) < IDLE_BYTES;
 
     t->idle_samples = idle ? MIN(t->idle_samples + 1, IDLE_SAMPLES) : 0;
     t->lowest = MIN(t->lowest, resident);

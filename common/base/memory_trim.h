@@ -9,7 +9,7 @@
 
 /* Starts zeroed, except for the budget, which is a node's root. */
 struct memory_trim {
-    const struct memory_budget *budget;
+    struct memory_budget *budget;
     uint64_t lowest;       /* resident bytes since the last trim */
     unsigned idle_samples; /* in a row */
     bool trimmed_busy;     /* the last trim could not free what running requests held */

@@ -158,7 +158,12 @@ static void test_trims_near_the_limit_and_when_idle(void **state)
     assert_false(memory_trim_is_due(&trim, 800 * MIB));
     atomic_store(&node.used, 0);
     int trims = 0;
-    for (int i = 0; i < 20; i++)
+    for (int i = 0; i < 100; i++) {
+        assert_true(memory_budget_charge(&node, 100 * MIB));
+        memory_budget_release(&node, 100 * MIB);
+        assert_false(memory_trim_is_due(&trim, 700 * MIB)); /* busy between the samples */
+    }
+    for (int i = 0; i < 100; i++)
         trims += memory_trim_is_due(&trim, 700 * MIB);
     assert_int_equal(trims, 1);
 }
