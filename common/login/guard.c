@@ -163,6 +163,11 @@ int guard_login_mysql(struct guard *guard, const char *user,
     return err;
 }
 
+static int fail_dropped(const char *user, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_DENIED, "Access denied; user '%s' has been dropped", user);
+}
+
 int guard_check_session(struct guard *guard, const char *user, uint64_t id, struct tg_errmsg *msg)
 {
     const struct user *found;
@@ -170,7 +175,7 @@ int guard_check_session(struct guard *guard, const char *user, uint64_t id, stru
     pthread_mutex_lock(&guard->lock);
     int err = find_user(guard, user, &found, msg);
     if (err == 0 && (found == NULL || found->id != id))
-        err = tg_fail(msg, TG_DENIED, "Access denied; user '%s' has been dropped", user);
+        err = fail_dropped(user, msg);
     pthread_mutex_unlock(&guard->lock);
     return err;
 }
@@ -183,7 +188,8 @@ int guard_check(struct guard *guard, const char *user, uint32_t need, const char
     pthread_mutex_lock(&guard->lock);
     int err = find_user(guard, user, &found, msg);
     if (err == 0)
-        err = users_check(&guard->users, user, need, db, table, msg);
+        err = found != NULL ? users_check(&guard->users, user, need, db, table, msg)
+                            : fail_dropped(user, msg); /* after the request's login */
     pthread_mutex_unlock(&guard->lock);
     return err;
 }

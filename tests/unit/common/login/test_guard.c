@@ -80,6 +80,17 @@ static void test_session_ends_with_its_user(void **state)
     assert_int_equal(guard_check_session(*state, "ann", id, NULL), TG_DENIED);
 }
 
+/* A statement's privileges are checked on a worker, some time after its login. */
+static void test_check_says_that_a_user_is_gone(void **state)
+{
+    struct tg_errmsg msg;
+
+    deliver(*state, "", 1);
+    assert_int_equal(guard_check(*state, "ann", PRIV_SELECT, "d", "t", &msg), TG_REFUSED);
+    assert_int_equal(guard_check(*state, "bob", PRIV_SELECT, "d", "t", &msg), TG_DENIED);
+    assert_string_equal(msg.text, "Access denied; user 'bob' has been dropped");
+}
+
 static void test_undeclared_need_denies(void **state)
 {
     assert_int_equal(guard_check(*state, "root", 0, "d", "t", NULL), TG_REFUSED);
@@ -133,6 +144,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_lease, setup, teardown),
         cmocka_unit_test_setup_teardown(test_session_ends_with_its_user, setup, teardown),
         cmocka_unit_test_setup_teardown(test_undeclared_need_denies, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_check_says_that_a_user_is_gone, setup, teardown),
         cmocka_unit_test_setup_teardown(test_throttle, setup, teardown),
         cmocka_unit_test_setup_teardown(test_invented_names_do_not_displace_a_user, setup,
                                         teardown),
