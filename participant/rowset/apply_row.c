@@ -19,6 +19,7 @@ static __int128 add_decimals(__int128 a, __int128 b, unsigned precision, bool su
 
 static int add_exactly(struct vector *sum, bool has_sum, const struct loaded_value *loaded)
 {
+    const bool subtract = loaded->rule == RULE_EXACT_SUBTRACT || loaded->rule == RULE_SUBTRACT;
     __int128 a = 0, b;
 
     if (sum->width != sizeof a)
@@ -27,8 +28,7 @@ static int add_exactly(struct vector *sum, bool has_sum, const struct loaded_val
         memcpy(&a, vector_fixed(sum, 0), sizeof a);
     memcpy(&b, vector_fixed(loaded->vector, loaded->row), sizeof b);
     if (a == TYPE_SUM_OVERFLOW ||
-        (loaded->rule == RULE_EXACT_SUBTRACT ? __builtin_sub_overflow(a, b, &a)
-                                             : __builtin_add_overflow(a, b, &a)))
+        (subtract ? __builtin_sub_overflow(a, b, &a) : __builtin_add_overflow(a, b, &a)))
         a = TYPE_SUM_OVERFLOW;
     vector_clear(sum);
     return vector_append_fixed(sum, &a);
@@ -74,6 +74,15 @@ static int add(struct vector *sum, bool has_sum, const struct loaded_value *load
     return vector_append_fixed(sum, &a);
 }
 
+/* Only exact loads can have produced a sum that `type` cannot hold. A load that began before feature
+ * level 2 may commit after them, and must not cut it. Any LARGEINT may be such a load's own result. */
+static bool exceeds(const struct vector *sum, struct column_type type)
+{
+    return sum->width == sizeof(__int128) && type_is_exact_number(type) &&
+           type.kind != TYPE_LARGEINT &&
+           !type_holds_sum(type, type_resize(sum->type, sum->fixed, type_of_sum(type)).i128);
+}
+
 static bool keeps_previous(const struct vector *previous, const struct loaded_value *loaded)
 {
     enum column_rule rule = loaded->rule;
@@ -99,7 +108,8 @@ static int apply_value(struct vector *value, bool has_previous, const struct loa
         if (loaded->rule == RULE_EXACT_SUM || loaded->rule == RULE_EXACT_SUBTRACT)
             return add_exactly(value, has_sum, loaded);
         if (loaded->rule == RULE_SUM || loaded->rule == RULE_SUBTRACT)
-            return add(value, has_sum, loaded);
+            return has_sum && exceeds(value, loaded->type) ? add_exactly(value, true, loaded)
+                                                           : add(value, has_sum, loaded);
     }
     vector_clear(value);
     return vector_append_row(value, loaded->vector, loaded->row);

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "common/types/type_widen.h"
 #include "participant/rowset/apply_row.h"
 
 static void test_sum_wraps_in_the_type_of_the_load(void **state)
@@ -37,9 +38,43 @@ static void test_sum_wraps_in_the_type_of_the_load(void **state)
     }
 }
 
+static void test_old_load_keeps_an_exact_sum(void **state)
+{
+    const struct column_type types[] = {{.kind = TYPE_TINYINT},
+                                        {.kind = TYPE_DECIMAL, .precision = 3, .scale = 1}};
+    const enum column_rule rules[] = {RULE_EXACT_SUM, RULE_SUM, RULE_SUBTRACT};
+    const __int128 amounts[] = {5000, 7, 2}, sums[] = {5000, 5007, 5005};
+    const uint8_t keep = 0;
+
+    (void)state;
+    for (int t = 0; t < 2; t++) {
+        struct vector values[2], loaded[2];
+        struct row_image image = {.column_count = 2, .delete_sign = 1, .values = values};
+
+        for (int i = 0; i < 2; i++) {
+            vector_init(&values[i], i == 0 ? type_of_sum(types[t]) : types[0]);
+            vector_init(&loaded[i], values[i].type);
+        }
+        assert_int_equal(vector_append_fixed(&loaded[1], &keep), 0);
+        for (uint32_t i = 0; i < 3; i++) {
+            const struct loaded_value row[] = {{&loaded[0], i, rules[i], types[t]},
+                                               {&loaded[1], 0, RULE_REPLACE, types[0]}};
+
+            assert_int_equal(vector_append_fixed(&loaded[0], &amounts[i]), 0);
+            assert_int_equal(apply_row(&image, row), 1);
+            assert_memory_equal(values[0].fixed, &sums[i], sizeof sums[i]);
+        }
+        for (int i = 0; i < 2; i++) {
+            vector_close(&values[i]);
+            vector_close(&loaded[i]);
+        }
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_sum_wraps_in_the_type_of_the_load)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_sum_wraps_in_the_type_of_the_load),
+                                       cmocka_unit_test(test_old_load_keeps_an_exact_sum)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
