@@ -31,10 +31,12 @@ struct field_literal {
     uint32_t field;
 };
 
-/* A value that was ignored because its JSON row had the key before. */
-struct field_repeat {
+/* A value that the reader could not pass on as it was written. */
+struct field_change {
     uint32_t row;
-    uint32_t field;
+    bool
+        is_boolean; /* a text column gets it as 1 or 0; otherwise its JSON row had the key before */
+    const char *column; /* borrowed from the mapping */
 };
 
 struct field_rows {
@@ -48,8 +50,8 @@ struct field_rows {
     uint32_t bad_count;
     const struct field_literal *literals; /* ascending by row */
     uint32_t literal_count;
-    const struct field_repeat *repeats;
-    uint32_t repeat_count;
+    const struct field_change *changes;
+    uint32_t change_count;
     /* A field that begins within [absent_begin, absent_end) is a default: the row lacks it. */
     uint32_t absent_begin, absent_end;
     const struct name_set *ignored; /* names in the input that match no field; may be NULL */

@@ -17,6 +17,7 @@ enum { BATCH_ROWS = 1024, BATCH_FIELDS = 16384, BATCH_BYTES = 1024 * 1024, TEXT_
 struct source {
     const struct arrow_field *column; /* NULL if the stream lacks it */
     const char *absent;
+    const char *digits_column; /* see row_mapping_digits_column; NULL unless it has booleans */
     bool as_json;
     bool is_instant_for_date;
     /* False if the converter rejects a time that is out of range, or ignores it. */
@@ -37,6 +38,7 @@ struct arrow_rows {
 
     struct buf text;
     struct buf literals; /* struct field_literal */
+    struct buf changes;  /* struct field_change */
     uint32_t begins[BATCH_FIELDS], ends[BATCH_FIELDS];
     struct slice lines[BATCH_ROWS];
     struct field_bad bad; /* ends the batch */
@@ -70,6 +72,7 @@ void arrow_rows_close(struct arrow_rows *a)
     buf_close(&a->input);
     buf_close(&a->text);
     buf_close(&a->literals);
+    buf_close(&a->changes);
     free(a);
 }
 
@@ -173,8 +176,10 @@ static int match_columns(struct arrow_rows *a)
     for (uint32_t i = 0; i < m->field_count; i++) {
         int target = m->fields[i].target;
         const struct arrow_field *column = a->sources[i].column;
+        const bool is_boolean = column != NULL && column->value_type.kind == ARROW_BOOL;
 
-        a->sources[i].as_json = column != NULL && column->value_type.kind == ARROW_BOOL
+        a->sources[i].digits_column = is_boolean ? row_mapping_digits_column(m, i) : NULL;
+        a->sources[i].as_json = is_boolean
                                     ? row_mapping_spells_booleans(m, i)
                                     : target >= 0 && type_is_document(m->targets[target].type);
         a->sources[i].is_instant_for_date =
@@ -231,6 +236,9 @@ static int add_field(struct arrow_rows *a, uint32_t row, uint32_t field)
         buf_append_str(&a->text, source->absent);
     else if ((result = arrow_field_print(source->column, a->row, source->as_json, &a->text)) > 0)
         buf_append_str(&a->text, "\\N");
+    else if (result == 0 && source->digits_column != NULL)
+        buf_append(&a->changes, &(struct field_change){row, true, source->digits_column},
+                   sizeof(struct field_change));
     else if (result == 0 && source->is_instant_for_date)
         localize_instant(a, begin, a->mapping->fields[field].input != NULL);
     else if (a->text.len == begin + 2 && memcmp(a->text.data + begin, "\\N", 2) == 0)
@@ -263,6 +271,7 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
 
     buf_clear(&a->text);
     buf_clear(&a->literals);
+    buf_clear(&a->changes);
     for (; err == 0 && a->row < a->reader.rows && batch->rows < a->batch_rows &&
            (batch->rows + 1) * columns <= BATCH_FIELDS && a->text.len < BATCH_BYTES;
          a->row++) {
@@ -272,13 +281,15 @@ static int add_rows(struct arrow_rows *a, struct field_rows *batch)
         if (err == 0) {
             batch->rows++;
             batch->literal_count = (uint32_t)(a->literals.len / sizeof(struct field_literal));
+            batch->change_count = (uint32_t)(a->changes.len / sizeof(struct field_change));
         }
     }
-    if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0)
+    if (buf_reserve(&a->text, TEXT_SLACK) != 0 || a->literals.err != 0 || a->changes.err != 0)
         return TG_NOMEM;
     memset(a->text.data + a->text.len, 0, TEXT_SLACK);
     batch->text = (const char *)a->text.data;
     batch->literals = (const void *)a->literals.data;
+    batch->changes = (const void *)a->changes.data;
     for (size_t row = 0, at = 0; row < batch->rows; row++, at += columns)
         a->lines[row] =
             slice_of(batch->text + a->begins[at], a->ends[at + columns - 1] - a->begins[at]);

@@ -30,7 +30,7 @@ void conversion_report_print(const struct conversion_report *report, bool detail
                              struct json_writer *json)
 {
     static const char *const changes[] = {"became NULL", "truncated", "rounded",
-                                          "ignored for a repeated key"};
+                                          "ignored for a repeated key", "stored as 1 or 0"};
 
     json_member_uint(json, "NumberChangedValues", report->total);
     if (report->expired_rows > 0)

@@ -25,6 +25,7 @@ struct field_rule {
     struct shared_text absent; /* for a missing key */
     struct shared_text null;
     struct shared_text bools[2];
+    const char *digits_column; /* see row_mapping_digits_column */
     bool rejects_null;
     bool rejects_absent;
     bool is_stored;    /* an object that has only this field is a row */
@@ -56,7 +57,7 @@ struct json_rows {
     struct field_literal *literals;
     uint32_t literal_count;
     uint32_t literal_capacity;
-    struct buf repeats; /* struct field_repeat */
+    struct buf changes; /* struct field_change */
     uint32_t *seen;     /* per field: the last row_number that set it */
     uint32_t row_number;
     uint32_t *name_len;
@@ -110,6 +111,7 @@ static void fill_fields(struct json_rows *r)
         const bool spells = row_mapping_spells_booleans(r->mapping, i);
         rule->bools[0] = spells ? no : zero;
         rule->bools[1] = spells ? yes : one;
+        rule->digits_column = row_mapping_digits_column(r->mapping, i);
         rule->is_stored =
             (field->target >= 0 || field->input != NULL || computes) && !field->is_sign;
         if (field->target < 0 || field->is_sign)
@@ -190,7 +192,7 @@ void json_rows_clear(struct json_rows *rows)
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
-    buf_clear(&rows->repeats);
+    buf_clear(&rows->changes);
     rows->text.len = rows->text_front;
 }
 
@@ -200,7 +202,7 @@ void json_rows_close(struct json_rows *rows)
         return;
     json_rows_clear(rows);
     buf_close(&rows->text);
-    buf_close(&rows->repeats);
+    buf_close(&rows->changes);
     json_flat_close(&rows->flat);
     free(rows->rules);
     json_pool_close(rows->pool);
@@ -344,6 +346,17 @@ static void append_document_string(struct json_rows *r, struct slice text)
 }
 
 /* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
+/* null, true or false. */
+static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind, bool truth)
+{
+    const struct field_rule *rule = &r->rules[field];
+    const struct field_change change = {r->rows, true, rule->digits_column};
+
+    put_shared(r, field, kind == JSON_NULL ? rule->null : rule->bools[truth]);
+    if (kind == JSON_BOOL && change.column != NULL)
+        buf_append(&r->changes, &change, sizeof change);
+}
+
 static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t field,
                       enum json_kind kind, struct slice text, const struct json_value *value)
 {
@@ -356,7 +369,7 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
     if (kind == JSON_NULL && rule->rejects_null)
         note_fault(r, row_state, FAULT_NULL, field);
     if (kind == JSON_NULL || kind == JSON_BOOL) {
-        put_shared(r, field, kind == JSON_NULL ? rule->null : rule->bools[json_value_bool(value)]);
+        put_keyword(r, field, kind, kind == JSON_BOOL && json_value_bool(value));
         return;
     }
     r->begins[at] = (uint32_t)r->text.len;
@@ -430,14 +443,14 @@ bool json_rows_marks_delete(const struct json_rows *rows, const struct json_valu
 /* The first of repeated keys wins, but most other readers of JSON take the last. */
 static void note_repeat(struct json_rows *r, struct row_state *row_state, uint32_t field)
 {
-    const struct field_repeat repeat = {r->rows, field};
+    const struct field_change repeat = {r->rows, false, r->mapping->fields[field].name};
 
     if (r->mapping->fields[field].target < 0 && r->mapping->fields[field].input == NULL)
         return;
     if (r->options->strict_mode)
         row_state->repeated = r->mapping->fields[field].name;
     else
-        buf_append(&r->repeats, &repeat, sizeof repeat);
+        buf_append(&r->changes, &repeat, sizeof repeat);
 }
 
 static void fill_member(struct json_rows *r, struct row_state *row_state, struct slice name,
@@ -593,7 +606,7 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     struct row_state row_state = {0};
     size_t text_before = r->text.len;
     uint32_t literals_before = r->literal_count;
-    size_t repeats_before = r->repeats.len;
+    size_t changes_before = r->changes.len;
 
     if (json_value_kind(value) != JSON_OBJECT)
         return json_rows_reject(r, value, line, "Not an json object or json array");
@@ -602,13 +615,13 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
         fill_by_paths(r, &row_state, value);
     else
         fill_by_keys(r, &row_state, value);
-    if (r->text.err != 0 || r->repeats.err != 0)
+    if (r->text.err != 0 || r->changes.err != 0)
         return TG_NOMEM;
     fill_absent(r, &row_state);
     if (!row_state.stored || is_rejected(r, &row_state)) {
         r->text.len = text_before;
         r->literal_count = literals_before;
-        r->repeats.len = repeats_before;
+        r->changes.len = changes_before;
         return !row_state.stored ? reject_unmatched(r, value, line)
                                  : reject_faulty(r, value, line, &row_state);
     }
@@ -639,9 +652,8 @@ static bool put_flat(struct json_rows *r, uint32_t key, const struct flat_value 
         return has_text && !means_delete(slice_of(value->text, value->len));
     const struct field_rule *rule = &r->rules[field];
     if (!has_text) {
-        put_shared(r, (uint32_t)field,
-                   value->kind == JSON_NULL ? rule->null : rule->bools[value->truth]);
-        return value->kind != JSON_NULL || !rule->rejects_null;
+        put_keyword(r, (uint32_t)field, value->kind, value->kind == JSON_BOOL && value->truth);
+        return value->kind == JSON_NULL ? !rule->rejects_null : r->changes.err == 0;
     }
     size_t at = (size_t)r->rows * r->columns + (uint32_t)field;
     r->begins[at] = (uint32_t)r->text.len;
@@ -680,6 +692,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     struct json_rows *r = rows;
     struct row_state row_state = {0};
     size_t text_before = r->text.len;
+    size_t changes_before = r->changes.len;
     bool matched;
 
     if (!json_flat_should_try(&r->flat))
@@ -696,6 +709,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     json_flat_tried(&r->flat, matched);
     if (!matched) {
         r->text.len = text_before;
+        r->changes.len = changes_before;
         return false;
     }
     r->lines[r->rows] = line;
@@ -724,9 +738,9 @@ int json_rows_export(struct json_rows *rows, struct field_rows *out)
                                .bad_count = r->bad_count,
                                .literals = r->literals,
                                .literal_count = r->literal_count,
-                               .repeats = (const void *)r->repeats.data,
-                               .repeat_count =
-                                   (uint32_t)(r->repeats.len / sizeof(struct field_repeat)),
+                               .changes = (const void *)r->changes.data,
+                               .change_count =
+                                   (uint32_t)(r->changes.len / sizeof(struct field_change)),
                                .ignored = &r->ignored,
                                .absent_begin = r->absent_begin,
                                .absent_end = (uint32_t)r->text_front};

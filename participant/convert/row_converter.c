@@ -331,11 +331,13 @@ static int report_changes(struct row_converter *c, const struct field_rows *rows
         c->tally->losses.changed[change.target] |= text.len > 0;
     }
     buf_clear(&c->changes);
-    for (uint32_t i = 0; c->tally->report != NULL && i < rows->repeat_count; i++) {
-        const char *name = c->mapping->fields[rows->repeats[i].field].name;
+    for (uint32_t i = 0; c->tally->report != NULL && i < rows->change_count; i++) {
+        const struct field_change *read = &rows->changes[i];
 
-        if (c->dropped[rows->repeats[i].row] == DROP_NONE)
-            conversion_report_add(c->tally->report, name, CONVERSION_REPEATED, slice_str(name));
+        if (c->dropped[read->row] == DROP_NONE)
+            conversion_report_add(c->tally->report, read->column,
+                                  read->is_boolean ? CONVERSION_BOOLEAN : CONVERSION_REPEATED,
+                                  slice_str(read->is_boolean ? "a boolean" : read->column));
     }
     return err;
 }

@@ -319,6 +319,22 @@ bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t ind
                                                           : takes_words(own));
 }
 
+const char *row_mapping_digits_column(const struct row_mapping *mapping, uint32_t index)
+{
+    const struct row_field *field = &mapping->fields[index];
+    const struct row_target *found = field->target >= 0 ? &mapping->targets[field->target] : NULL;
+
+    if (found != NULL && !type_is_bytes(found->type))
+        found = NULL;
+    for (uint32_t i = 0; found == NULL && field->input != NULL && i < mapping->target_count; i++) {
+        const struct row_target *t = &mapping->targets[i];
+
+        if (t->is_copy && t->copied == index && type_is_bytes(t->type))
+            found = t;
+    }
+    return found != NULL && !row_mapping_spells_booleans(mapping, index) ? found->name : NULL;
+}
+
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping)
 {
     uint32_t bytes = 0;

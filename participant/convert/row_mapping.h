@@ -77,6 +77,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
 uint32_t row_mapping_rule_bytes(const struct row_mapping *mapping);
 /* Whether a JSON or Arrow boolean in this field is the text true or false, rather than 1 or 0. */
 bool row_mapping_spells_booleans(const struct row_mapping *mapping, uint32_t field);
+/* The name of a text column that stores the booleans of this field as 1 or 0, or NULL. */
+const char *row_mapping_digits_column(const struct row_mapping *mapping, uint32_t field);
 /* The most rows that a batch should have. Defaults and the omitted fields of STRUCTs can make
  * converted rows far larger than their input. At least 1. */
 uint32_t row_mapping_batch_rows(const struct row_mapping *mapping,

@@ -251,6 +251,10 @@ def test_a_boolean_stays_a_word(c):
     c.create_table("t", "k INT, s STRING, n INT")
     c.load_ok("t", stream({"k": [1], "s": [True], "n": [True]}), ARROW)
     assert c.scan("t") == [["1", "true", "1"]]
+    body = stream({"k": [2, 3], "s": [True, None]})
+    response = c.load_ok("t", body, {**ARROW, "columns": "k,s,n=s+1"})
+    assert response["NumberChangedValues"] == 1
+    assert sorted(c.scan("t"))[1] == ["2", "1", "2"]
 
 
 def test_conversion_filters_and_expressions(c):

@@ -205,8 +205,12 @@ def test_a_copied_boolean_stays_a_word(c):
         ({"columns": "k,b,v=b", "where": "v IS NOT NULL AND b = 'true'"}, ["true", "\\N"]),
         ({"columns": "k,b,n=if(b IN ('true'), 7, 8)"}, ["\\N", "7"]),
     ]
-    for k, (headers, _) in enumerate(cases):
-        c.load_ok(table, b'{"k":%d,"b":true}' % k, {"format": "json", **headers})
+    for k, (headers, stored) in enumerate(cases):
+        body = b'{"k":%d,"b":true}\n' % k * 3  # the later lines take the reader's fast path
+        response = c.load_ok(
+            table, body, {"format": "json", "read_json_by_line": "true", **headers}
+        )
+        assert response["NumberChangedValues"] == (3 if stored[0] == "1" else 0), headers
     assert [row[1:] for row in sorted(c.scan(table))] == [stored for _, stored in cases]
 
     table = create(c, "k INT, b BOOLEAN, v STRING")
