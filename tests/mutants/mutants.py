@@ -7,6 +7,7 @@ cmocka test must pass without it and fail with it. A patch that no longer applie
 """
 
 import argparse
+import functools
 import os
 import re
 import shutil
@@ -37,7 +38,7 @@ def apply(patch, tree, *options):
 
 def prepare_copy():
     shutil.rmtree(COPY, ignore_errors=True)
-    for folder in ("cmake", "common", "coordinator", "participant", "client", "tests"):
+    for folder in ("cmake", "scripts", "common", "coordinator", "participant", "client", "tests"):
         shutil.copytree(SOURCE / folder, COPY / folder)
     shutil.copy(SOURCE / "CMakeLists.txt", COPY)
     options = ["-DFAILPOINTS=ON", "-DTIDEGATE_WERROR=OFF", "-DCMAKE_BUILD_TYPE=None"]
@@ -45,15 +46,22 @@ def prepare_copy():
     run("cmake", "-S", COPY, "-B", COPY / "build", "-G", "Ninja", *options)
 
 
-def outcome(program, test):
-    """Builds and runs the program. A crash or hang during `test` counts as its failure."""
+def output_of(program):
+    """Builds and runs the program."""
     run("ninja", "-C", COPY / "build", "-j", os.environ.get("JOBS", "2"), program)
-    output = subprocess.run(
+    return subprocess.run(
         ["timeout", "-sKILL", str(TEST_SECONDS), COPY / "build/bin/tests" / program],
         capture_output=True,
         errors="replace",
         env={**os.environ, "TIDEGATE_SOURCE": str(COPY)},
     ).stdout
+
+
+unpatched_output_of = functools.cache(output_of)
+
+
+def outcome(output, test):
+    """A crash or hang during `test` counts as its failure."""
     events = re.findall(rf"\[ +(RUN|OK|SKIPPED) +\] {test}$", output, re.M)
     return "passed" if "OK" in events else "failed" if events == ["RUN"] else "did not run"
 
@@ -61,10 +69,10 @@ def outcome(program, test):
 def check(patch):
     """Returns None if the bug is caught, else what went wrong."""
     program, test = caught_by(patch)
-    if (before := outcome(program, test)) != "passed":
+    if (before := outcome(unpatched_output_of(program), test)) != "passed":
         return f"{test} {before} without the patch"
     apply(patch, COPY)
-    after = outcome(program, test)
+    after = outcome(output_of(program), test)
     apply(patch, COPY, "--reverse")
     return None if after == "failed" else f"{test} {after} with the patch"
 
