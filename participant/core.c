@@ -156,9 +156,8 @@ int participant_core_join(struct participant_core *core, struct registration_opt
     memcpy(node.zone, options->zone, sizeof node.zone);
     core->registration = registration_open(core->env.loop, core->coordinators, &node, &record,
                                            &hooks, core->env.random, &core->identity);
-    if (err == 0)
-        registration_start(core->registration);
-    return err;
+    registration_start(core->registration);
+    return 0;
 }
 
 /* ---- startup ---- */

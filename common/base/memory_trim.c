@@ -13,7 +13,7 @@ enum {
         64 << 20, /* that each arena may keep at its top, beyond the reach of malloc_trim */
     GROWTH_BYTES = 32 << 20, /* since the last trim; less is not worth another */
     IDLE_BYTES = 8 << 20,    /* a node whose requests hold less is idle */
-    IDLE_SAMPLES = 20, /* a bulk load that follows a trim takes a sixth longer */
+    IDLE_SAMPLES = 20,       /* a bulk load that follows a trim takes a sixth longer */
     SAMPLE_MS = 500,
     BUSY_SAMPLE_MS = 50
 };

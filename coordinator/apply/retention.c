@@ -229,7 +229,7 @@ static bool find_action(const struct state *state, table_id table, uint64_t id,
     found->instant = timeline_pending(&state->timeline, table, id);
     if (found->action != NULL && found->instant != NULL)
         return true;
-    tg_fail(&result->msg, TG_NOT_FOUND, "job %" PRIu64 " has already completed", id);
+    tg_fail(&result->msg, TG_NOT_FOUND, "action %" PRIu64 " has already completed", id);
     return false;
 }
 
@@ -334,7 +334,8 @@ int apply_action_request(struct state *state, const struct command_action_reques
         return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
                        command->partition, table->name);
     if ((command->kind == ACTION_REBUCKET) != (command->buckets > 0))
-        return tg_fail(&result->msg, TG_INVALID, "a rebucketing, and no other job, needs buckets");
+        return tg_fail(&result->msg, TG_INVALID,
+                       "a rebucketing, and no other action, needs buckets");
     if (command->kind == ACTION_REBUCKET &&
         table_action_count(&table->retention, ACTION_REBUCKET) > 0)
         return tg_fail(&result->msg, TG_CONFLICT,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs daemons and tracks their operations. An operation cannot be cancelled, so it owns its memory:
+/* Runs daemons and tracks their calls. A call cannot be cancelled, so it owns its memory:
  * a reset only detaches it from the daemon, and its completion frees it. */
 #include "coordinator/daemon/daemon.h"
 
@@ -83,7 +83,7 @@ void daemon_after_batch(struct daemon *daemon)
     enter(daemon, daemon->type->after_batch);
 }
 
-/* ---- operations ---- */
+/* ---- calls ---- */
 
 struct daemon_call *daemon_call_begin(struct daemon *daemon, daemon_replied *done, struct slice arg)
 {

@@ -2,9 +2,11 @@
 /* The shape of the leader's background work. A daemon is level-triggered: each run compares the
  * replicated state with what it should be, and acts on the difference. So it needs no handover.
  *
+ * A call is a proposal, a request to another node, or anything else that completes later.
+ *
  * A daemon's memory is valid for one leadership. When leadership changes, the memory is zeroed, and the
- * results of all its operations in flight are dropped. A callback therefore only ever sees the state
- * that started its operation. The operation itself may still take effect, so it must be safe for
+ * results of all its calls in flight are dropped. A callback therefore only ever sees the state
+ * that started its call. The call itself may still take effect, so it must be safe for
  * another leader to repeat it.
  *
  * To add a daemon, define its struct daemon_type and list it in core/core.c. Loop thread only. */
@@ -61,7 +63,7 @@ struct daemon_context {
 struct daemon {
     const struct daemon_type *type;
     struct daemon_context *context;
-    struct daemon_call *calls; /* operations in flight; NULL if there are none */
+    struct daemon_call *calls; /* in flight; NULL if there are none */
     uint64_t due_ms;           /* of the next run by daemon_tick; monotonic */
     bool running;
 };
@@ -78,7 +80,7 @@ struct daemon_type {
 /* ---- for the owner ---- */
 
 struct daemon *daemon_open(const struct daemon_type *type, struct daemon_context *context);
-/* Operations in flight free themselves when they complete. Accepts NULL. */
+/* Calls in flight free themselves when they complete. Accepts NULL. */
 void daemon_close(struct daemon *daemon);
 /* Returns the daemon to its initial state. Call it whenever leadership changes. */
 void daemon_reset(struct daemon *daemon);
@@ -89,8 +91,8 @@ void daemon_after_batch(struct daemon *daemon);
 
 /* ---- for daemons ---- */
 
-/* Each operation copies its `arg` and passes the copy to its callback. The callback is called at most
- * once, never from within the call that started the operation, and not after a reset. */
+/* Each call copies its `arg` and passes the copy to its callback. The callback is called at most
+ * once, never from within the function that started the call, and not after a reset. */
 #define DAEMON_ARG(value) slice_of(&(value), sizeof(value))
 #define DAEMON_NO_ARG     slice_of(NULL, 0)
 
@@ -109,7 +111,7 @@ typedef void daemon_replied(struct daemon *daemon, const void *arg, int err, con
 void daemon_send(struct daemon *daemon, const struct participant_info *to, uint16_t type,
                  const void *message, uint64_t timeout_ms, daemon_replied *done, struct slice arg);
 
-/* Tracks any other operation. daemon_call_end has the signature of an archive_done, and calls `done`
+/* Tracks any other call. daemon_call_end has the signature of an archive_done, and calls `done`
  * without a reply. */
 struct daemon_call *daemon_call_begin(struct daemon *daemon, daemon_replied *done,
                                       struct slice arg);

@@ -154,7 +154,7 @@ static int start(struct query_call *call, const struct msg_query *message, struc
     } else if (op != NULL && op->path != NULL) {
         if ((err = bind_url(call, op, msg)) == 0)
             start_handler(call, kind);
-    } else if (handlers[kind].printer != NULL) {
+    } else if (op == NULL && handlers[kind].printer != NULL) {
         start_handler(call, kind);
     } else if (kind == QUERY_INFORMATION_SCHEMA) {
         query_list(call, query_list_information);
