@@ -20,6 +20,8 @@
 enum {
     FILE_SHARE = 4, /* the reserve file holds a quarter of the reserve */
     SMALL_WRITE_BYTES = 32 * 1024,
+    AMPLE_FLOORS = 4,      /* growth that may be estimated, in multiples of the floor */
+    UNMEASURED_SHARE = 32, /* of the floor; what a writer may write on an estimate */
     FILE_MODE = 0600,
     FULL_DISK_FREE_BYTES = 1024 * 1024 /* below this, a short write is blamed on a full disk */
 };
@@ -123,6 +125,21 @@ uint64_t disk_reserve_growth(struct disk_reserve *reserve)
     if (free_bytes > reserve->floor_bytes + SMALL_WRITE_BYTES)
         return free_bytes - reserve->floor_bytes;
     return free_bytes > reserve->floor_bytes / 4 + SMALL_WRITE_BYTES ? SMALL_WRITE_BYTES : 0;
+}
+
+uint64_t disk_reserve_estimate_growth(struct disk_reserve *reserve, struct disk_estimate *estimate,
+                                      uint64_t write_bytes, uint64_t at_ms)
+{
+    uint64_t charge = write_bytes + SMALL_WRITE_BYTES; /* a commit also copies B-tree pages */
+    if (at_ms >= estimate->until_ms ||
+        estimate->written_bytes + charge > reserve->floor_bytes / UNMEASURED_SHARE) {
+        *estimate = (struct disk_estimate){.growth = disk_reserve_growth(reserve)};
+        if (estimate->growth / AMPLE_FLOORS > reserve->floor_bytes)
+            estimate->until_ms = at_ms + DISK_RESERVE_ESTIMATE_MS;
+    }
+    uint64_t growth = estimate->growth - estimate->written_bytes;
+    estimate->written_bytes += charge;
+    return growth;
 }
 
 bool disk_reserve_release(struct disk_reserve *reserve)

@@ -20,6 +20,7 @@
 
 enum {
     DISK_RESERVE_FILE_BYTES_MAX = 8 * 1024 * 1024, /* smaller if the reserve is small */
+    DISK_RESERVE_ESTIMATE_MS = 100,                /* the longest use of a measurement */
     DISK_RESERVE_RETRY_MS = 1000                   /* between attempts to recreate the file */
 };
 
@@ -35,6 +36,19 @@ void disk_reserve_close(struct disk_reserve *reserve);
 uint64_t disk_reserve_free_bytes(const struct disk_reserve *reserve);
 /* Bytes by which new data may still grow the files. Also recreates the reserve file if possible. */
 uint64_t disk_reserve_growth(struct disk_reserve *reserve);
+
+/* One writer's last measurement. Zero it to have the next call measure. */
+struct disk_estimate {
+    uint64_t growth;
+    uint64_t written_bytes; /* since then */
+    uint64_t until_ms;
+};
+/* Like disk_reserve_growth, before a write of write_bytes at the monotonic time at_ms. While space is
+ * ample, it measures only after DISK_RESERVE_ESTIMATE_MS or writes of 1/32 of the floor. That bounds
+ * what the writer can take from the floor if something else suddenly fills the disk. */
+uint64_t disk_reserve_estimate_growth(struct disk_reserve *reserve, struct disk_estimate *estimate,
+                                      uint64_t write_bytes, uint64_t at_ms);
+
 /* Deletes the reserve file. Returns false if there was none. */
 bool disk_reserve_release(struct disk_reserve *reserve);
 /* Whether a full disk explains a short write, even if the reserve file has been released since. */

@@ -34,7 +34,8 @@ struct store_writer {
     struct store_waiter *waiters;
     bool stopping;
     struct metric *commit_duration;
-    struct timespec check_at; /* next check for stale readers; writer thread only */
+    struct timespec check_at;  /* next check for stale readers; writer thread only */
+    struct disk_estimate disk; /* writer thread only */
 };
 
 /* Dequeues as many work items as fit in one transaction, and at least one. */
@@ -67,14 +68,17 @@ static uint64_t reserve_pages(uint64_t total)
 
 /* Computes how many bytes non-essential work items may write before reaching the map's reserve or the
  * disk's floor. Free pages inside the file count as available. */
-static int available_space(struct store_writer *writer, uint64_t *available,
+static int available_space(struct store_writer *writer, uint64_t write_bytes, uint64_t *available,
                            struct lmdb_pages *pages)
 {
     struct lmdb_env *env = writer->env;
     uint64_t total = env->map_bytes / env->page_bytes;
     uint64_t reserve = reserve_pages(total);
     uint64_t plenty = 2 * (uint64_t)STORE_WRITER_BATCH_BYTES;
-    uint64_t growth = env->disk != NULL ? disk_reserve_growth(env->disk) : UINT64_MAX;
+    uint64_t growth = UINT64_MAX;
+    if (env->disk != NULL)
+        growth = disk_reserve_estimate_growth(env->disk, &writer->disk, write_bytes,
+                                              clock_monotonic_ms(clock_system()));
     int err = lmdb_env_pages(env, false, pages);
     if (err == 0 &&
         (growth < 2 * plenty || pages->map < pages->last + reserve + plenty / env->page_bytes))
@@ -114,10 +118,10 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
         wanted += work->essential ? 0 : work->bytes;
         total += work->bytes;
     }
-    int err = available_space(writer, available, &pages);
+    int err = available_space(writer, total, available, &pages);
     if (err == 0 && *available < total && pages.fresh >= ADVANCE_PAGES_MIN &&
         lmdb_env_advance(writer->env) == 0)
-        err = available_space(writer, available, &pages);
+        err = available_space(writer, total, available, &pages);
     if (err == 0 && *available < wanted)
         log_no_space(writer, wanted, *available, &pages);
     return err;
@@ -147,6 +151,8 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     uint64_t started_us = clock_monotonic_us(clock_system());
     err = lmdb_txn_commit(&txn);
     metric_observe(writer->commit_duration, clock_monotonic_us(clock_system()) - started_us);
+    if (err != 0)
+        writer->disk = (struct disk_estimate){0};
     return err;
 }
 
@@ -291,9 +297,10 @@ int store_writer_submit(struct store_writer *writer, struct store_work *work)
         *writer->last = work;
         writer->last = &work->next;
         writer->bytes += work->bytes;
-        pthread_cond_signal(&writer->work);
     }
     pthread_mutex_unlock(&writer->lock);
+    if (err == 0) /* after unlocking, or the writer would wake up only to wait for the lock */
+        pthread_cond_signal(&writer->work);
     return err;
 }
 

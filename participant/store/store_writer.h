@@ -37,7 +37,8 @@ struct store_writer;
 
 /* queue_bytes is the backpressure threshold of store_writer_wait_capacity. */
 struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_bytes);
-/* Completes all queued work items and joins the thread. Accepts NULL. */
+/* Completes all queued work items and joins the thread. No other thread may still be inside a call
+ * of this writer, even one whose work item is done. Accepts NULL. */
 void store_writer_stop(struct store_writer *writer);
 
 /* Does not block. Returns 0, TG_BUSY or TG_CLOSED; `done` is called only after 0. */

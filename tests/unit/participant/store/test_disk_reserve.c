@@ -7,6 +7,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -18,9 +19,21 @@
 static struct test_dir dir;
 static char file[TEST_PATH_SIZE];
 
+static uint64_t disk_free;
+static unsigned measurements;
+
+int statvfs(const char *path, struct statvfs *disk)
+{
+    (void)path;
+    measurements++;
+    *disk = (struct statvfs){.f_frsize = 1, .f_bavail = disk_free};
+    return 0;
+}
+
 static int setup(void **state)
 {
     (void)state;
+    disk_free = 1024 * MIB;
     test_dir_make(&dir);
     test_dir_path(&dir, "reserve", file);
     return 0;
@@ -109,6 +122,46 @@ static void test_zero_disables_reserve(void **state)
     disk_reserve_close(reserve);
 }
 
+static void test_small_writes_share_a_measurement(void **state)
+{
+    (void)state;
+    struct disk_reserve *reserve = opened(256 * MIB);
+    struct disk_estimate estimate = {0};
+    measurements = 0;
+    for (uint64_t i = 0; i < 50; i++)
+        assert_in_range(disk_reserve_estimate_growth(reserve, &estimate, 4096, i), 890 * MIB,
+                        896 * MIB - i * 4096);
+    assert_int_equal(measurements, 1);
+    disk_reserve_close(reserve);
+}
+
+static void test_estimate_notices_a_full_disk(void **state)
+{
+    (void)state;
+    static const struct {
+        uint64_t free_before, write_bytes, after_ms;
+        unsigned writes_max; /* until it is noticed */
+    } cases[] = {
+        {1024 * MIB, 0, DISK_RESERVE_ESTIMATE_MS, 0},
+        {1024 * MIB, 4 * MIB, 0, 0},
+        {1024 * MIB, MIB, 0, 3},
+        {1024 * MIB, 0, 0, 128},
+        {512 * MIB, 0, 0, 0},
+    };
+    struct disk_reserve *reserve = opened(256 * MIB);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct disk_estimate estimate = {0};
+        unsigned writes = 0;
+        disk_free = cases[i].free_before;
+        assert_true(disk_reserve_estimate_growth(reserve, &estimate, 0, 0) > 0);
+        disk_free = 0;
+        while (disk_reserve_estimate_growth(reserve, &estimate, cases[i].write_bytes,
+                                            cases[i].after_ms) > 0)
+            assert_true(++writes <= cases[i].writes_max);
+    }
+    disk_reserve_close(reserve);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -118,6 +171,8 @@ int main(void)
         TEST(test_file_survives_restart),
         TEST(test_oversized_reserve_allows_no_growth),
         TEST(test_zero_disables_reserve),
+        TEST(test_small_writes_share_a_measurement),
+        TEST(test_estimate_notices_a_full_disk),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
