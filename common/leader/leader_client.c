@@ -20,7 +20,8 @@
 enum {
     BACKOFF_MS_MIN = 5,
     BACKOFF_MS_MAX = 200,
-    HOOK_POLL_MS = 5,
+    HOOK_POLL_MS = 5,   /* while no leader is known */
+    HOOK_WATCH_MS = 50, /* otherwise; a long poll is always in flight, so this runs all the time */
     PROBE_TIMEOUT_MS = 500,
     ANY_TIMEOUT_MS = 1000,
     CONNECT_TIMEOUT_MS = 250, /* replaces the two above if the peer is not connected */
@@ -301,7 +302,7 @@ static void continue_discovery(void *data)
         return;
     }
     poll_hook(c);
-    loop_timer_start(c->discovery_timer, HOOK_POLL_MS, 0);
+    loop_timer_start(c->discovery_timer, c->leader == NO_PEER ? HOOK_POLL_MS : HOOK_WATCH_MS, 0);
 }
 
 /* Updates c->leader and starts discovery if needed. A disconnected leader is not waited for: the
