@@ -126,6 +126,7 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.can_lead = coordinator_core_can_lead;
     options.peers_have_space = coordinator_core_peers_have_space;
     options.has_successor = coordinator_core_has_successor;
+    options.ask_term = coordinator_core_ask_term;
     options.peers_data = &c->core;
     return raft_node_open(c->loop, &options, clock_system(), &observer, &c->raft, msg);
 }

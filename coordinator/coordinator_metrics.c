@@ -124,6 +124,9 @@ static void set_raft_metrics(const struct raft_node_stats *raft)
                         "messages to other coordinators, heartbeats included", raft->messages_sent);
     metrics_set_counter("tidegate_raft_syncs_total", "disk syncs of the log and of snapshots",
                         raft->syncs);
+    metrics_set_counter("tidegate_raft_read_rounds_total",
+                        "rounds that asked the voters to confirm leadership for reads",
+                        raft->read_rounds);
     metrics_set_counter("tidegate_raft_snapshots_taken_total", "snapshots taken",
                         raft->snapshots_taken);
     metrics_set_counter("tidegate_raft_snapshots_refused_total",

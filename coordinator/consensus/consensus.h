@@ -72,11 +72,17 @@ struct consensus_ops {
      * Batches are flushed at the end of each loop iteration (group commit). */
     void (*propose)(struct consensus *consensus, const struct command *command,
                     struct consensus_request *request);
-    /* Succeeds once this node has confirmed its leadership after the call and applied everything
-     * committed before it. If min_timestamp_us is not 0, also waits until a batch with at least that
-     * timestamp is applied. Concurrent barriers share a log entry. result is NULL. */
+    /* Succeeds once an entry that was appended after the call is applied, which confirms leadership and
+     * advances the closed timestamp and the elapsed time. If min_timestamp_us is not 0, the entry has at
+     * least that timestamp. Concurrent barriers share it. result is NULL. */
     void (*barrier)(struct consensus *consensus, uint64_t min_timestamp_us,
                     struct consensus_request *request);
+    /* Succeeds once this node has confirmed its leadership after the call and applied everything
+     * committed before it. Normally writes nothing (read_index.h), so time does not advance in the state
+     * and proposals in flight are not waited for. result is NULL. */
+    void (*read_barrier)(struct consensus *consensus, struct consensus_request *request);
+    /* The response to raft_node_options.ask_term; term is 0 if the server gave none. */
+    void (*report_term)(struct consensus *consensus, uint64_t id, uint64_t round, uint64_t term);
     /* Delays the commands that change past reads for the returned lease. Grants none while one is
      * pending, or on a follower. */
     struct read_lease (*grant_read_lease)(struct consensus *consensus);
@@ -120,6 +126,10 @@ static inline void consensus_barrier(struct consensus *c, uint64_t min_timestamp
                                      struct consensus_request *request)
 {
     c->ops->barrier(c, min_timestamp_us, request);
+}
+static inline void consensus_read_barrier(struct consensus *c, struct consensus_request *request)
+{
+    c->ops->read_barrier(c, request);
 }
 static inline bool consensus_is_leader(const struct consensus *c)
 {

@@ -15,7 +15,7 @@ enum {
     PROPOSER_TIMESTAMPS_MIN = 1
 };
 
-static void request_list_add(struct request_list *list, struct consensus_request *request)
+void request_list_add(struct request_list *list, struct consensus_request *request)
 {
     request->next = NULL;
     if (list->last == NULL)
@@ -26,7 +26,7 @@ static void request_list_add(struct request_list *list, struct consensus_request
     list->count++;
 }
 
-static struct consensus_request *request_list_take(struct request_list *list)
+struct consensus_request *request_list_take(struct request_list *list)
 {
     struct consensus_request *request = list->first;
     if (request == NULL)
@@ -39,7 +39,7 @@ static struct consensus_request *request_list_take(struct request_list *list)
     return request;
 }
 
-static void proposer_finish(struct proposer *proposer, struct consensus_request *request, int err)
+void proposer_finish(struct proposer *proposer, struct consensus_request *request, int err)
 {
     request->err = err;
     request->refusal = NULL;

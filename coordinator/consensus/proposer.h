@@ -43,6 +43,9 @@ struct request_list {
     struct consensus_request *first, *last;
     uint32_t count;
 };
+void request_list_add(struct request_list *list, struct consensus_request *request);
+/* Removes the first request. Returns NULL if there is none. */
+struct consensus_request *request_list_take(struct request_list *list);
 
 enum proposer_batch_state { BATCH_FREE = 0, BATCH_IN_FLIGHT, BATCH_ENDED };
 
@@ -122,6 +125,8 @@ void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
 void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, int err);
 /* The outcome of the batch is unknown. */
 void proposer_failed(struct proposer *proposer, struct proposer_batch *batch);
+/* Ends a request that is in no list. The next proposer_deliver reports err. */
+void proposer_finish(struct proposer *proposer, struct consensus_request *request, int err);
 /* Calls done for every finished request; the callbacks may add requests. Returns true if it called
  * any. */
 bool proposer_deliver(struct proposer *proposer);

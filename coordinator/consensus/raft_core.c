@@ -58,6 +58,21 @@ static void core_add_barrier(struct consensus *consensus, uint64_t min_timestamp
     core_wake(core);
 }
 
+static void core_add_read(struct consensus *consensus, struct consensus_request *request)
+{
+    struct raft_core *core = core_of(consensus);
+    read_index_add(&core->reads, request);
+    core_wake(core);
+}
+
+static void core_report_term(struct consensus *consensus, uint64_t id, uint64_t round,
+                             uint64_t term)
+{
+    struct raft_core *core = core_of(consensus);
+    read_index_report(&core->reads, id, round, term);
+    core_wake(core);
+}
+
 static struct read_lease core_grant_read_lease(struct consensus *consensus)
 {
     struct raft_core *core = core_of(consensus);
@@ -110,6 +125,8 @@ static uint64_t core_elapsed_ms(const struct consensus *consensus)
 static const struct consensus_ops core_ops = {
     .propose = core_propose,
     .barrier = core_add_barrier,
+    .read_barrier = core_add_read,
+    .report_term = core_report_term,
     .grant_read_lease = core_grant_read_lease,
     .is_leader = core_is_leader,
     .leader = core_leader,
@@ -163,6 +180,8 @@ void raft_core_init(struct raft_core *core, const struct raft_core_options *opti
                                              "time from proposing a log entry to its outcome",
                                              &metric_buckets_latency, NULL, 0);
     proposer_init(&core->proposer, options->window);
+    core->reads = (struct read_index){
+        .proposer = &core->proposer, .ask = options->ask_term, .data = options->data};
     raft_fsm_init(&core->shell, &core->state, options->snapshot_bytes);
     if (options->snapshot_entries != 0)
         core->shell.snapshot_entries = options->snapshot_entries;
@@ -236,6 +255,7 @@ static void core_become_follower(struct raft_core *core)
     core->role = CORE_FOLLOWER;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         core->entries[i].batch = NULL;
+    read_index_step_down(&core->reads);
     proposer_step_down(&core->proposer);
 }
 
@@ -306,6 +326,20 @@ static void core_update_role(struct raft_core *core)
         core_confirm_leadership(core);
     if (core->role == CORE_ELECTED && core->barrier_applied)
         core_become_leader(core);
+}
+
+/* The role must be up to date, because the leader counts itself toward the majority. */
+static void core_confirm_reads(struct raft_core *core)
+{
+    if (core->role != CORE_LEADER || core->failed || read_index_is_idle(&core->reads))
+        return;
+    struct read_index_view view = {.self = core->options.id,
+                                   .term = core->lead_term,
+                                   .commit_index = raft_commit_index(&core->raft),
+                                   .applied_index = raft_last_applied(&core->raft),
+                                   .now = core_time(core)};
+    raft_members_servers(&core->consensus, &view.servers);
+    read_index_turn(&core->reads, &view);
 }
 
 /* ---- proposing ---- */
@@ -421,6 +455,7 @@ void raft_core_turn(struct raft_core *core)
     if (core->attached && !core->closed && core->shell.started && !core->failed) {
         raft_guard_turn(&core->guard);
         core_update_role(core);
+        core_confirm_reads(core);
     }
     core_notify(core);
     if (core->attached && !core->closed && core->shell.started)
@@ -432,7 +467,11 @@ void raft_core_turn(struct raft_core *core)
 
 uint64_t raft_core_due_us(const struct raft_core *core)
 {
-    return core->role == CORE_LEADER ? proposer_due_us(&core->proposer) : 0;
+    if (core->role != CORE_LEADER)
+        return 0;
+    uint64_t entry_us = proposer_due_us(&core->proposer);
+    uint64_t round_us = read_index_due_us(&core->reads);
+    return entry_us == 0 || (round_us != 0 && round_us < entry_us) ? round_us : entry_us;
 }
 
 void raft_core_set_disk(struct raft_core *core, enum proposer_disk disk)

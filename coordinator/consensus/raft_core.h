@@ -20,6 +20,7 @@
 #include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/consensus/proposer.h"
 #include "coordinator/consensus/raft_fsm.h"
+#include "coordinator/consensus/read_index.h"
 #include "coordinator/state/state.h"
 
 struct raft_core_options {
@@ -37,6 +38,7 @@ struct raft_core_options {
     enum consensus_clock (*clock_state)(void *data, struct proposer_time now);
     /* Whether another voter is healthy enough to lead. NULL means all are. */
     bool (*can_lead)(void *data, uint64_t id);
+    void (*ask_term)(void *data, uint64_t id, uint64_t round); /* see raft_node_options */
     void (*wake)(void *data); /* schedules raft_core_turn; may be called from within libraft */
     void (*fatal)(void *data, const char *reason); /* must terminate the process */
     void *data;
@@ -66,6 +68,7 @@ struct raft_core {
     struct raft_fsm_shell shell;
     struct state state;
     struct proposer proposer;
+    struct read_index reads;
     struct metric *commit_duration;
     enum raft_core_role role;
     uint64_t lead_term;

@@ -70,7 +70,7 @@ struct raft_node {
     struct loop_turn_hook hook;
     struct loop_timer *watch; /* periodic checks; the deadline during shutdown */
     struct loop_timer *pulse; /* detects event loop stalls and slow writes */
-    struct loop_timer *due;   /* wakes barriers that wait for a timestamp */
+    struct loop_timer *due;   /* see raft_core_due_us */
     uint64_t pulse_ms;        /* when pulse last fired */
     uint64_t resumed_ms;      /* when the last pause ended */
     uint64_t stalls;
@@ -485,6 +485,15 @@ static bool node_can_lead(void *data, uint64_t id)
     return node->options.can_lead == NULL || node->options.can_lead(node->options.peers_data, id);
 }
 
+static void node_ask_term(void *data, uint64_t id, uint64_t round)
+{
+    struct raft_node *node = data;
+    if (node->options.ask_term != NULL)
+        node->options.ask_term(node->options.peers_data, id, round);
+    else
+        read_index_report(&node->core.reads, id, round, 0);
+}
+
 static void node_open_core(struct raft_node *node, struct clock *clock,
                            const struct consensus_observer *observer)
 {
@@ -501,6 +510,7 @@ static void node_open_core(struct raft_node *node, struct clock *clock,
         .clock = clock,
         .clock_state = node_clock_state,
         .can_lead = node_can_lead,
+        .ask_term = node_ask_term,
         .wake = node_wake,
         .fatal = node_fatal,
         .data = node,
@@ -642,6 +652,7 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->batches_proposed = core->proposer.batches_proposed;
     stats->commands_proposed = core->proposer.commands_proposed;
     stats->bytes_proposed = core->proposer.bytes_proposed;
+    stats->read_rounds = core->reads.round;
     stats->entries_applied = core->shell.entries_applied;
     stats->bytes_applied = core->shell.bytes_applied;
     stats->snapshots_taken = core->shell.snapshots_taken;

@@ -48,6 +48,9 @@ struct raft_node_options {
     bool (*can_lead)(void *data, uint64_t id); /* alive, with free space and a correct clock */
     bool (*peers_have_space)(void *data);      /* no live peer is below its disk reserve */
     bool (*has_successor)(void *data);         /* another voter could take over */
+    /* Asks a server for its term, in a request sent after this call. consensus_ops.report_term must follow
+     * once, unless the node is closing. Without this callback, read barriers use the log. */
+    void (*ask_term)(void *data, uint64_t id, uint64_t round);
     void *peers_data;
 };
 
@@ -83,6 +86,7 @@ struct raft_node_stats {
     bool is_leader;
     uint64_t times_led;
     uint64_t batches_proposed, commands_proposed, bytes_proposed;
+    uint64_t read_rounds;
     uint64_t entries_applied, bytes_applied;
     uint64_t snapshots_taken, snapshots_refused, snapshots_restored;
     uint64_t links_accepted, links_connected, links_refused;

@@ -92,6 +92,7 @@ enum consensus_clock coordinator_core_clock_state(void *core, uint64_t wall_us,
 bool coordinator_core_can_lead(void *core, uint64_t id);
 bool coordinator_core_peers_have_space(void *core);
 bool coordinator_core_has_successor(void *core);
+void coordinator_core_ask_term(void *core, uint64_t id, uint64_t round);
 
 /* The port of an address, or 0 if it is invalid. */
 static inline uint16_t port_of(const char *address)

@@ -5,12 +5,15 @@
  * When a coordinator moves, its configured and replicated addresses differ, and either may be the
  * stale one: the options after set-address, the membership before it. Both are therefore tried. */
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/proto/message.h"
 #include "coordinator/core/core_parts.h"
 
-enum { ADDRESS_WARNING_INTERVAL_MS = 60000 };
+enum { ADDRESS_WARNING_INTERVAL_MS = 60000, TERM_TIMEOUT_MS = 500 };
 
 static const struct coordinators *replicated(const struct coordinator_core *core)
 {
@@ -217,4 +220,44 @@ bool coordinator_core_has_successor(void *data)
             return true;
     }
     return false;
+}
+
+struct term_request {
+    struct coordinator_core *core;
+    uint64_t id, round;
+};
+
+static void on_term(void *data, const struct rpc_reply *reply)
+{
+    const struct term_request request = *(struct term_request *)data;
+    struct consensus *consensus = request.core->env.consensus;
+    struct msg_status_reply status;
+
+    free(data);
+    if (!request.core->running) /* consensus may be closed */
+        return;
+    /* Another coordinator may have taken the address. */
+    bool valid = reply->err == 0 && msg_status_reply_decode(reply->header, &status) == 0 &&
+                 status.coordinator == request.id;
+    consensus->ops->report_term(consensus, request.id, request.round, valid ? status.term : 0);
+}
+
+/* Every release reports its term in MSG_STATUS, so this needs no feature level. */
+void coordinator_core_ask_term(void *data, uint64_t id, uint64_t round)
+{
+    struct coordinator_core *core = data;
+    const struct dispatch_peer *peer = dispatch_peer_find(&core->dispatch, id);
+    struct buf header = BUF_INIT;
+
+    if (!core->running)
+        return;
+    if (peer == NULL) {
+        core->env.consensus->ops->report_term(core->env.consensus, id, round, 0);
+        return;
+    }
+    struct term_request *request = tg_must_malloc(sizeof *request);
+    *request = (struct term_request){core, id, round};
+    core->env.network->call(core->env.network,
+                            (struct network_node){NETWORK_COORDINATOR, id, peer->rpc}, MSG_STATUS,
+                            &header, TERM_TIMEOUT_MS, on_term, request);
 }

@@ -50,7 +50,7 @@ static void reply_with_backends(struct dispatch_request *request)
 
 static void handle_backends(struct dispatch_request *request)
 {
-    dispatch_barrier(request, 0, reply_with_backends);
+    dispatch_read_barrier(request, reply_with_backends);
 }
 
 static void handle_status(struct dispatch_request *request)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* MSG_READ_POINT and MSG_READ_DATABASE: resolve the version that a read sees.
  * Immutable history is served immediately, by any coordinator. A read of the latest version waits
- * for a barrier, so it sees every commit acknowledged before it arrived. A read as of a time after
+ * for a read barrier, so it sees every commit acknowledged before it arrived. A read as of a time after
  * the closed timestamp waits for a batch that closes that time, which makes it repeatable. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -118,6 +118,16 @@ static bool reads_history(const struct state *state, const struct msg_read_point
            (!message->with_changes || is_immutable(state, table, &message->after));
 }
 
+/* Whether the result depends on the current time, which only a log entry keeps from going back. */
+static bool depends_on_now(const struct dispatch_request *request)
+{
+    const struct msg_read_point *message = request->message;
+    const struct table *table = find_table(request->state, message);
+
+    return request->info == message_find(MSG_READ_DATABASE) ||
+           (table != NULL && table->schema.ttl.seconds > 0 && !message->with_changes);
+}
+
 static void handle(struct dispatch_request *request, void (*then)(struct dispatch_request *))
 {
     const struct consensus *consensus = request->dispatch->consensus;
@@ -130,8 +140,10 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
         dispatch_fail(request, TG_NOT_LEADER, "");
     else if (closes_us > consensus->ops->now_us(consensus) + READ_AHEAD_US_MAX)
         dispatch_fail(request, TG_FUTURE, "requested time is more than 500 ms in the future");
-    else if (needs_barrier)
+    else if (needs_barrier && (closes_us > request->state->timestamp_us || depends_on_now(request)))
         dispatch_barrier(request, closes_us, then);
+    else if (needs_barrier)
+        dispatch_read_barrier(request, then);
     else
         then(request);
 }

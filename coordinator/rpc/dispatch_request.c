@@ -93,6 +93,11 @@ void dispatch_barrier(struct dispatch_request *request, uint64_t closes_us, disp
     consensus_barrier(request->dispatch->consensus, closes_us, suspend(request, next));
 }
 
+void dispatch_read_barrier(struct dispatch_request *request, dispatch_step *next)
+{
+    consensus_read_barrier(request->dispatch->consensus, suspend(request, next));
+}
+
 void dispatch_propose(struct dispatch_request *request, const struct command *command,
                       dispatch_step *next)
 {

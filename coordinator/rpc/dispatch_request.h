@@ -37,6 +37,8 @@ void dispatch_reply(struct dispatch_request *request);
 void dispatch_fail(struct dispatch_request *request, int err, const char *error);
 /* Continues with `next` after consensus_barrier(), or fails the request. */
 void dispatch_barrier(struct dispatch_request *request, uint64_t closes_us, dispatch_step *next);
+/* Likewise, after consensus_read_barrier(). */
+void dispatch_read_barrier(struct dispatch_request *request, dispatch_step *next);
 /* Continues with `next` if the command is applied successfully, or fails the request. */
 void dispatch_propose(struct dispatch_request *request, const struct command *command,
                       dispatch_step *next);

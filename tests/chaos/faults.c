@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a node to offset its wall clock, fail its syncs or throttle its writes. */
+/* Preloaded into a node to offset its wall clock, stop its monotonic clock, fail its syncs or throttle
+ * its writes. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -28,6 +29,7 @@ struct faults {
     char file[240];       /* path of the last failed sync */
     int64_t write_rate;   /* bytes per second; 0 for no limit */
     int64_t slowed;       /* number of delayed writes */
+    int64_t stopped_ns;   /* if not 0, the monotonic clock does not pass it */
 };
 
 static struct faults *faults;
@@ -70,7 +72,13 @@ static int wall_clock(clockid_t id, struct timespec *time)
 
 int clock_gettime(clockid_t id, struct timespec *time)
 {
-    return wall_clock(id, time);
+    int result = wall_clock(id, time);
+    int64_t stopped = faults != NULL ? __atomic_load_n(&faults->stopped_ns, __ATOMIC_RELAXED) : 0;
+
+    if (result == 0 && stopped != 0 && (id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) &&
+        (int64_t)time->tv_sec * 1000000000 + time->tv_nsec > stopped)
+        *time = (struct timespec){stopped / 1000000000, stopped % 1000000000};
+    return result;
 }
 
 int gettimeofday(struct timeval *restrict out, void *restrict zone)

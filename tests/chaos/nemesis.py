@@ -342,6 +342,25 @@ class Clock(Nemesis):
             node.faults.set_clock(0)
 
 
+class Depose(Nemesis):
+    """Replaces the leader without its knowing: its timers stop, and it is cut off from the other
+    coordinators, along with one participant, which keeps sending it reads."""
+
+    ACTIONS = {"depose leader": 1}
+    NEEDS_NET = True
+
+    def depose(self, victims):
+        self.history.count("depositions")
+        leader = victims[0]
+        side = [leader.name, self.random.choice(self.cluster.participants).name]
+        others = [c.name for c in self.cluster.coordinators if c is not leader]
+        leader.faults.stop_timers(True)
+        rules = self.cluster.net.cut(both_ways(side, others), "drop")
+        self.hold([4, 8])
+        leader.faults.stop_timers(False)
+        self.cluster.net.heal(rules)
+
+
 class Storm(Nemesis):
     """Runs snapshots, heartbeats and garbage collection as often as possible."""
 

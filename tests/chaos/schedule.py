@@ -9,6 +9,7 @@ from members import Members, Participants
 from nemesis import (
     Clock,
     Delay,
+    Depose,
     Flaky,
     Kill,
     Partition,
@@ -36,6 +37,7 @@ KINDS = {
     "slowdisk": SlowDisk,
     "sync": Sync,
     "clock": Clock,
+    "depose": Depose,
     "storm": Storm,
 }
 

@@ -47,6 +47,19 @@ def test_timestamp_selects_one_version(c):
     assert get(c, "times/_scan?version=3").status == 404
 
 
+def test_latest_reads_write_no_log_entries(c):
+    def count(name):
+        return sum(node.metric(f"tidegate_raft_{name}_total") for node in c.coordinators)
+
+    c.create_table("latest", COLUMNS, key="UNIQUE")
+    c.load_ok("latest", "1\ta\n")
+    entries, rounds = count("batches_proposed"), count("read_rounds")
+    for _ in range(100):
+        assert c.read("latest", "_get?key=1", node=c.participants[0]) == ["1,a"]
+    assert count("read_rounds") >= rounds + 50
+    assert count("batches_proposed") < entries + 50  # background work adds a few
+
+
 def test_get_and_range_at_version(c):
     c.create_table("keyed", COLUMNS, "UNIQUE", 3)
     c.load_ok("keyed", "1\ta\n2\tb\n3\tc\n4\td\n")

@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/batch.h"
-#include "coordinator/consensus/proposer.h"
+#include "coordinator/consensus/read_index.h"
 
 enum { FAKE_CONSENSUS_STEPS_MAX = 10000 };
 
@@ -17,6 +17,7 @@ struct fake_consensus {
     struct consensus_observer observer;
     struct state state;
     struct proposer proposer;
+    struct read_index reads;
     uint64_t term;
     uint64_t applied_index;
     uint64_t other_leader;
@@ -46,6 +47,11 @@ static void fake_barrier(struct consensus *consensus, uint64_t min_timestamp_us,
 {
     struct fake_consensus *fake = fake_of(consensus);
     proposer_add_barrier(&fake->proposer, min_timestamp_us, fake_time(fake), request);
+}
+
+static void fake_read_barrier(struct consensus *consensus, struct consensus_request *request)
+{
+    read_index_add(&fake_of(consensus)->reads, request);
 }
 
 static struct read_lease fake_grant_read_lease(struct consensus *consensus)
@@ -95,6 +101,7 @@ static uint64_t fake_elapsed_ms(const struct consensus *consensus)
 static const struct consensus_ops fake_ops = {
     .propose = fake_propose,
     .barrier = fake_barrier,
+    .read_barrier = fake_read_barrier,
     .grant_read_lease = fake_grant_read_lease,
     .is_leader = fake_is_leader,
     .leader = fake_leader,
@@ -113,6 +120,7 @@ struct fake_consensus *fake_consensus_open(struct clock *clock)
     fake->clock = clock;
     state_init(&fake->state);
     proposer_init(&fake->proposer, 1);
+    fake->reads.proposer = &fake->proposer;
     fake->term = 1;
     proposer_become_leader(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
     return fake;
@@ -122,6 +130,7 @@ void fake_consensus_close(struct fake_consensus *fake)
 {
     if (fake == NULL)
         return;
+    read_index_step_down(&fake->reads);
     proposer_step_down(&fake->proposer);
     while (!proposer_is_idle(&fake->proposer))
         proposer_deliver(&fake->proposer);
@@ -180,6 +189,11 @@ unsigned fake_consensus_step(struct fake_consensus *fake)
         proposer_applied(&fake->proposer, batch, fake->state.timestamp_us);
     }
     buf_close(&bytes);
+    read_index_turn(&fake->reads,
+                    &(struct read_index_view){
+                        .self = FAKE_CONSENSUS_ID,
+                        .term = fake->term,
+                        .servers = {.count = 1, .list = {{FAKE_CONSENSUS_ID, CONSENSUS_VOTER, 0}}}});
     unsigned ended = fake_ended(fake);
     proposer_deliver(&fake->proposer);
     if (batch != NULL && fake->observer.applied != NULL)
@@ -244,6 +258,7 @@ void fake_consensus_lose(struct fake_consensus *fake, bool applied)
     if (batch != NULL && applied)
         fake_apply(fake, batch, &bytes);
     buf_close(&bytes);
+    read_index_step_down(&fake->reads);
     proposer_step_down(&fake->proposer);
     fake_notify_leadership(fake, false);
     if (batch != NULL && applied && fake->observer.applied != NULL)

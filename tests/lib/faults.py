@@ -8,6 +8,7 @@ import os
 import shutil
 import struct
 import subprocess
+import time
 
 import tide
 
@@ -34,6 +35,10 @@ class FaultPage:
     def set_clock(self, seconds):
         """Offsets the node's wall clock from the machine's."""
         struct.pack_into("q", self.map, 0, int(seconds * 1e9))
+
+    def stop_timers(self, stopped):
+        """Stops the node's monotonic clock a moment from now, or lets it catch up."""
+        struct.pack_into("q", self.map, 272, time.monotonic_ns() + 10**7 if stopped else 0)
 
     def fail_syncs(self, count):
         struct.pack_into("i", self.map, 8, count)

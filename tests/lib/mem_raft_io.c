@@ -29,6 +29,11 @@ void mem_raft_options_init(struct mem_raft_options *options)
 
 /* ---- network ---- */
 
+static bool mem_is_stalled(const struct mem_server *server)
+{
+    return server->mem->world->now_us < server->stalled_until_us;
+}
+
 static void mem_packet_drop(void *data)
 {
     struct mem_packet *packet = data;
@@ -41,7 +46,8 @@ static void mem_on_arrival(void *data)
     struct mem_packet *packet = data;
     struct mem_server *to = packet->to;
     struct mem_raft *mem = to->mem;
-    if (!to->up || to->failed || to->recv == NULL || mem->cut[packet->from->i][to->i]) {
+    if (!to->up || to->failed || to->recv == NULL || mem->cut[packet->from->i][to->i] ||
+        mem_is_stalled(to)) {
         mem->stats.cut++;
         mem_packet_drop(packet);
         return;
@@ -104,7 +110,8 @@ static void mem_on_tick(void *data)
     if (server == NULL)
         return;
     mem_later(server, server->tick_ms * 1000ULL, mem_on_tick);
-    server->tick(&server->io);
+    if (!mem_is_stalled(server))
+        server->tick(&server->io);
     mem_after_event(server);
 }
 
@@ -214,6 +221,7 @@ struct raft_io *mem_raft_boot(struct mem_raft *mem, unsigned i)
     server->booted = true;
     server->writing = false;
     server->failed = false;
+    server->stalled_until_us = 0;
     server->recv = NULL;
     server->tick = NULL;
     memset(&server->io, 0, sizeof server->io);
@@ -284,6 +292,11 @@ void mem_raft_partition(struct mem_raft *mem, unsigned from, unsigned to, bool c
 void mem_raft_heal(struct mem_raft *mem)
 {
     memset(mem->cut, 0, sizeof mem->cut);
+}
+
+void mem_raft_stall(struct mem_raft *mem, unsigned i, uint64_t until_us)
+{
+    mem->servers[i].stalled_until_us = until_us;
 }
 
 bool mem_raft_failed(const struct mem_raft *mem, unsigned i)

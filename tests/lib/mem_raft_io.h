@@ -51,6 +51,10 @@ bool mem_raft_failed(const struct mem_raft *mem, unsigned i);
 void mem_raft_partition(struct mem_raft *mem, unsigned from, unsigned to, bool cut);
 void mem_raft_heal(struct mem_raft *mem); /* removes all partitions */
 
+/* Until that time, or its next boot, the server gets neither ticks nor messages. A leader therefore does
+ * not notice that it is replaced. */
+void mem_raft_stall(struct mem_raft *mem, unsigned i, uint64_t until_us);
+
 /* Runs the callbacks of completed requests, as the libuv backend does in each loop iteration. */
 void mem_raft_run_callbacks(struct raft *raft);
 

@@ -46,6 +46,7 @@ struct mem_server {
     bool up;
     bool booted; /* libraft is using io */
     bool failed; /* a disk request has failed */
+    uint64_t stalled_until_us;
     uint64_t generation;
     raft_id id;
     char address[16];

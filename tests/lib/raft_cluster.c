@@ -63,6 +63,16 @@ static bool is_fit(void *data, uint64_t id)
     return ((struct raft_cluster_node *)data)->unfit != id;
 }
 
+static void ask_term(void *data, uint64_t id, uint64_t round)
+{
+    struct raft_cluster_node *node = data;
+    struct raft_cluster *cluster = node->cluster;
+    struct consensus *consensus = raft_node_consensus(node->raft);
+    bool runs = cluster->nodes[id - 1].raft != NULL;
+    consensus->ops->report_term(consensus, id, round,
+                                runs ? raft_cluster_stats(cluster, (unsigned)id - 1).term : 0);
+}
+
 int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_errmsg *msg)
 {
     struct raft_cluster_node *node = &cluster->nodes[i];
@@ -74,7 +84,9 @@ int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_e
     options.fatal_data = cluster;
     options.clock_state = clock_state;
     options.can_lead = is_fit;
+    options.ask_term = ask_term;
     options.peers_data = node;
+    node->cluster = cluster;
     node->closed = false;
     node->leads = false;
     int err = raft_node_open(cluster->loop, &options, clock_system(), &observer, &node->raft, msg);

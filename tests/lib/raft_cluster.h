@@ -16,6 +16,7 @@
 enum { RAFT_CLUSTER_NODES = 3 };
 
 struct raft_cluster_node {
+    struct raft_cluster *cluster;
     struct raft_node *raft;
     bool closed;
     bool leads;

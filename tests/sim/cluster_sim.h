@@ -75,6 +75,7 @@ struct cluster_sim_result {
     uint64_t leaders, crashes, restarts; /* elections; coordinator and participant crashes */
     uint64_t exits;                      /* restarts caused by the process exiting */
     uint64_t partitions, clock_jumps, disk_faults, disks_full, corruptions, corrupt_records, wipes;
+    uint64_t pauses, deposed_reads; /* of a leader; latest reads that reached a replaced one */
     uint64_t snapshots, installs, transfers, joins, leaves;
     uint64_t reads, refused_reads, as_of, pulls, statements, states;
     uint64_t rows;                     /* compared with the model */

@@ -22,6 +22,8 @@ enum {
     REPLACE_DEAD_MS = 2500, /* this and the next are enabled for some seeds only */
     COMPARE_INTERVAL_MS = 8000,
     PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
+    PAUSE_US_MAX = 2500 * 1000,
+    UNAWARE_US_MAX = 1000 * 1000,
     SNAPSHOT_BYTES = 6 * 1024,
     SNAPSHOT_TRAILING = 12
 };
@@ -37,11 +39,46 @@ struct sim_coordinator {
     uint64_t incarnation;
     bool wake;
     bool dying; /* its disk has failed */
+    bool asking; /* within ask_term */
+    bool pauses; /* when the response to its next round arrives */
+    uint64_t resumes_us;
     struct raft_core raft;
     struct coordinator_core core;
     void (*applied)(void *data, unsigned i);
     void *applied_data;
 };
+
+/* ---- pauses ---- */
+
+static bool is_paused(const struct sim_coordinator *coordinator)
+{
+    return coordinator->up && coordinator->net->world.now_us < coordinator->resumes_us;
+}
+
+/* Raft stays stalled for longer, so that the node runs on as leader, as if its clock had stopped. */
+static void begin_pause(struct sim_coordinator *coordinator)
+{
+    struct sim_net *net = coordinator->net;
+    coordinator->pauses = false;
+    coordinator->resumes_us = net->world.now_us + sim_world_below(&net->world, PAUSE_US_MAX);
+    mem_raft_stall(net->mem, coordinator->i,
+                   coordinator->resumes_us + sim_world_below(&net->world, UNAWARE_US_MAX));
+    net->result->pauses++;
+    sim_world_trace(&net->world, "pause coordinator=%u until=%lu", coordinator->i + 1,
+                    coordinator->resumes_us);
+}
+
+static void after_pause(struct sim_coordinator *coordinator, uint64_t us, void (*run)(void *data),
+                        void *data)
+{
+    struct sim_world *world = &coordinator->net->world;
+    sim_world_after(world, coordinator->resumes_us - world->now_us + us, run, data, free);
+}
+
+void sim_coordinator_pause(struct sim_coordinator *coordinator)
+{
+    coordinator->pauses = true;
+}
 
 /* ---- the core's network ---- */
 
@@ -50,16 +87,48 @@ struct sim_outgoing {
     uint64_t incarnation;
     rpc_done *done;
     void *data;
+    bool confirms; /* it is part of a round */
 };
+
+struct held_reply {
+    struct sim_outgoing call;
+    int err;
+    size_t len;
+    uint8_t header[];
+};
+
+static void deliver(struct sim_outgoing call, const struct rpc_reply *reply)
+{
+    if (!call.coordinator->up || call.coordinator->incarnation != call.incarnation)
+        return; /* the caller has crashed */
+    call.done(call.data, reply);
+    sim_coordinator_turn(call.coordinator);
+}
+
+static void deliver_held(void *data)
+{
+    struct held_reply *held = data;
+    deliver(held->call, &(struct rpc_reply){.err = held->err,
+                                            .header = slice_of(held->header, held->len),
+                                            .message = ""});
+    free(held);
+}
 
 static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct sim_outgoing call = *(struct sim_outgoing *)data;
     free(data);
-    if (!call.coordinator->up || call.coordinator->incarnation != call.incarnation)
-        return; /* the caller has crashed */
-    call.done(call.data, reply);
-    sim_coordinator_turn(call.coordinator);
+    if (call.confirms && call.coordinator->pauses && !call.coordinator->net->settling)
+        begin_pause(call.coordinator);
+    if (!is_paused(call.coordinator)) {
+        deliver(call, reply);
+        return;
+    }
+    struct held_reply *held = tg_must_malloc(sizeof *held + reply->header.len);
+    *held = (struct held_reply){call, reply->err, reply->header.len};
+    if (held->len > 0)
+        memcpy(held->header, reply->header.data, held->len);
+    after_pause(call.coordinator, 1, deliver_held, held); /* after the requests that waited */
 }
 
 static void on_participant_reply(void *data, int err, struct slice header, struct slice payload)
@@ -75,7 +144,8 @@ static void network_call(struct network *network, struct network_node to, uint16
     const bool to_participant = to.kind == NETWORK_PARTICIPANT;
     struct buf none = BUF_INIT;
     TG_CHECK(to.id >= 1 && to.id <= (to_participant ? SIM_PARTICIPANTS : SIM_COORDINATORS));
-    *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data};
+    *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data,
+                                  coordinator->asking};
     if (to_participant)
         sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[to.id - 1],
                      type, header, &none, PARTICIPANT_TIMEOUT_US, on_participant_reply, call);
@@ -109,6 +179,14 @@ static enum consensus_clock clock_state(void *data, struct proposer_time now)
 static bool can_lead(void *data, uint64_t id)
 {
     return coordinator_core_can_lead(&((struct sim_coordinator *)data)->core, id);
+}
+
+static void ask_term(void *data, uint64_t id, uint64_t round)
+{
+    struct sim_coordinator *coordinator = data;
+    coordinator->asking = true;
+    coordinator_core_ask_term(&coordinator->core, id, round);
+    coordinator->asking = false;
 }
 
 static void on_leadership(void *data, bool leads)
@@ -175,7 +253,7 @@ static void on_dead(void *data)
 
 void sim_coordinator_turn(struct sim_coordinator *coordinator)
 {
-    if (!coordinator->up || coordinator->dying)
+    if (!coordinator->up || coordinator->dying || is_paused(coordinator))
         return;
     if (mem_raft_failed(coordinator->net->mem, coordinator->i)) {
         coordinator->dying = true;
@@ -208,6 +286,8 @@ static void on_tick(void *data)
     if (coordinator == NULL)
         return;
     sim_start_timer(coordinator, COORDINATOR_TICK_MS * 1000, on_tick);
+    if (is_paused(coordinator))
+        return;
     note_lost_pins(coordinator);
     coordinator_core_tick(&coordinator->core);
     /* Corruption fails a read; no injected fault may change the rows of a healthy replica. */
@@ -343,12 +423,14 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
         .observer = {on_leadership, on_applied, coordinator},
         .clock_state = clock_state,
         .can_lead = can_lead,
+        .ask_term = ask_term,
         .wake = on_wake,
         .fatal = on_fatal,
         .data = coordinator,
     };
     coordinator->down = false;
-    coordinator->dying = false;
+    coordinator->dying = coordinator->pauses = false;
+    coordinator->resumes_us = 0;
     coordinator->incarnation++;
     raft_core_init(&coordinator->raft, &options);
     if (net->options->seed % 2 == 0) {
@@ -485,17 +567,61 @@ struct sim_response {
     uint64_t incarnation;
     dispatch_done *done;
     void *data;
+    uint64_t floor; /* a read of the latest version must see this entry; otherwise 0 */
+    uint16_t type;
+    size_t len;
+    uint8_t request[];
 };
 
 static void sim_response_end(void *data, int err, const char *message, struct slice header)
 {
     struct sim_response response = *(struct sim_response *)data;
     free(data);
+    struct sim_coordinator *coordinator = response.coordinator;
     /* The coordinator crashed while handling the request. */
-    if (!response.coordinator->up || response.coordinator->incarnation != response.incarnation)
+    if (!coordinator->up || coordinator->incarnation != response.incarnation) {
         response.done(response.data, TG_UNKNOWN_OUTCOME, "", slice_of(NULL, 0));
-    else
-        response.done(response.data, err, message, header);
+        return;
+    }
+    if (err == 0 && sim_coordinator_applied(coordinator) < response.floor)
+        sim_net_fail(coordinator->net,
+                     "coordinator %u resolved the latest version at index %lu, but %lu was applied "
+                     "before the read arrived",
+                     coordinator->i + 1, sim_coordinator_applied(coordinator), response.floor);
+    response.done(response.data, err, message, header);
+}
+
+static bool reads_latest(uint16_t type, struct slice header)
+{
+    struct msg_read_point message;
+    if (type != MSG_READ_POINT)
+        return false;
+    TG_CHECK(msg_read_point_decode(header, &message) == 0);
+    bool latest = message.bound.at == READ_LATEST && !message.local;
+    msg_read_point_close(&message);
+    return latest;
+}
+
+static void dispatch(void *data)
+{
+    struct sim_response *response = data;
+    struct sim_coordinator *coordinator = response->coordinator;
+    struct buf header = BUF_INIT; /* the response may be freed during the call */
+    if (!coordinator->up || coordinator->incarnation != response->incarnation) {
+        sim_response_end(response, 0, "", slice_of(NULL, 0));
+        return;
+    }
+    buf_append(&header, response->request, response->len);
+    if (reads_latest(response->type, buf_slice(&header))) {
+        response->floor = coordinator->net->applied;
+        coordinator->net->result->deposed_reads +=
+            sim_coordinator_is_leader(coordinator) &&
+            sim_coordinator_applied(coordinator) < response->floor;
+    }
+    dispatch_call(&coordinator->core.dispatch, response->type, buf_slice(&header), sim_response_end,
+                  response);
+    buf_close(&header);
+    sim_coordinator_turn(coordinator);
 }
 
 /* Mutants that respond without going through the log. Returns true if it responded. */
@@ -532,9 +658,12 @@ void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, st
     if (sim_coordinator_is_leader(coordinator) &&
         mutant_respond(coordinator, type, header, done, data))
         return;
-    struct sim_response *response = malloc(sizeof *response);
-    TG_CHECK(response != NULL);
-    *response = (struct sim_response){coordinator, coordinator->incarnation, done, data};
-    dispatch_call(&coordinator->core.dispatch, type, header, sim_response_end, response);
-    sim_coordinator_turn(coordinator);
+    struct sim_response *response = tg_must_malloc(sizeof *response + header.len);
+    *response = (struct sim_response){coordinator, coordinator->incarnation, done, data, 0, type, header.len};
+    if (header.len > 0)
+        memcpy(response->request, header.data, header.len);
+    if (is_paused(coordinator))
+        after_pause(coordinator, 0, dispatch, response);
+    else
+        dispatch(response);
 }

@@ -428,7 +428,7 @@ static void on_fault_timer(void *data)
     if (nemesis->net->options->seed % 4 == 2 && !sim_net_loses_copies(nemesis->net) &&
         chance(nemesis, 150))
         wipe(nemesis);
-    switch (below(nemesis, 18)) {
+    switch (below(nemesis, 19)) {
     case 0:
     case 1:
     case 2:
@@ -453,7 +453,10 @@ static void on_fault_timer(void *data)
         crash_coordinator(nemesis, sim_net_any_coordinator(nemesis->net));
         break;
     case 11:
+        sim_coordinator_pause(nemesis->coordinators[leader_node(nemesis)]);
+        break;
     case 12:
+    case 18:
         crash_coordinator(nemesis, (unsigned)leader_node(nemesis));
         break;
     case 13:

@@ -56,6 +56,7 @@ static void test_with_faults(void **state)
         sum.installs += result.installs;
         sum.reads += result.reads;
         sum.refused_reads += result.refused_reads;
+        sum.deposed_reads += result.deposed_reads;
         sum.merges += result.merges;
         sum.restores += result.restores;
         sum.rebucketings += result.rebucketings;
@@ -87,6 +88,7 @@ static void test_with_faults(void **state)
     assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
+    assert_true(sum.deposed_reads > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);

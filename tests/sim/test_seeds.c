@@ -152,6 +152,8 @@ static void print_sum(const struct sum *sum, double seconds)
         all->rebucketings, all->partial_updates, all->differences, all->ttl_reads);
     printf("read leases: %lu cached points, %lu of them used to read rows\n", all->leased_points,
            all->leased_reads);
+    printf("pauses: %lu of a leader; %lu latest reads reached a deposed one\n", all->pauses,
+           all->deposed_reads);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
            all->jobs_retried);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);

@@ -148,6 +148,46 @@ static void test_barrier_and_follower_rejection(void **state)
     raft_cluster_close(&cluster);
 }
 
+struct reader {
+    struct consensus_request request;
+    struct consensus *consensus;
+    bool stop, stopped;
+    unsigned reads;
+    uint64_t first_applied; /* when the first read succeeded */
+};
+
+static void on_read(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct reader *reader = request->data;
+    (void)result;
+    if (err == 0 && reader->reads++ == 0)
+        reader->first_applied = reader->consensus->ops->applied_index(reader->consensus);
+    reader->stopped = reader->stop;
+    if (!reader->stop)
+        consensus_read_barrier(reader->consensus, request);
+}
+
+/* A follower is asked for reads without a pause, and is then made the leader. */
+static void test_reads_wait_for_the_first_entry_and_add_none(void **state)
+{
+    (void)state;
+    struct raft_cluster cluster;
+    raft_cluster_open(&cluster, 1 << 20);
+    unsigned old = raft_cluster_elect(&cluster), next = (old + 1) % RAFT_CLUSTER_NODES;
+    struct consensus *leader = raft_node_consensus(cluster.nodes[old].raft);
+    struct reader reader = {.request = {.done = on_read, .data = &reader},
+                            .consensus = raft_node_consensus(cluster.nodes[next].raft)};
+    uint64_t first_entry = raft_cluster_stats(&cluster, old).last_index + 1;
+    consensus_read_barrier(reader.consensus, &reader.request);
+    assert_int_equal(leader->ops->transfer(leader, next + 1), 0);
+    raft_cluster_wait(&cluster, reader.reads >= 100);
+    reader.stop = true;
+    raft_cluster_wait(&cluster, reader.stopped);
+    assert_int_equal(reader.first_applied, first_entry);
+    assert_int_equal(raft_cluster_stats(&cluster, next).last_index, first_entry);
+    raft_cluster_close(&cluster);
+}
+
 static void on_transfer(void *data, int err)
 {
     struct raft_cluster *cluster = data;
@@ -379,6 +419,7 @@ int main(void)
         cmocka_unit_test(test_failover_catch_up_and_restart),
         cmocka_unit_test(test_snapshot_that_does_not_decode_keeps_the_log),
         cmocka_unit_test(test_barrier_and_follower_rejection),
+        cmocka_unit_test(test_reads_wait_for_the_first_entry_and_add_none),
         cmocka_unit_test(test_leadership_transfer),
         cmocka_unit_test(test_empty_directory_needs_bootstrap),
         cmocka_unit_test(test_interrupted_bootstrap_and_lost_log),

@@ -265,6 +265,34 @@ static void test_read_waits_for_barrier(void **state)
     assert_int_equal(f->err, TG_NOT_YET);
 }
 
+/* Returns the number of log entries that a read of the latest version takes. */
+static uint64_t entries_of_read(struct fixture *f, uint16_t type, bool with_changes)
+{
+    struct msg_read_point message = {
+        .db = "d", .table = "t", .with_changes = with_changes, .after.at = READ_EARLIEST};
+    struct consensus *consensus = f->scene.consensus;
+    uint64_t before = consensus->ops->applied_index(consensus);
+    struct buf header = BUF_INIT;
+
+    fake_clock_advance_ms(&f->scene.clock, 5);
+    msg_read_point_encode(&message, &header);
+    call_and_run(f, type, &header);
+    assert_int_equal(f->err, 0);
+    return consensus->ops->applied_index(consensus) - before;
+}
+
+static void test_only_reads_of_the_current_time_write_an_entry(void **state)
+{
+    struct fixture *f = *state;
+    struct table *table = (struct table *)(uintptr_t)coordinator_scene_table(&f->scene, "t");
+
+    assert_int_equal(entries_of_read(f, MSG_READ_POINT, false), 0);
+    assert_int_equal(entries_of_read(f, MSG_READ_POINT, true), 0);
+    assert_int_equal(entries_of_read(f, MSG_READ_DATABASE, true), 1);
+    table->schema.ttl.seconds = 60;
+    assert_int_equal(entries_of_read(f, MSG_READ_POINT, false), 1);
+}
+
 static void test_local_read_skips_barrier(void **state)
 {
     struct fixture *f = *state;
@@ -421,6 +449,7 @@ int main(void)
         TEST(test_heartbeat_epoch),
         TEST(test_heartbeat_barrier_for_moved_tablet),
         TEST(test_read_waits_for_barrier),
+        TEST(test_only_reads_of_the_current_time_write_an_entry),
         TEST(test_local_read_skips_barrier),
         TEST(test_follower_behind_read_epoch),
         TEST(test_historical_read_skips_barrier),
