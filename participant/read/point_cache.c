@@ -15,6 +15,14 @@ struct cached_point {
     struct msg_read_point_reply point;
 };
 
+struct cached_point *point_cache_share(const struct msg_read_point_reply *point, unsigned users)
+{
+    struct cached_point *cached = tg_must_malloc(sizeof *cached);
+
+    *cached = (struct cached_point){.refs = users, .point = *point};
+    return cached;
+}
+
 void point_cache_release(struct cached_point *cached)
 {
     if (atomic_fetch_sub(&cached->refs, 1) != 1)
@@ -70,8 +78,8 @@ struct cached_point *point_cache_add(struct point_cache *cache,
     take_lease(cache, point->lease, asked_us);
     if (last < first || bytes > POINT_CACHE_POINT_BYTES)
         return NULL;
-    cached = tg_must_malloc(sizeof *cached);
-    *cached = (struct cached_point){.refs = 2, .request = *request, .point = *point};
+    cached = point_cache_share(point, 2);
+    cached->request = *request;
     cached->request.bound.value = first; /* finds an entry that knows fewer times of the version */
     struct point_cache_entry *entry = find(cache, &cached->request);
     if (entry == NULL && cache->count == POINT_CACHE_ENTRIES)

@@ -45,6 +45,9 @@ struct cached_point *point_cache_find(struct point_cache *cache,
                                       const struct msg_read_point *request, uint64_t now_us,
                                       struct msg_read_point_reply *point);
 
+/* Makes the result the owner of the point's memory, without caching it. Each user must release it. */
+struct cached_point *point_cache_share(const struct msg_read_point_reply *point, unsigned users);
+
 void point_cache_release(struct cached_point *cached);
 
 #endif

@@ -4,7 +4,7 @@
  *
  * A read runs only while its version is pinned, and calls `done` exactly once. It starts on the loop:
  *
- *   1. Resolve the read point, from point_cache or by asking a coordinator. A long poll repeats this.
+ *   1. Resolve the read point, through point_resolver. A long poll repeats this.
  *   2. Pin the version. A clean may have expired it since step 1; if this node has already seen a later
  *      read epoch than the point's, the pin is refused and the read returns to step 1 (read_pins.h).
  *   3. At the end of the turn, schedule the read in one of the four ways below.
@@ -33,13 +33,11 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/thread_pool.h"
-#include "common/proto/message.h"
 #include "participant/read/feed.h"
 #include "participant/read/get_speed.h"
-#include "participant/read/point_cache.h"
+#include "participant/read/point_resolver.h"
 
 enum {
-    RESOLVE_TIMEOUT_MS = 10000,
     STALE_POINTS_MAX = 8,
     POINT_EXPANSION = 4, /* estimated decoded bytes per encoded byte */
     POLL_MS = 100,
@@ -53,7 +51,7 @@ enum {
 
 struct read_service {
     struct loop *loop;
-    struct leader_client *leader;
+    struct point_resolver *resolver;
     struct table_reader_context context;
     struct read_pins *pins;
     struct thread_pool *main_pool;
@@ -65,9 +63,8 @@ struct read_service {
     struct read_work *resolved; /* in this turn; loop only */
     struct read_work *gets;     /* that wait for a batch; loop only */
     unsigned get_count;
-    struct batch *running;     /* the batch that they wait for, or NULL */
-    struct point_cache points; /* loop only */
-    struct get_speed speed;    /* loop only */
+    struct batch *running;  /* the batch that they wait for, or NULL */
+    struct get_speed speed; /* loop only */
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -80,7 +77,6 @@ struct read_work {
     struct msg_read_point_reply point;
     struct cached_point *cached; /* if set, owns the point's memory */
     size_t point_bytes;          /* charged for it, also while the read is queued */
-    uint64_t asked_us;
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
@@ -268,7 +264,7 @@ static void release(struct read_service *service)
 {
     if (atomic_fetch_sub(&service->refs, 1) != 1)
         return;
-    point_cache_clear(&service->points);
+    point_resolver_close(service->resolver);
     free(service);
 }
 
@@ -472,18 +468,8 @@ static void pin_and_schedule(struct read_work *work)
     }
 }
 
-static void describe(const struct read_work *work, struct msg_read_point *message)
-{
-    read_request_point(work->request, message);
-    message->read_epoch = read_pins_epoch(work->service->pins);
-    message->wants_lease = work->snapshot == NULL && !message->with_changes &&
-                           (message->bound.at == READ_VERSION || message->bound.at == READ_TIME);
-}
-
 static void accept_point(struct read_work *work, size_t bytes)
 {
-    struct msg_read_point message;
-
     if (!memory_budget_resize(work->memory, work->sink.user, &work->point_bytes,
                               bytes * POINT_EXPANSION)) {
         struct tg_errmsg msg;
@@ -491,32 +477,23 @@ static void accept_point(struct read_work *work, size_t bytes)
         finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), msg.text);
         return;
     }
-    describe(work, &message);
-    if (message.wants_lease)
-        work->cached =
-            point_cache_add(&work->service->points, &message, &work->point, bytes, work->asked_us);
     pin_and_schedule(work);
 }
 
-static void on_resolved(void *data, const struct rpc_reply *reply)
+static void on_resolved(struct read_work *work, int err, const char *message, size_t bytes)
 {
-    struct read_work *work = data;
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
     bool of_database = work->request->of_database;
     table_id token_table = of_database ? 0 : work->request->token.id;
     db_id token_database = of_database ? work->request->token.id : 0;
-    int err = reply->err;
 
-    if (err == 0)
-        err = of_database ? msg_read_database_reply_decode(reply->header, &work->database)
-                          : msg_read_point_reply_decode(reply->header, &work->point);
     if (atomic_load(work->sink.stop))
         finish(work, TG_CANCELED, "");
     else if (err == TG_NOT_YET && token_table != 0)
         finish(work, err,
                "the token is ahead of the table; it may belong to another table or a dropped one");
     else if (err != 0)
-        finish(work, err, reply->message);
+        finish(work, err, message);
     else if (token_table != 0 && token_table != work->point.table)
         finish(work, TG_INVALID,
                "the token belongs to another table or a dropped one; restart with after=earliest");
@@ -527,33 +504,51 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
     else if (should_poll(work))
         poll_later(work);
     else
-        accept_point(work, reply->header.len);
+        accept_point(work, bytes);
+}
+
+static void on_point(void *data, int err, const char *message,
+                     const struct resolved_point *resolved)
+{
+    struct read_work *work = data;
+
+    work->point = resolved->point;
+    work->cached = resolved->shared;
+    on_resolved(work, err, message, resolved->bytes);
+}
+
+static void on_database(void *data, const struct rpc_reply *reply)
+{
+    struct read_work *work = data;
+    int err = reply->err;
+
+    if (err == 0)
+        err = msg_read_database_reply_decode(reply->header, &work->database);
+    on_resolved(work, err, reply->message, reply->header.len);
 }
 
 static void resolve(struct read_work *work)
 {
-    struct leader_client *leader = work->service->leader;
-    uint16_t type = work->request->of_database ? MSG_READ_DATABASE : MSG_READ_POINT;
+    struct point_resolver *resolver = work->service->resolver;
+    const bool may_share = work->snapshot == NULL; /* a snapshot owns its point */
     struct msg_read_point message;
-    struct buf head = BUF_INIT;
 
     TG_CHECK(loop_is_current_thread(work->service->loop));
-    describe(work, &message);
-    work->asked_us = clock_monotonic_us(clock_system());
-    if (message.wants_lease)
-        work->cached =
-            point_cache_find(&work->service->points, &message, work->asked_us, &work->point);
+    read_request_point(work->request, &message);
+    message.read_epoch = read_pins_epoch(work->service->pins);
+    message.wants_lease = may_share && !message.with_changes &&
+                          (message.bound.at == READ_VERSION || message.bound.at == READ_TIME);
+    work->cached = point_resolver_find(resolver, &message, &work->point);
     if (work->cached != NULL && pin(work)) {
         schedule_after_turn(work);
         return;
     }
     discard_point(work);
-    msg_read_point_encode(&message, &head);
-    /* Followers can resolve historical and local reads, which therefore survive an election. */
-    if (message.local || message.bound.at != READ_LATEST)
-        leader_client_call_any(leader, type, &head, RESOLVE_TIMEOUT_MS, on_resolved, work);
+    if (work->request->of_database)
+        point_resolver_ask_database(resolver, &message, on_database, work);
     else
-        leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, work);
+        point_resolver_ask(resolver, &message, may_share && work->request->kind == READ_GET,
+                           on_point, work);
 }
 
 static struct read_work *start(struct read_service *service, const struct read_request *request,
@@ -606,7 +601,8 @@ struct read_service *read_service_open(struct loop *loop, struct leader_client *
                                           .stack_bytes = STACK_BYTES};
     struct read_service *s = tg_must_malloc(sizeof *s);
 
-    *s = (struct read_service){.loop = loop, .leader = leader, .context = *context, .pins = pins};
+    *s = (struct read_service){.loop = loop, .context = *context, .pins = pins};
+    s->resolver = point_resolver_open(loop, leader);
     s->express_work = (struct thread_pool_item){.run = run_express, .data = s};
     s->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = s};
     atomic_init(&s->refs, 1);

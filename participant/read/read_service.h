@@ -3,7 +3,7 @@
  *
  * On the event loop, a read first asks a coordinator for its read point: the version, schema and
  * tablet placement. A long poll repeats this until there is a new version, and a read of the past may
- * find it in point_cache.h. The read then pins the version and runs on a worker thread. */
+ * reuse one (point_resolver.h). The read then pins the version and runs on a worker thread. */
 #ifndef TG_PARTICIPANT_READ_READ_SERVICE_H
 #define TG_PARTICIPANT_READ_READ_SERVICE_H
 

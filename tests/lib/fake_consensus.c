@@ -189,11 +189,12 @@ unsigned fake_consensus_step(struct fake_consensus *fake)
         proposer_applied(&fake->proposer, batch, fake->state.timestamp_us);
     }
     buf_close(&bytes);
-    read_index_turn(&fake->reads,
-                    &(struct read_index_view){
-                        .self = FAKE_CONSENSUS_ID,
-                        .term = fake->term,
-                        .servers = {.count = 1, .list = {{FAKE_CONSENSUS_ID, CONSENSUS_VOTER, 0}}}});
+    read_index_turn(
+        &fake->reads,
+        &(struct read_index_view){
+            .self = FAKE_CONSENSUS_ID,
+            .term = fake->term,
+            .servers = {.count = 1, .list = {{FAKE_CONSENSUS_ID, CONSENSUS_VOTER, 0}}}});
     unsigned ended = fake_ended(fake);
     proposer_deliver(&fake->proposer);
     if (batch != NULL && fake->observer.applied != NULL)

@@ -38,7 +38,7 @@ struct sim_coordinator {
     bool up, down;
     uint64_t incarnation;
     bool wake;
-    bool dying; /* its disk has failed */
+    bool dying;  /* its disk has failed */
     bool asking; /* within ask_term */
     bool pauses; /* when the response to its next round arrives */
     uint64_t resumes_us;
@@ -659,7 +659,8 @@ void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, st
         mutant_respond(coordinator, type, header, done, data))
         return;
     struct sim_response *response = tg_must_malloc(sizeof *response + header.len);
-    *response = (struct sim_response){coordinator, coordinator->incarnation, done, data, 0, type, header.len};
+    *response = (struct sim_response){coordinator, coordinator->incarnation, done, data, 0, type,
+                                      header.len};
     if (header.len > 0)
         memcpy(response->request, header.data, header.len);
     if (is_paused(coordinator))

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "participant/core.h"
+#include "participant/read/point_resolver.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_net.h"
@@ -37,6 +38,7 @@ struct sim_participant {
     struct participant_options options;
     struct memory_budget memory;
     struct participant_core core;
+    struct point_resolver *resolver;
     uint64_t read_epoch;          /* of the last heartbeat response */
     struct rebucket_order offer;  /* likewise; see sim_client.c */
     struct rpc_request *requests; /* awaiting a response */

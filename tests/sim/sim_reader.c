@@ -7,13 +7,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/catalog/row_ttl.h"
 #include "common/proto/message.h"
 #include "coordinator/state/read_point.h"
 #include "coordinator/state/table_schemas.h"
-#include "participant/read/point_cache.h"
+#include "participant/read/point_resolver.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
@@ -49,7 +50,7 @@ struct sim_readers {
     struct sim_participant *participants;
     struct sim_check *check;
     struct consumer consumers[SIM_TABLES];
-    struct point_cache points[SIM_PARTICIPANTS];
+    struct read *resolving; /* on the loops of participants */
     uint32_t in_flight;
     bool strict; /* final reads must succeed */
 };
@@ -74,6 +75,11 @@ struct read {
     bool only_point;  /* it reads no rows */
     uint32_t left;    /* tablets */
     bool refused;
+    /* While the host's resolver has the read. */
+    struct loop_call on_loop;
+    struct read *prev, *next;
+    int err;
+    struct buf response;
 };
 
 struct tablet_read {
@@ -457,24 +463,10 @@ static void read_tablets(void *data)
         tablet_read_start(read->readers, read, &read->point.schema, &read->point.tablets[i], query);
 }
 
-/* ---- read leases; mirrors participant/read/read_service.c ---- */
+/* ---- reused and shared points, from the participant's resolver ---- */
 
-static struct point_cache *cache_of(const struct read *read)
-{
-    return &read->readers->points[read->host->node - 1];
-}
-
-static void cache_point(const struct read *read, struct slice header)
-{
-    struct msg_read_point_reply point;
-    TG_CHECK(msg_read_point_reply_decode(header, &point) == 0);
-    struct cached_point *cached =
-        point_cache_add(cache_of(read), &read->request, &point, header.len, read->begun_us);
-    if (cached != NULL)
-        point_cache_release(cached);
-    else
-        msg_read_point_reply_close(&point);
-}
+static void on_point(void *data, int err, struct slice header);
+static void resolve(void *data);
 
 /* The leader that granted the lease must still give the same response. A later leader does not know of
  * the lease; the point is then no worse than one from a follower that lags. */
@@ -499,23 +491,75 @@ static void check_lease(const struct read *read, const struct msg_read_point_rep
     }
 }
 
-/* Encodes the cached point into `header`. Returns false if a coordinator must be asked. */
-static bool find_point(const struct read *read, struct buf *header)
+static void after_resolver(void *data)
 {
-    struct msg_read_point_reply point;
-    struct cached_point *cached =
-        point_cache_find(cache_of(read), &read->request, read->begun_us, &point);
-    if (cached == NULL)
-        return false;
-    check_lease(read, &point);
-    msg_read_point_reply_encode(&point, header);
-    point_cache_release(cached);
-    read->readers->net->result->leased_points++;
-    read->readers->net->result->leased_reads += !read->only_point;
-    return true;
+    struct read *read = data;
+    struct buf response = read->response;
+    buf_init(&read->response);
+    on_point(read, read->err, buf_slice(&response));
+    buf_close(&response);
 }
 
-static void resolve(void *data);
+/* The read continues outside the participant, so that it outlives a crash. */
+static void leave_resolver(struct read *read, int err)
+{
+    DL_DELETE(read->readers->resolving, read);
+    read->err = err;
+    sim_world_after(&read->readers->net->world, 0, after_resolver, read, NULL);
+}
+
+static void on_resolved(void *data, int err, const char *message,
+                        const struct resolved_point *resolved)
+{
+    struct read *read = data;
+    struct msg_read_point_reply point = resolved->point;
+    (void)message;
+    msg_read_point_reply_encode(&point, &read->response);
+    read->readers->net->result->shared_points +=
+        resolved->shared != NULL && read->kind == READ_NEWEST;
+    if (resolved->shared != NULL)
+        point_cache_release(resolved->shared);
+    else
+        msg_read_point_reply_close(&point);
+    leave_resolver(read, err);
+}
+
+static void use_resolver(struct loop_call *call)
+{
+    struct read *read = call->data;
+    struct resolved_point found = {0};
+    found.shared = point_resolver_find(read->host->resolver, &read->request, &found.point);
+    if (found.shared == NULL) {
+        point_resolver_ask(read->host->resolver, &read->request, true, on_resolved, read);
+        return;
+    }
+    check_lease(read, &found.point);
+    read->readers->net->result->leased_points++;
+    read->readers->net->result->leased_reads += !read->only_point;
+    on_resolved(read, 0, "", &found);
+}
+
+static void enter_resolver(struct read *read)
+{
+    read->incarnation = read->host->process.incarnation;
+    read->on_loop = (struct loop_call){.run = use_resolver, .data = read};
+    DL_APPEND(read->readers->resolving, read);
+    loop_post(read->host->core.env.loop, &read->on_loop);
+}
+
+static void end_reads_of_dead_hosts(struct sim_readers *readers)
+{
+    struct read *read, *next;
+    DL_FOREACH_SAFE(readers->resolving, read, next)
+    if (!read->host->up || read->host->process.incarnation != read->incarnation)
+        leave_resolver(read, TG_CLOSED);
+}
+
+static bool uses_resolver(const struct read *read)
+{
+    return read->readers->net->options->read_leases &&
+           (read->kind == READ_NEWEST || read->kind == READ_OLD || read->kind == READ_AS_OF);
+}
 
 /* Asks for the same version again, or for a nearby time. Few of these reads go on to the rows. */
 static void repeat(const struct read *read)
@@ -555,20 +599,12 @@ static void on_point(void *data, int err, struct slice header)
         return;
     }
     check_point(read);
-    if (read->repeats > 0 && !readers->net->settling)
+    if (read->repeats > 0 && read->kind != READ_NEWEST && !readers->net->settling)
         repeat(read);
     if (read->only_point)
         read_free(read);
     else
         maybe_stall(readers->net, read_tablets, read);
-}
-
-static void on_response(void *data, int err, struct slice header)
-{
-    const struct read *read = data;
-    if (err == 0 && read->request.wants_lease)
-        cache_point(read, header);
-    on_point(data, err, header);
 }
 
 static void resolve(void *data)
@@ -582,14 +618,16 @@ static void resolve(void *data)
     read->epoch = sim_check_read_epoch(readers->check);
     read->request.read_epoch = read_pins_epoch(&read->host->core.pins);
     sim_check_floors(readers->check, &read->floors);
-    if (read->request.wants_lease && find_point(read, &header)) {
-        on_point(read, 0, buf_slice(&header));
-        buf_close(&header);
+    /* Reads of the latest version overlap, so that they share requests. */
+    if (read->repeats > 0 && read->kind == READ_NEWEST && !readers->net->settling)
+        repeat(read);
+    if (uses_resolver(read) && read->host->up) {
+        enter_resolver(read);
         return;
     }
     msg_read_point_encode(&read->request, &header);
     sim_call_start(readers->net, readers->coordinators, read->from, MSG_READ_POINT, &header,
-                   on_response, read);
+                   on_point, read);
 }
 
 static bool fill_message(struct read *read, struct msg_read_point *message)
@@ -659,9 +697,8 @@ static void read_begin(struct sim_readers *readers, enum sim_read_kind kind, uns
         free(read);
         return;
     }
-    if (readers->net->options->read_leases &&
-        (read->kind == READ_OLD || read->kind == READ_AS_OF)) {
-        read->request.wants_lease = true;
+    if (uses_resolver(read)) {
+        read->request.wants_lease = read->kind != READ_NEWEST;
         read->repeats = (unsigned)sim_world_below(world, REPEATS_MAX);
     }
     readers->in_flight++;
@@ -829,8 +866,9 @@ void sim_readers_finish(struct sim_readers *readers, bool strict)
     }
 }
 
-uint32_t sim_readers_in_flight(const struct sim_readers *readers)
+uint32_t sim_readers_in_flight(struct sim_readers *readers)
 {
+    end_reads_of_dead_hosts(readers);
     return readers->in_flight;
 }
 
@@ -848,7 +886,5 @@ struct sim_readers *sim_readers_open(struct sim_net *net, struct sim_coordinator
 
 void sim_readers_close(struct sim_readers *readers)
 {
-    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        point_cache_clear(&readers->points[i]);
     free(readers);
 }

@@ -25,6 +25,6 @@ void sim_readers_alter(struct sim_readers *readers);
 /* Reads every replica. If `strict`, every version is read, every retained one must succeed and the change feeds are drained;
  * otherwise the reads only serve to detect corruption. */
 void sim_readers_finish(struct sim_readers *readers, bool strict);
-uint32_t sim_readers_in_flight(const struct sim_readers *readers);
+uint32_t sim_readers_in_flight(struct sim_readers *readers);
 
 #endif

@@ -98,7 +98,7 @@ static void test_load_jobs_and_read_leases(void **state)
 {
     (void)state;
     struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
-    uint64_t messages = 0, retried = 0, leased_reads = 0;
+    uint64_t messages = 0, retried = 0, leased_reads = 0, shared_points = 0;
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_options options = {.seed = seed,
                                               .span_us = SPAN_US,
@@ -113,9 +113,10 @@ static void test_load_jobs_and_read_leases(void **state)
         messages += result.job_messages;
         retried += result.jobs_retried;
         leased_reads += result.leased_reads;
+        shared_points += result.shared_points;
     }
     print_message("%lu messages, %lu Broker Loads finished after a retry\n", messages, retried);
-    assert_true(messages > 0 && retried > 0 && leased_reads > 0);
+    assert_true(messages > 0 && retried > 0 && leased_reads > 0 && shared_points > 0);
 }
 
 static void test_deterministic(void **state)

@@ -150,8 +150,8 @@ static void print_sum(const struct sum *sum, double seconds)
     printf(
         "tables: %lu rebucketings, %lu partial updates, %lu differences, %lu reads under a TTL\n",
         all->rebucketings, all->partial_updates, all->differences, all->ttl_reads);
-    printf("read leases: %lu cached points, %lu of them used to read rows\n", all->leased_points,
-           all->leased_reads);
+    printf("read leases: %lu cached points, %lu of them used to read rows; %lu shared points\n",
+           all->leased_points, all->leased_reads, all->shared_points);
     printf("pauses: %lu of a leader; %lu latest reads reached a deposed one\n", all->pauses,
            all->deposed_reads);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,

@@ -707,6 +707,94 @@ static void test_get_overtakes_slow_batch(void **state)
     }
 }
 
+/* Gets that start in one turn of the loop. */
+struct gets {
+    struct read_api *api;
+    struct read_request request;
+    atomic_bool stop;
+    atomic_uint done, failed, newest;
+};
+
+static int lookup_key(void *ctx, const char *name, unsigned nth, char *out, size_t cap)
+{
+    (void)ctx;
+    if (strcmp(name, "key") != 0 || nth > 0)
+        return TG_NOT_FOUND;
+    snprintf(out, cap, "2");
+    return 0;
+}
+
+static void note_version(void *data, const struct msg_read_point_reply *point, const char *token)
+{
+    (void)token;
+    atomic_fetch_add(&((struct gets *)data)->newest, point->version == 3);
+}
+
+static void on_get(void *data, int err, const char *message, struct buf *rest)
+{
+    struct gets *gets = data;
+
+    (void)message, (void)rest;
+    atomic_fetch_add(&gets->failed, err != 0);
+    atomic_fetch_add(&gets->done, 1);
+}
+
+static void start_five_gets(void *data)
+{
+    struct gets *gets = data;
+    struct read_sink sink = {.describe = note_version, .stop = &gets->stop, .data = gets};
+
+    for (unsigned i = 0; i < 5; i++)
+        read_start(gets->api->api, &gets->request, &sink, on_get);
+}
+
+/* Responds to the held request with version 0, or with f->point_err. */
+static void respond_to_held(void *data)
+{
+    struct read_api *f = data;
+    struct msg_read_point_reply point;
+    struct buf header = BUF_INIT;
+
+    pthread_mutex_lock(&f->lock);
+    read_table_point(&f->table, 0, 0, &point);
+    msg_read_point_reply_encode(&point, &header);
+    msg_read_point_reply_close(&point);
+    f->hold = false;
+    rpc_request_reply_take(f->held[--f->held_count], f->point_err, &header, NULL);
+    f->point_err = 0;
+    pthread_mutex_unlock(&f->lock);
+}
+
+static void test_gets_share_only_a_later_request(void **state)
+{
+    static struct gets gets;
+    struct read_api *f = *state;
+
+    load_three(f);
+    for (unsigned fails = 0; fails <= 1; fails++) {
+        gets = (struct gets){.api = f};
+        assert_int_equal(
+            read_request_parse(READ_GET, "db", "t", lookup_key, NULL, &gets.request, NULL), 0);
+        expect(f, "/api/db/t/_get?key=2&format=csv", 200, "2,B\n");
+        pthread_mutex_lock(&f->lock);
+        f->hold = true;
+        f->points = 0;
+        f->point_err = fails ? TG_NOT_FOUND : 0;
+        pthread_mutex_unlock(&f->lock);
+        loop_thread_call(&f->thread, start_five_gets, &gets);
+        expect_points(f, 1);
+        loop_thread_call(&f->thread, start_five_gets, &gets);
+        loop_thread_call(&f->thread, start_five_gets, &gets);
+        loop_thread_call(&f->thread, respond_to_held, f);
+        while (atomic_load(&gets.done) < 15)
+            usleep(1000);
+        assert_int_equal(atomic_load(&gets.failed), fails ? 5 : 0);
+        assert_true(atomic_load(&gets.newest) >= 10); /* a get may be attempted twice */
+        assert_int_equal(points(f), fails ? 11 : 2);
+        read_request_close(&gets.request);
+    }
+}
+
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
@@ -765,6 +853,7 @@ int main(void)
         TEST(test_long_poll_timeout),
         TEST_DUPLICATE(test_duplicate_table_changes),
         TEST(test_concurrent_reads_and_loads),
+        TEST(test_gets_share_only_a_later_request),
         TEST(test_shutdown_with_pending_reads),
     };
 

@@ -1,0 +1,240 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each request carries a list of the calls that its response completes. */
+#include "participant/read/point_resolver.h"
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/clock.h"
+#include "common/proto/message.h"
+
+enum { RESOLVE_TIMEOUT_MS = 10000, SHARED_TABLES = 32 };
+
+struct point_call {
+    struct point_resolver *resolver;
+    struct msg_read_point request; /* only the table, bound, epoch and wants_lease */
+    bool shares;                   /* it may use the request of another call */
+    struct shared_table *table;    /* in the first call of that table's request */
+    uint64_t asked_us;
+    point_done *done;
+    void *data;
+    struct point_call *prev, *next;
+};
+
+/* A table that had no partitions when it was last resolved. */
+struct shared_table {
+    char db[NAME_BYTES], name[NAME_BYTES]; /* empty if the slot is unused */
+    bool in_flight;
+    struct point_call *waiting;
+};
+
+struct point_resolver {
+    struct loop *loop;
+    struct leader_client *leader;
+    atomic_uint refs; /* the owner, each request in flight, and turn_end while it is armed */
+    struct loop_turn_hook turn_end;
+    struct point_cache cache;
+    struct shared_table tables[SHARED_TABLES];
+    unsigned next_victim;
+};
+
+static void release(struct point_resolver *resolver)
+{
+    if (atomic_fetch_sub(&resolver->refs, 1) != 1)
+        return;
+    point_cache_clear(&resolver->cache);
+    free(resolver);
+}
+
+static void send_request(struct point_resolver *resolver, uint16_t type,
+                         const struct msg_read_point *request, uint64_t timeout_ms, rpc_done *done,
+                         void *data)
+{
+    struct buf head = BUF_INIT;
+
+    msg_read_point_encode(request, &head);
+    /* Followers can resolve historical and local reads, which therefore survive an election. */
+    if (request->local || request->bound.at != READ_LATEST)
+        leader_client_call_any(resolver->leader, type, &head, timeout_ms, done, data);
+    else
+        leader_client_call(resolver->leader, type, &head, timeout_ms, 0, done, data);
+}
+
+static void on_reply(void *data, const struct rpc_reply *reply);
+
+static void send_calls(struct point_call *calls, const struct msg_read_point *request,
+                       uint64_t timeout_ms)
+{
+    atomic_fetch_add(&calls->resolver->refs, 1);
+    send_request(calls->resolver, MSG_READ_POINT, request, timeout_ms, on_reply, calls);
+}
+
+/* ---- Sharing a request ---- */
+
+static struct shared_table *find_table(struct point_resolver *resolver,
+                                       const struct msg_read_point *request)
+{
+    for (struct shared_table *t = resolver->tables; t < resolver->tables + SHARED_TABLES; t++)
+        if (t->name[0] != '\0' && strcmp(t->name, request->table) == 0 &&
+            strcmp(t->db, request->db) == 0)
+            return t;
+    return NULL;
+}
+
+static void add_table(struct point_resolver *resolver, const struct msg_read_point *request)
+{
+    struct shared_table *table = &resolver->tables[resolver->next_victim++ % SHARED_TABLES];
+
+    if (table->in_flight || table->waiting != NULL)
+        return;
+    memcpy(table->db, request->db, sizeof table->db);
+    memcpy(table->name, request->table, sizeof table->name);
+}
+
+/* The calls that wait are sent one by one, each with the rest of its own timeout. */
+static void remove_table(struct shared_table *table)
+{
+    const uint64_t now_us = clock_monotonic_us(clock_system());
+
+    table->name[0] = '\0';
+    for (struct point_call *call; (call = table->waiting) != NULL;) {
+        const uint64_t waited_ms = (now_us - call->asked_us) / 1000;
+
+        DL_DELETE(table->waiting, call);
+        call->next = NULL;
+        send_calls(call, &call->request, RESOLVE_TIMEOUT_MS - MIN(waited_ms, RESOLVE_TIMEOUT_MS));
+    }
+}
+
+static void on_turn_end(struct loop_turn_hook *hook)
+{
+    struct point_resolver *resolver = hook->data;
+
+    for (struct shared_table *t = resolver->tables; t < resolver->tables + SHARED_TABLES; t++) {
+        struct point_call *calls = t->waiting;
+
+        if (calls == NULL || t->in_flight)
+            continue;
+        t->waiting = NULL;
+        t->in_flight = true;
+        calls->table = t;
+        /* The last call has seen the newest read epoch. */
+        send_calls(calls, &calls->prev->request, RESOLVE_TIMEOUT_MS);
+    }
+    release(resolver);
+}
+
+static void send_after_turn(struct point_resolver *resolver, const struct shared_table *table)
+{
+    if (table->waiting == NULL || table->in_flight || resolver->turn_end.armed)
+        return;
+    atomic_fetch_add(&resolver->refs, 1);
+    loop_turn_hook_arm(resolver->loop, &resolver->turn_end);
+}
+
+/* `calls` has got its response. */
+static void update_table(const struct point_call *calls, bool can_share)
+{
+    struct point_resolver *resolver = calls->resolver;
+
+    if (calls->table == NULL) {
+        if (can_share && find_table(resolver, &calls->request) == NULL)
+            add_table(resolver, &calls->request);
+        return;
+    }
+    calls->table->in_flight = false;
+    if (can_share)
+        send_after_turn(resolver, calls->table);
+    else
+        remove_table(calls->table);
+}
+
+/* ---- Requests ---- */
+
+static void on_reply(void *data, const struct rpc_reply *reply)
+{
+    struct point_call *calls = data, *call, *next;
+    struct point_resolver *resolver = calls->resolver;
+    struct resolved_point resolved = {.bytes = reply->header.len};
+    unsigned count = 0;
+    int err = reply->err;
+
+    if (err == 0)
+        err = msg_read_point_reply_decode(reply->header, &resolved.point);
+    LL_COUNT(calls, call, count);
+    if (err != 0)
+        msg_read_point_reply_init(&resolved.point);
+    else if (calls->request.wants_lease)
+        resolved.shared = point_cache_add(&resolver->cache, &calls->request, &resolved.point,
+                                          resolved.bytes, calls->asked_us);
+    else if (count > 1)
+        resolved.shared = point_cache_share(&resolved.point, count);
+    if (calls->shares)
+        update_table(calls, err == 0 && resolved.point.partitions.kind == PARTITION_NONE);
+    LL_FOREACH_SAFE(calls, call, next)
+    {
+        call->done(call->data, err, reply->message, &resolved);
+        free(call);
+    }
+    release(resolver);
+}
+
+void point_resolver_ask(struct point_resolver *resolver, const struct msg_read_point *request,
+                        bool may_share, point_done *done, void *data)
+{
+    struct point_call *call = tg_must_malloc(sizeof *call);
+
+    *call = (struct point_call){.resolver = resolver,
+                                .request = {.bound = request->bound,
+                                            .read_epoch = request->read_epoch,
+                                            .wants_lease = request->wants_lease},
+                                .shares = may_share && request->bound.at == READ_LATEST &&
+                                          !request->local && !request->with_changes,
+                                .asked_us = clock_monotonic_us(clock_system()),
+                                .done = done,
+                                .data = data};
+    memcpy(call->request.db, request->db, sizeof request->db);
+    memcpy(call->request.table, request->table, sizeof request->table);
+    struct shared_table *table = call->shares ? find_table(resolver, request) : NULL;
+    if (table == NULL) {
+        send_calls(call, request, RESOLVE_TIMEOUT_MS);
+        return;
+    }
+    DL_APPEND(table->waiting, call);
+    send_after_turn(resolver, table);
+}
+
+void point_resolver_ask_database(struct point_resolver *resolver,
+                                 const struct msg_read_point *request, rpc_done *done, void *data)
+{
+    send_request(resolver, MSG_READ_DATABASE, request, RESOLVE_TIMEOUT_MS, done, data);
+}
+
+struct cached_point *point_resolver_find(struct point_resolver *resolver,
+                                         const struct msg_read_point *request,
+                                         struct msg_read_point_reply *point)
+{
+    if (!request->wants_lease)
+        return NULL;
+    return point_cache_find(&resolver->cache, request, clock_monotonic_us(clock_system()), point);
+}
+
+struct point_resolver *point_resolver_open(struct loop *loop, struct leader_client *leader)
+{
+    struct point_resolver *resolver = tg_must_calloc(1, sizeof *resolver);
+
+    resolver->loop = loop;
+    resolver->leader = leader;
+    resolver->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = resolver};
+    atomic_init(&resolver->refs, 1);
+    return resolver;
+}
+
+void point_resolver_close(struct point_resolver *resolver)
+{
+    release(resolver);
+}
