@@ -22,6 +22,7 @@ enum {
     REPLACE_DEAD_MS = 2500, /* this and the next are enabled for some seeds only */
     COMPARE_INTERVAL_MS = 8000,
     PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
+    PAUSE_US_MIN = 500 * 1000,
     PAUSE_US_MAX = 2500 * 1000,
     UNAWARE_US_MAX = 1000 * 1000,
     SNAPSHOT_BYTES = 6 * 1024,
@@ -55,17 +56,38 @@ static bool is_paused(const struct sim_coordinator *coordinator)
     return coordinator->up && coordinator->net->world.now_us < coordinator->resumes_us;
 }
 
+static void ignore_response(void *data, int err, const char *message, struct slice header)
+{
+    (void)data, (void)err, (void)message, (void)header;
+}
+
+/* Clients soon give up on a paused node. These reads wait for it; sim_response_end checks them. */
+static void read_every_table(struct sim_coordinator *coordinator)
+{
+    for (unsigned i = 0; i < SIM_TABLES; i++) {
+        struct msg_read_point message = {.db = "db"};
+        struct buf header = BUF_INIT;
+        snprintf(message.table, sizeof message.table, "t%u", i);
+        msg_read_point_encode(&message, &header);
+        sim_coordinator_call(coordinator, MSG_READ_POINT, buf_slice(&header), ignore_response,
+                             NULL);
+        buf_close(&header);
+    }
+}
+
 /* Raft stays stalled for longer, so that the node runs on as leader, as if its clock had stopped. */
 static void begin_pause(struct sim_coordinator *coordinator)
 {
     struct sim_net *net = coordinator->net;
     coordinator->pauses = false;
-    coordinator->resumes_us = net->world.now_us + sim_world_below(&net->world, PAUSE_US_MAX);
+    coordinator->resumes_us =
+        net->world.now_us + sim_world_between(&net->world, PAUSE_US_MIN, PAUSE_US_MAX);
     mem_raft_stall(net->mem, coordinator->i,
                    coordinator->resumes_us + sim_world_below(&net->world, UNAWARE_US_MAX));
     net->result->pauses++;
     sim_world_trace(&net->world, "pause coordinator=%u until=%lu", coordinator->i + 1,
                     coordinator->resumes_us);
+    read_every_table(coordinator);
 }
 
 static void after_pause(struct sim_coordinator *coordinator, uint64_t us, void (*run)(void *data),
@@ -118,7 +140,8 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct sim_outgoing call = *(struct sim_outgoing *)data;
     free(data);
-    if (call.confirms && call.coordinator->pauses && !call.coordinator->net->settling)
+    if (call.confirms && call.coordinator->pauses && call.coordinator->up &&
+        !call.coordinator->net->settling)
         begin_pause(call.coordinator);
     if (!is_paused(call.coordinator)) {
         deliver(call, reply);
