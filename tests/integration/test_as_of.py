@@ -55,7 +55,7 @@ def test_latest_reads_write_no_log_entries(c):
     c.load_ok("latest", "1\ta\n")
     entries, rounds = count("batches_proposed"), count("read_rounds")
     for _ in range(100):
-        assert c.read("latest", "_get?key=1", node=c.participants[0]) == ["1,a"]
+        assert c.read("latest", "_get?key=1", node=c.participants[0].http) == ["1,a"]
     assert count("read_rounds") >= rounds + 50
     assert count("batches_proposed") < entries + 50  # background work adds a few
 
