@@ -16,7 +16,9 @@ enum {
     ARCHIVE_VALUE_BYTES_MAX = 256 * 1024,
     ARCHIVE_PUT_BYTES_MAX = 4 * 1024 * 1024, /* also the limit of a range response */
     ARCHIVE_PUT_TIMEOUT_MS = 15000,
-    ARCHIVE_RANGE_ROWS_MAX = 1024
+    ARCHIVE_RANGE_ROWS_MAX = 1024,
+    /* The first byte of a compressed value, from feature level 2. No record starts with it. */
+    ARCHIVE_PACKED = 0xC1
 };
 
 /* node and epoch identify the receiver. */

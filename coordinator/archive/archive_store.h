@@ -3,8 +3,8 @@
  * the coordinators' memory. It is implemented with a system table in production and in memory in
  * tests. Use it on the leader's loop.
  *
- * A put that failed may still take effect, even after later puts. So a key must always be written
- * with the same value. */
+ * A put that failed may still take effect, even after later puts. So all values of a key must
+ * have the same meaning. */
 #ifndef TG_COORDINATOR_ARCHIVE_ARCHIVE_STORE_H
 #define TG_COORDINATOR_ARCHIVE_ARCHIVE_STORE_H
 

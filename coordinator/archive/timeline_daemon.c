@@ -7,11 +7,10 @@
 
 #include "common/base/log.h"
 #include "coordinator/archive/archive_store.h"
-#include "coordinator/archive/timeline_key.h"
+#include "coordinator/archive/timeline_rows.h"
 
 enum {
     COLLECT_MS = 1000,
-    PUT_BYTES = ARCHIVE_PUT_BYTES_MAX / 2,
     /* While this much awaits the archive, summaries cover longer periods instead of adding to it. */
     SEALED_BYTES_MAX = 32 * 1024 * 1024
 };
@@ -140,23 +139,12 @@ static void on_put(struct daemon *daemon, const void *arg, int err, const char *
 static void put_pages(struct timeline_daemon *d, const struct timeline *timeline)
 {
     struct archive_store *archive = d->base.context->archive;
-    struct buf rows = BUF_INIT, key = BUF_INIT, value = BUF_INIT;
+    struct buf rows = BUF_INIT;
 
-    d->put_pages = timeline->archived_pages;
-    for (const struct timeline_page *page = timeline->sealed; page != NULL && rows.len < PUT_BYTES;
-         page = page->next) {
-        buf_clear(&value);
-        record_encode(timeline_page_record, page, &value);
-        archive_row_append(&rows, timeline_key(page->timeline, page->after_us, &key),
-                           slice_of(value.data, value.len));
-        TG_CHECK_MEMORY(value.err == 0 && rows.err == 0);
-        d->put_pages++;
-    }
+    d->put_pages = timeline->archived_pages + timeline_rows_encode(daemon_state(&d->base), &rows);
     archive->ops->put(archive, buf_slice(&rows), daemon_call_end,
                       daemon_call_begin(&d->base, on_put, DAEMON_NO_ARG));
     buf_close(&rows);
-    buf_close(&key);
-    buf_close(&value);
 }
 
 /* ---- The daemon ---- */

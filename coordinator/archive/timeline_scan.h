@@ -22,7 +22,10 @@ struct timeline_scan {
      * unavailable), TG_CORRUPT (it lacks a page). */
     void (*done)(void *data, int err, const char *error);
     void *data;
-    uint32_t fetch_pages; /* private */
+    /* Private. */
+    uint32_t fetch_pages;
+    timeline_id source; /* whose pages are being read; if not `timeline`, */
+    uint64_t source_us; /* only down to this time, exclusive */
 };
 
 /* Uses `timeline` only during the call. Loop only. */

@@ -3,11 +3,16 @@
  * big-endian; ~ inverts them, so that the newest sorts first.
  *
  *     key                                            value
- *     'l', database, label, NUL, ~id                 the transaction's record (txn_record)
- *     'x', ~(id / TXN_GROUP), checksum of the value  records of transactions in that group
+ *     'x', ~(id / TXN_GROUP), checksum of the value  records of transactions in that group (txn_record)
+ *     'l', database, label, NUL, ~id                 level 1: the record; level 2: empty
+ *     'l', database, stem, 1, label's hash, ~id      level 2, if the label ends with a UUID: empty
  *
- * Grouping by id nearly halves the number of rows. A group has several rows if its transactions were
- * archived at different times, and a repeated put may store a transaction in more than one. */
+ * From feature level 2 the records of a group are packed, and a label's row only refers to its record,
+ * which the same put stores. A stem is a label with only the first four digits of its UUID, which would
+ * otherwise be the largest part of the archive. Such a row may thus belong to another label.
+ *
+ * A group has several rows if its transactions were archived at different times, and a repeated put may
+ * store a transaction in more than one. */
 #ifndef TG_COORDINATOR_ARCHIVE_TXN_ROWS_H
 #define TG_COORDINATOR_ARCHIVE_TXN_ROWS_H
 
@@ -16,13 +21,31 @@
 enum { TXN_GROUP = 32 };
 
 /* Appends the rows of these transactions, and sorts the array by id. Errors are sticky in rows. */
-void txn_rows_encode(const struct txn **txns, uint32_t count, struct buf *rows);
+void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_level,
+                     struct buf *rows);
 
 /* Set [from, to) to the keys of one label or of all labels with a prefix, and to the keys that cover
  * the ids from low to high inclusive. */
 void txn_rows_label_range(db_id db, const char *label, bool prefix, struct buf *from,
                           struct buf *to);
 void txn_rows_id_range(txn_id low, txn_id high, struct buf *from, struct buf *to);
+/* The label range omits rows whose stem is shorter than the label or prefix. Each call sets the next
+ * range of those, or returns false if there is none. *next starts at 0. */
+bool txn_rows_stem_range(db_id db, const char *label, bool prefix, size_t *next, struct buf *from,
+                         struct buf *to);
+
+/* The key of a row by label. */
+struct txn_reference {
+    txn_id id;
+    bool is_stem;
+    char label[LABEL_BYTES]; /* or its stem */
+};
+/* Returns 0 or TG_CORRUPT. */
+int txn_rows_read_reference(struct slice key, struct txn_reference *reference);
+/* The id / TXN_GROUP of a row by id. */
+uint64_t txn_rows_read_group(struct slice key);
+/* Points `records` at those of a value, which are unpacked into `scratch` if need be. */
+void txn_rows_read_records(struct slice value, struct buf *scratch, struct cursor *records);
 
 /* Decodes the next record into a transaction that belongs to no table. Returns NULL on an error,
  * which is sticky in the cursor. Free the result with txn_copy_free, which accepts NULL. */

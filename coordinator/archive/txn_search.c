@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Searches memory, then pages through a key range of the archive. */
+/* Searches memory, then pages through key ranges of the archive. Rows by label may only refer to their
+ * records (txn_rows.h). The scan collects such ids, and pauses to fetch them when it may have enough. */
 #include "coordinator/archive/txn_search.h"
 
 #include <inttypes.h>
@@ -11,7 +12,21 @@
 #include "common/base/metrics.h"
 #include "coordinator/archive/txn_rows.h"
 
-enum { GROUP_ROWS_PER_READ = 128 };
+enum {
+    GROUP_ROWS_PER_READ = 128,
+    FETCH_GAP_MAX = 32 * TXN_GROUP /* reading past this many ids is cheaper than another read */
+};
+
+struct row_range {
+    struct buf from, to; /* the keys still to read */
+    uint32_t read_limit; /* rows per read */
+    bool end;            /* there are no more rows */
+};
+
+struct wanted {
+    txn_id id;
+    bool seen;
+};
 
 struct search {
     struct archive_store *store;
@@ -20,14 +35,21 @@ struct search {
     void *data;
     uint64_t elapsed_ms, keep_ms; /* from the state */
     txn_id lowest_id;             /* of the archived transactions that may be unexpired */
-    uint64_t lost_until_ms; /* until then, an unexpired match may be missing from the archive */
+    uint64_t lost_until_ms;     /* until then, an unexpired match may be missing from the archive */
+    bool has_losses, has_stems; /* the archive may lack rows; it may have rows by stem */
 
-    struct buf from, to; /* the keys still to read */
-    bool by_id;          /* they are keys of groups, not of labels */
-    uint32_t read_limit; /* rows per read */
-    uint64_t scanned;    /* records read from this range */
-    txn_id last_id;      /* of the last one */
+    struct row_range scan;
+    bool by_id;       /* it has keys of groups, not of labels */
+    size_t next_stem; /* see txn_rows_stem_range */
+    uint64_t scanned; /* records and references that it has read */
+    txn_id last_id;   /* of the last one */
     char last_label[LABEL_BYTES];
+
+    struct wanted *wanted; /* referred to and not yet fetched; newest first while `fetching` */
+    uint32_t wanted_count;
+    struct row_range fetch; /* of the groups of the first `fetching` of them */
+    uint32_t fetching;
+    struct buf unpacked;
 
     struct txn **found; /* owned copies */
     uint32_t count, capacity;
@@ -103,8 +125,12 @@ static void finish(struct search *s, int err, const char *error)
     for (uint32_t i = 0; i < s->count; i++)
         txn_copy_free(s->found[i]);
     free(s->found);
-    buf_close(&s->from);
-    buf_close(&s->to);
+    free(s->wanted);
+    buf_close(&s->scan.from);
+    buf_close(&s->scan.to);
+    buf_close(&s->fetch.from);
+    buf_close(&s->fetch.to);
+    buf_close(&s->unpacked);
     free(s);
 }
 
@@ -151,34 +177,128 @@ static bool search_memory(struct search *s, const struct state *state)
 
 static archive_done on_rows;
 
+static struct row_range *current_range(struct search *s)
+{
+    return s->fetching > 0 ? &s->fetch : &s->scan;
+}
+
 static void read_more(struct search *s)
 {
-    TG_CHECK_MEMORY(s->from.err == 0 && s->to.err == 0);
-    s->store->ops->range(s->store, slice_of(s->from.data, s->from.len),
-                         slice_of(s->to.data, s->to.len), s->read_limit, on_rows, s);
+    const struct row_range *range = current_range(s);
+
+    TG_CHECK_MEMORY(range->from.err == 0 && range->to.err == 0);
+    s->store->ops->range(s->store, buf_slice(&range->from), buf_slice(&range->to),
+                         range->read_limit, on_rows, s);
 }
 
 static void scan_ids(struct search *s, txn_id low, txn_id high)
 {
     s->by_id = true;
     s->scanned = 0;
-    s->read_limit = GROUP_ROWS_PER_READ;
-    txn_rows_id_range(low, high, &s->from, &s->to);
+    s->wanted_count = 0;
+    s->scan.read_limit = GROUP_ROWS_PER_READ;
+    txn_rows_id_range(low, high, &s->scan.from, &s->scan.to);
     read_more(s);
+}
+
+/* Copies the label, or the prefix up to its first wildcard. Returns true for a prefix. */
+static bool get_literal(const struct search *s, char literal[LABEL_BYTES])
+{
+    bool prefix = s->query.kind == TXN_SEARCH_PREFIX;
+
+    memcpy(literal, s->query.label, LABEL_BYTES);
+    if (prefix)
+        *strchrnul(literal, TXN_SEARCH_ANY) = '\0';
+    return prefix;
 }
 
 static void scan_labels(struct search *s)
 {
-    bool prefix = s->query.kind == TXN_SEARCH_PREFIX;
     char literal[LABEL_BYTES];
+    bool prefix = get_literal(s, literal);
 
-    s->read_limit =
+    s->scan.read_limit =
         prefix || s->query.limit > ARCHIVE_RANGE_ROWS_MAX ? ARCHIVE_RANGE_ROWS_MAX : s->query.limit;
-    memcpy(literal, s->query.label, sizeof literal);
-    if (prefix)
-        *strchrnul(literal, TXN_SEARCH_ANY) = '\0';
-    txn_rows_label_range(s->query.db, literal, prefix, &s->from, &s->to);
+    txn_rows_label_range(s->query.db, literal, prefix, &s->scan.from, &s->scan.to);
     read_more(s);
+}
+
+/* Moves the scan to the next range of stems, if there is one. */
+static bool next_stem_range(struct search *s)
+{
+    char literal[LABEL_BYTES];
+    bool prefix = get_literal(s, literal);
+
+    return !s->by_id && s->has_stems &&
+           txn_rows_stem_range(s->query.db, literal, prefix, &s->next_stem, &s->scan.from,
+                               &s->scan.to);
+}
+
+static int compare_wanted(const void *a, const void *b)
+{
+    txn_id left = ((const struct wanted *)a)->id, right = ((const struct wanted *)b)->id;
+
+    return (left < right) - (left > right);
+}
+
+/* Reads the newest wanted record, and those that follow it closely. */
+static void fetch_wanted(struct search *s)
+{
+    const struct wanted *wanted = s->wanted;
+    uint32_t n = 1;
+
+    while (n < s->wanted_count && wanted[n - 1].id - wanted[n].id <= FETCH_GAP_MAX)
+        n++;
+    s->fetching = n;
+    s->fetch.read_limit = GROUP_ROWS_PER_READ;
+    txn_rows_id_range(wanted[n - 1].id, wanted[0].id, &s->fetch.from, &s->fetch.to);
+    read_more(s);
+}
+
+/* A record that is referred to but missing must not make its label free. After a loss it counts as a
+ * lost row, for is_uncertain. */
+static int end_fetch(struct search *s)
+{
+    for (uint32_t i = 0; i < s->fetching; i++)
+        if (!s->wanted[i].seen && !s->has_losses)
+            return TG_CORRUPT;
+    s->wanted_count -= s->fetching;
+    memmove(s->wanted, s->wanted + s->fetching, s->wanted_count * sizeof *s->wanted);
+    s->fetching = 0;
+    return 0;
+}
+
+/* The index of the first record being fetched with this id or a lower one; `fetching` if none has. */
+static uint32_t seek_wanted(const struct search *s, txn_id id)
+{
+    uint32_t low = 0, high = s->fetching;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (s->wanted[middle].id > id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool wants_group(const struct search *s, uint64_t group)
+{
+    uint32_t at = seek_wanted(s, group * TXN_GROUP + TXN_GROUP - 1);
+
+    return at < s->fetching && s->wanted[at].id / TXN_GROUP == group;
+}
+
+/* Returns true if the record is wanted. */
+static bool mark_seen(struct search *s, txn_id id)
+{
+    uint32_t first = seek_wanted(s, id), at = first;
+
+    for (; at < s->fetching && s->wanted[at].id == id; at++)
+        s->wanted[at].seen = true;
+    return at > first;
 }
 
 /* If the last label did not match the prefix, skips all that start with the same mismatch. Connectors
@@ -191,15 +311,22 @@ static void skip_mismatch(struct search *s)
     if (s->query.label[n] == '\0' || s->last_label[n] == '\0')
         return;
     s->last_label[n + 1] = '\0';
-    txn_rows_label_range(s->query.db, s->last_label, true, &start, &s->from);
+    txn_rows_label_range(s->query.db, s->last_label, true, &start, &s->scan.from);
     buf_close(&start);
+}
+
+static void count_scanned(struct search *s, txn_id id, const char *label)
+{
+    s->scanned++;
+    s->last_id = id;
+    snprintf(s->last_label, sizeof s->last_label, "%s", label);
 }
 
 static int take_records(struct search *s, struct slice value)
 {
     struct cursor records;
 
-    cursor_init(&records, value.data, value.len);
+    txn_rows_read_records(value, &s->unpacked, &records);
     do {
         struct txn *txn = txn_copy_read(&records);
 
@@ -207,10 +334,9 @@ static int take_records(struct search *s, struct slice value)
             break;
         if (!txn_state_is_final(txn->state))
             cursor_fail(&records, TG_CORRUPT);
-        s->scanned++;
-        s->last_id = txn->id;
-        snprintf(s->last_label, sizeof s->last_label, "%s", txn->label);
-        if (matches(s, txn))
+        if (s->fetching == 0)
+            count_scanned(s, txn->id, txn->label);
+        if ((s->fetching == 0 || mark_seen(s, txn->id)) && matches(s, txn))
             add_result(s, txn);
         else
             txn_copy_free(txn);
@@ -218,9 +344,32 @@ static int take_records(struct search *s, struct slice value)
     return records.err;
 }
 
-/* Collects the matches and moves `from` past the rows. Sets *end if the range has no more. */
-static int take_rows(struct search *s, struct slice bytes, bool *end)
+static int take_reference(struct search *s, struct slice key)
 {
+    struct txn_reference reference;
+    int err = txn_rows_read_reference(key, &reference);
+
+    if (err != 0)
+        return err;
+    count_scanned(s, reference.id, reference.label);
+    if (s->query.kind == TXN_SEARCH_PREFIX) {
+        size_t n = matched_length(s->query.label, reference.label);
+
+        if (reference.id < s->lowest_id ||
+            (s->query.label[n] != '\0' && !(reference.is_stem && reference.label[n] == '\0')))
+            return 0;
+    }
+    if (s->wanted_count % ARCHIVE_RANGE_ROWS_MAX == 0)
+        s->wanted = tg_must_reallocarray(s->wanted, s->wanted_count + ARCHIVE_RANGE_ROWS_MAX,
+                                         sizeof *s->wanted);
+    s->wanted[s->wanted_count++] = (struct wanted){.id = reference.id};
+    return 0;
+}
+
+/* Collects the matches and references, and moves the current range past the rows. */
+static int take_rows(struct search *s, struct slice bytes)
+{
+    struct row_range *range = current_range(s);
     struct cursor rows;
     struct slice key, value;
     uint32_t count = 0;
@@ -228,18 +377,24 @@ static int take_rows(struct search *s, struct slice bytes, bool *end)
 
     cursor_init(&rows, bytes.data, bytes.len);
     for (; err == 0 && archive_row_read(&rows, &key, &value); count++) {
-        err = take_records(s, value);
-        buf_clear(&s->from);
-        buf_append(&s->from, key.data, key.len);
-        buf_append_u8(&s->from, 0);
+        if (s->fetching == 0 && !s->by_id && value.len == 0)
+            err = take_reference(s, key);
+        else if (s->fetching == 0 || wants_group(s, txn_rows_read_group(key)))
+            err = take_records(s, value);
+        buf_clear(&range->from);
+        buf_append(&range->from, key.data, key.len);
+        buf_append_u8(&range->from, 0);
     }
     trim_results(s);
-    *end = count < s->read_limit;
+    range->end = count < range->read_limit;
     return err != 0 ? err : rows.err;
 }
 
+/* Whether the rest of the scan's range can be skipped. */
 static bool has_enough(const struct search *s)
 {
+    if (s->query.kind == TXN_SEARCH_LABEL) /* the results may be from another range, and older */
+        return s->count == s->query.limit && s->last_id <= s->found[s->count - 1]->id;
     if (s->query.kind != TXN_SEARCH_NEWEST)
         return s->count == s->query.limit;
     /* The rows of a group are in no order, so the scan must have passed the oldest result's group. */
@@ -274,25 +429,16 @@ static void finish_scan(struct search *s)
     finish(s, err, msg.text);
 }
 
-static void on_rows(void *data, int err, const char *error, struct slice rows)
+static void continue_scan(struct search *s)
 {
-    struct search *s = data;
-    bool end = false;
-
-    if (err == 0) {
-        err = take_rows(s, rows, &end);
-        error = tg_strerror(err);
-    }
-    if (err == TG_TOO_LARGE && s->read_limit > 1) { /* transactions with many loads */
-        s->read_limit /= 2;
-        read_more(s);
-    } else if (err != 0) {
-        struct tg_errmsg msg;
-
-        tg_fail(&msg, err, "could not read the transaction archive: %s; retry later", error);
-        finish(s, TG_QUORUM, msg.text);
-    } else if (end || has_enough(s)) {
-        finish_scan(s);
+    if (s->wanted_count > 0 && (s->scan.end || s->count + s->wanted_count >= s->query.limit)) {
+        qsort(s->wanted, s->wanted_count, sizeof *s->wanted, compare_wanted);
+        fetch_wanted(s);
+    } else if (s->scan.end || has_enough(s)) {
+        if (next_stem_range(s))
+            read_more(s);
+        else
+            finish_scan(s);
     } else if (s->scanned < TXN_SEARCH_SCAN_MAX) {
         if (!s->by_id)
             skip_mismatch(s);
@@ -303,6 +449,35 @@ static void on_rows(void *data, int err, const char *error, struct slice rows)
     } else {
         finish(s, TG_TOO_LARGE,
                "too many archived transactions to search: start the pattern with a longer prefix");
+    }
+}
+
+static void on_rows(void *data, int err, const char *error, struct slice rows)
+{
+    struct search *s = data;
+    struct row_range *range = current_range(s);
+    bool fetched = s->fetching > 0;
+
+    if (err == 0) {
+        err = take_rows(s, rows);
+        if (err == 0 && fetched && range->end)
+            err = end_fetch(s);
+        error = tg_strerror(err);
+    }
+    if (err == TG_TOO_LARGE && range->read_limit > 1) { /* transactions with many loads */
+        range->read_limit /= 2;
+        read_more(s);
+    } else if (err != 0) {
+        struct tg_errmsg msg;
+
+        tg_fail(&msg, err, "could not read the transaction archive: %s; retry later", error);
+        finish(s, TG_QUORUM, msg.text);
+    } else if (s->fetching > 0) {
+        read_more(s);
+    } else if (fetched && s->wanted_count > 0) {
+        fetch_wanted(s);
+    } else {
+        continue_scan(s);
     }
 }
 
@@ -318,6 +493,8 @@ void txn_search(struct archive_store *store, const struct state *state,
                          .data = data,
                          .elapsed_ms = state->elapsed_ms,
                          .keep_ms = state->limits.label_keep_ms,
+                         .has_losses = state->txns.evicted_labels.losses > 0,
+                         .has_stems = state->feature_level >= 2,
                          .lowest_id = label_filter_lowest_id(&state->txns.evicted_labels)};
     if (!search_memory(s, state)) {
         finish(s, 0, "");

@@ -9,7 +9,7 @@
 #include "common/types/ids.h"
 
 /* A participant uses its id, its registration epoch and a request number. For a client, node is 0
- * and the other fields are 128 random bits. The all-zero key means "no key". */
+ * and the other fields count up from a random start. The all-zero key means "no key". */
 #define REQUEST_KEY_FIELDS(F) \
     F(UINT(node_id), node)    \
     F(UINT(uint64_t), epoch)  \

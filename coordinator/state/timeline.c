@@ -207,9 +207,8 @@ void timeline_close(struct timeline *timeline)
 
 /* ---- Encoding ---- */
 
-static bool validate_page(void *record)
+bool timeline_page_is_valid(const struct timeline_page *page)
 {
-    const struct timeline_page *page = record;
     table_id table = timeline_table(page->timeline);
     uint64_t last_us = page->after_us;
     struct cursor cursor;
@@ -225,6 +224,11 @@ static bool validate_page(void *record)
         last_us = instant.completed_us;
     }
     return cursor_finish(&cursor) == 0 && last_us == page->last_us;
+}
+
+static bool validate_page(void *record)
+{
+    return timeline_page_is_valid(record);
 }
 
 #define PAGE_FIELDS(F)                              \

@@ -45,6 +45,7 @@ struct timeline_page {
 };
 /* The encoding in snapshots and in the archive. Decoding checks every instant. */
 const struct record_layout *timeline_page_record(void);
+bool timeline_page_is_valid(const struct timeline_page *page);
 
 struct timeline_log {
     struct timeline_page open;

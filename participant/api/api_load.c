@@ -540,11 +540,13 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
         free(pending);
         return;
     }
-    /* A nonzero random request key makes retries idempotent. */
-    do {
-        pending->message.request_hi = random_u64(api->random);
-        pending->message.request_lo = random_u64(api->random);
-    } while (pending->message.request_hi == 0 || pending->message.request_lo == 0);
+    /* The key makes retries idempotent. It counts from a random start, so that it archives compactly. */
+    if (api->key_hi == 0) {
+        api->key_hi = random_u64(api->random) | 1;
+        api->key_lo = random_u64(api->random) >> 1;
+    }
+    pending->message.request_hi = api->key_hi;
+    pending->message.request_lo = ++api->key_lo;
     pending->message.wait_visible_ms = api->commit_visible_wait_ms;
     msg_txn_2pc_encode(&pending->message, &header);
     pending->exchange = exchange;

@@ -20,6 +20,7 @@ struct api_load {
     uint64_t commit_visible_wait_ms; /* after which a 2PC commit succeeds without being visible */
     char address[ADDRESS_BYTES];     /* "host:port" in ErrorURL; "" for the request's Host header */
     bool https;
+    uint64_t key_hi, key_lo; /* the latest idempotency key; initially 0 */
 };
 
 /* Route handlers. */

@@ -6,7 +6,7 @@
 #include "common/proto/msg_archive.h"
 
 /* The marker keeps a field from being empty or \N, and a body from looking compressed. */
-enum { MARKER = '=', CODE_POINT_MIN = '0' };
+enum { MARKER = '=', PACKED_MARKER = '~', CODE_POINT_MIN = '0' };
 
 void archive_text_field(struct slice bytes, struct buf *text)
 {
@@ -28,6 +28,32 @@ void archive_text_field(struct slice bytes, struct buf *text)
     text->len = (size_t)(out - text->data);
 }
 
+/* These become the code point 128 higher. NUL could make a body look like UTF-16. */
+static bool is_special(unsigned point)
+{
+    return point == '\0' || point == '\n' || point == '\r' || point == '"' || point == ',';
+}
+
+/* The marker stands for the first byte. */
+static void append_packed(struct slice bytes, struct buf *text)
+{
+    unsigned bits = 0, count = 0;
+
+    buf_append_u8(text, PACKED_MARKER);
+    for (size_t i = 1; i < bytes.len || count > 0;) {
+        if (count < 7 && i < bytes.len) {
+            bits |= (unsigned)bytes.data[i++] << count;
+            count += 8;
+        }
+        unsigned point = bits & 0x7F;
+        if (is_special(point))
+            buf_append_u8(text, 0xC2);
+        buf_append_u8(text, (uint8_t)(is_special(point) ? 0x80 | point : point));
+        bits >>= 7;
+        count -= count < 7 ? count : 7;
+    }
+}
+
 int archive_text_from_rows(struct slice rows, struct buf *text)
 {
     struct cursor cursor;
@@ -37,7 +63,10 @@ int archive_text_from_rows(struct slice rows, struct buf *text)
     while (archive_row_read(&cursor, &key, &value)) {
         archive_text_field(key, text);
         buf_append_u8(text, ',');
-        archive_text_field(value, text);
+        if (value.len > 0 && value.data[0] == ARCHIVE_PACKED)
+            append_packed(value, text);
+        else
+            archive_text_field(value, text);
         buf_append_u8(text, '\n');
     }
     return cursor.err != 0 ? cursor.err : text->err;
@@ -70,6 +99,36 @@ static struct slice read_field(struct cursor *text, uint8_t terminator, uint8_t 
     return slice_of(NULL, 0);
 }
 
+/* Like read_field, for a value of at least one byte. */
+static struct slice read_packed(struct cursor *text, uint8_t *out, size_t max)
+{
+    unsigned bits = 0, count = 0;
+    size_t len = 0;
+
+    cursor_u8(text);
+    out[len++] = ARCHIVE_PACKED;
+    for (unsigned point; (point = cursor_u8(text)) != '\n' && text->err == 0;) {
+        bool escaped = point == 0xC2;
+
+        if (escaped)
+            point = cursor_u8(text) ^ 0x80u;
+        if (point >= 0x80 || is_special(point) != escaped || (count > 0 && len == max)) {
+            cursor_fail(text, TG_CORRUPT);
+            break;
+        }
+        bits |= point << count;
+        count += 7;
+        if (count >= 8) {
+            out[len++] = (uint8_t)bits;
+            bits >>= 8;
+            count -= 8;
+        }
+    }
+    if (bits != 0 || count == 7)
+        cursor_fail(text, TG_CORRUPT);
+    return slice_of(out, len);
+}
+
 int archive_text_to_rows(struct slice text, struct buf *rows)
 {
     size_t value_max = text.len < ARCHIVE_VALUE_BYTES_MAX ? text.len : ARCHIVE_VALUE_BYTES_MAX;
@@ -81,9 +140,11 @@ int archive_text_to_rows(struct slice text, struct buf *rows)
     cursor_init(&cursor, text.data, text.len);
     while (cursor.err == 0 && cursor_left(&cursor) > 0) {
         struct slice key = read_field(&cursor, ',', scratch.data, ARCHIVE_KEY_BYTES_MAX);
-        struct slice value = read_field(&cursor, '\n', scratch.data + key.len, value_max);
+        bool packed = cursor_left(&cursor) > 0 && text.data[cursor.at] == PACKED_MARKER;
+        struct slice value = packed ? read_packed(&cursor, scratch.data + key.len, value_max)
+                                    : read_field(&cursor, '\n', scratch.data + key.len, value_max);
 
-        if (key.len == 0)
+        if (key.len == 0 || packed != (value.len > 0 && value.data[0] == ARCHIVE_PACKED))
             cursor_fail(&cursor, TG_CORRUPT);
         if (cursor.err == 0)
             archive_row_append(rows, key, value);

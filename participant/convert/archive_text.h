@@ -3,7 +3,10 @@
  *
  * The table's columns hold text. A field is '=' followed by one code point per byte, offset past the
  * characters that CSV treats specially. Unlike Base64, this preserves the order of keys, and keeps
- * repeated bytes recognizable to block compression. */
+ * repeated bytes recognizable to block compression.
+ *
+ * That takes 1.7 bytes per random byte. A compressed value (ARCHIVE_PACKED) is therefore written as '~'
+ * followed by one code point per seven bits, which takes 1.19. */
 #ifndef TG_PARTICIPANT_CONVERT_ARCHIVE_TEXT_H
 #define TG_PARTICIPANT_CONVERT_ARCHIVE_TEXT_H
 

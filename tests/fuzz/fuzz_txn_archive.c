@@ -46,13 +46,16 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     state_init(&state);
     state.next_txn = 100;
+    state.feature_level = 2;
     label_filter_add(&state.txns.evicted_labels, &(struct txn){.id = 1, .db = 1, .label = label}, 1,
                      1);
     for (enum txn_search_kind kind = TXN_SEARCH_ID; kind <= TXN_SEARCH_PREFIX; kind++) {
         struct txn_query query = {.kind = kind, .id = 1, .db = 1, .label = "a", .limit = 2};
 
         txn_search(&store, &state, &query, on_found, NULL);
-        for (size_t len = size; pending != NULL; len = 0) {
+        /* The second read gets the rows that the first may refer to. */
+        for (size_t reads = 0; pending != NULL; reads++) {
+            size_t len = reads < 2 ? size : 0;
             archive_done *done = pending;
 
             pending = NULL;

@@ -99,13 +99,19 @@ static size_t lower_bound(const struct memory_archive *archive, struct slice key
     return low;
 }
 
+static bool is_level_2(struct slice value)
+{
+    return value.len == 0 || value.data[0] == ARCHIVE_PACKED;
+}
+
 static void insert(struct memory_archive *archive, struct slice key, struct slice value)
 {
     size_t at = lower_bound(archive, key);
     size_t count = archive->row_count;
 
     if (at < count && slice_equal(key_of(&archive->rows[at]), key)) {
-        TG_CHECK(slice_equal(value_of(&archive->rows[at]), value));
+        TG_CHECK(slice_equal(value_of(&archive->rows[at]), value) ||
+                 is_level_2(value_of(&archive->rows[at])) || is_level_2(value));
         return;
     }
     if ((count & (count - 1)) == 0) {

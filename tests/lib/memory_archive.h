@@ -18,7 +18,8 @@ void memory_archive_init(struct memory_archive *archive);
 void memory_archive_close(struct memory_archive *archive);
 /* Removes and returns the oldest pending operation, or NULL. */
 struct memory_operation *memory_archive_next(struct memory_archive *archive);
-/* Writes or reads the rows. Aborts if a put changes the value of a key. */
+/* Writes or reads the rows. A key keeps its first value. Aborts if a put has another, unless one of
+ * them is in a format of feature level 2. */
 void memory_archive_perform(struct memory_archive *archive, struct memory_operation *operation);
 /* Calls the operation's callback and frees it. */
 void memory_archive_complete(struct memory_operation *operation, int err);

@@ -38,6 +38,7 @@ static int setup(void **state)
 
     coordinator_scene_open(&f->scene);
     f->state = fake_consensus_state(f->scene.fake);
+    f->state->feature_level = 2;
     f->next_key = 1000;
     health_init(&f->health, 60000, clock_monotonic_ms(clock));
     memory_archive_init(&f->archive);
@@ -45,6 +46,13 @@ static int setup(void **state)
     f->scene.context.archive = &f->archive.store;
     f->archiver = daemon_open(&txn_archiver, &f->scene.context);
     *state = f;
+    return 0;
+}
+
+static int setup_level_1(void **state)
+{
+    setup(state);
+    ((struct fixture *)*state)->state->feature_level = 1;
     return 0;
 }
 
@@ -202,7 +210,8 @@ static void expect_same_after_archiving(struct fixture *f, void (*ask)(struct fi
     buf_close(&before);
 }
 
-static const char *const labels[] = {NULL, "a", "b", "ab", "ab"};
+#define UUID "0123abcd-4567-4000-8000-0123456789ab"
+static const char *const labels[] = {NULL, "a", UUID, "ab", "ab"};
 
 /* Every request about transactions 1 to 4, as a retry and with a new key. */
 static void ask_everything(struct fixture *f)
@@ -260,7 +269,7 @@ static void ask_listings(struct fixture *f)
     unsigned reads = f->archive.reads;
     assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'p_2_11%'"), 0);
     assert_true(responded(f, "\"p_2_1100\""));
-    assert_in_range(f->archive.reads - reads, 0, 8); /* 11 without skipping */
+    assert_in_range(f->archive.reads - reads, 0, 10); /* 13 without skipping */
 }
 
 static void test_listings_page_through_the_archive(void **state)
@@ -274,6 +283,104 @@ static void test_listings_page_through_the_archive(void **state)
         load(f, label, "abort");
     }
     expect_same_after_archiving(f, ask_listings);
+}
+
+static void ask_uuids(struct fixture *f)
+{
+    static const char *const heads[] = {"", "job_", "0a"};
+    char condition[128];
+
+    for (size_t i = 0; i < sizeof heads / sizeof heads[0]; i++) {
+        for (int len = 0; len <= (int)strlen(UUID); len++) {
+            snprintf(condition, sizeof condition, "WHERE label LIKE '%s%.*s%%'", heads[i], len,
+                     UUID);
+            assert_int_equal(query(f, QUERY_STATEMENT, condition), 0);
+            assert_true(responded(f, UUID));
+        }
+        snprintf(condition, sizeof condition, "WHERE label = '%s%s'", heads[i], UUID);
+        assert_int_equal(query(f, QUERY_STATEMENT, condition), 0);
+        snprintf(condition, sizeof condition, "%s%s", heads[i], UUID);
+        assert_int_equal(begin(f, condition), TG_LABEL_EXISTS);
+    }
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE '0_23abcd-45_7%'"), 0);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE '%89ab'"), 0);
+    query(f, QUERY_LOAD_STATE, "0123");
+}
+
+/* The oldest transaction of each label is archived at level 1, the others at level 2. */
+static void test_rows_of_both_levels(void **state)
+{
+    static const char *const names[] = {UUID,
+                                        "job_" UUID,
+                                        "0a" UUID,
+                                        UUID "_1",
+                                        UUID UUID,
+                                        "0123",
+                                        "0123abce-4567-4000-8000-0123456789ab"};
+    const size_t count = sizeof names / sizeof names[0];
+    struct fixture *f = *state;
+
+    for (size_t i = 0; i < 3 * count; i++) {
+        struct visible_txn visible = {.txn = f->state->next_txn};
+        struct command command = {.type = COMMAND_TXN_VISIBLE,
+                                  .visible = {.count = 1, .txns = &visible}};
+
+        two_phase(f, "begin", 0, names[i % count], f->next_key++);
+        two_phase(f, i < 2 * count ? "abort" : "commit", visible.txn, "", f->next_key++);
+        fake_consensus_do(f->scene.fake, &command);
+        if (i + 1 == count)
+            archive_all(f);
+    }
+    /* Here the first are in the archive and the rest in memory. */
+    buf_clear(&f->all);
+    ask_uuids(f);
+    struct buf before = f->all;
+    buf_init(&f->all);
+    f->state->feature_level = 2;
+    archive_all(f);
+    ask_uuids(f);
+    assert_true(slice_equal(buf_slice(&f->all), buf_slice(&before)));
+    buf_close(&before);
+
+    unsigned reads = f->archive.reads;
+    query(f, QUERY_LOAD_STATE, UUID);
+    assert_true(responded(f, "VISIBLE"));
+    assert_int_equal(f->archive.reads - reads, 3); /* the label, its stem, the record */
+}
+
+static void test_missing_record_does_not_free_its_label(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    archive_all(f);
+    f->archive.row_count--; /* hides the row by id, which is the last */
+    assert_int_equal(begin(f, "a"), TG_QUORUM);
+    label_filter_set_lost(&f->state->txns.evicted_labels);
+    assert_int_equal(begin(f, "a"), TG_REFUSED);
+    f->archive.row_count++;
+    assert_int_equal(begin(f, "a"), TG_LABEL_EXISTS);
+}
+
+static void ask_far_apart(struct fixture *f)
+{
+    unsigned reads = f->archive.reads;
+
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'far%'"), 0);
+    assert_true(responded(f, "\"far0\"") && responded(f, "\"far5\""));
+    assert_in_range(f->archive.reads - reads, 0, 4);
+}
+
+static void test_records_far_apart_are_fetched_separately(void **state)
+{
+    struct fixture *f = *state;
+    char label[] = "far0";
+
+    for (int i = 0; i < 6; i++, label[3]++) {
+        load(f, label, "commit");
+        f->state->next_txn += i % 2 == 0 ? 100 : 5000;
+    }
+    expect_same_after_archiving(f, ask_far_apart);
 }
 
 static void ask_wide(struct fixture *f)
@@ -431,6 +538,7 @@ static void test_eviction_during_a_search(void **state)
     struct memory_operation *read = hold_read(f);
     archive_all(f);
     memory_archive_complete(read, 0);
+    settle(f);
     assert_true(responded(f, "\"a1\"") && responded(f, "\"a2\""));
 }
 
@@ -443,7 +551,7 @@ static void test_eviction_in_the_batch_of_a_retry(void **state)
     start_begin(f, id, "a", 0);
     memory_archive_run(&f->archive, 0);
     assert_int_equal(await(f), 0);
-    assert_int_equal(f->archive.reads, 1);
+    assert_int_equal(f->archive.reads, 2); /* the label and the record */
 }
 
 static void test_expired_label_is_free_but_still_known(void **state)
@@ -520,14 +628,19 @@ static void test_close_with_operations_in_flight(void **state)
     assert_true(f->archive.puts == 2 && f->archive.reads == 1);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define LEVEL_1_TEST(name) cmocka_unit_test_setup_teardown(name, setup_level_1, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_responses_do_not_change),
+        LEVEL_1_TEST(test_responses_do_not_change),
+        LEVEL_1_TEST(test_rows_of_both_levels),
+        TEST(test_missing_record_does_not_free_its_label),
+        TEST(test_records_far_apart_are_fetched_separately),
         TEST(test_listings_page_through_the_archive),
-        TEST(test_transactions_with_many_loads),
+        LEVEL_1_TEST(test_transactions_with_many_loads),
         TEST(test_eviction_waits_for_the_put),
         TEST(test_lost_labels_stay_taken_until_they_expire),
         TEST(test_unreachable_archive_gives_no_outcome),

@@ -535,7 +535,7 @@ static void archive_txn(void)
     const struct txn *txn = coordinator_scene_state(&f.scene)->txns.finished.first;
     struct buf rows = BUF_INIT;
 
-    txn_rows_encode(&txn, 1, &rows);
+    txn_rows_encode(&txn, 1, FEATURE_LEVEL_MAX, &rows);
     f.archive.store.ops->put(&f.archive.store, buf_slice(&rows), on_archived, NULL);
     memory_archive_run(&f.archive, 0);
     buf_close(&rows);

@@ -69,6 +69,13 @@ static int setup(void **unused)
     return 0;
 }
 
+static int setup_level_2(void **unused)
+{
+    setup(unused);
+    f.state->feature_level = 2;
+    return 0;
+}
+
 static int teardown(void **unused)
 {
     (void)unused;
@@ -245,6 +252,34 @@ static void test_gap_between_pages_is_an_error(void **unused)
     assert_int_equal(f.err, TG_CORRUPT);
 }
 
+/* A table's pages may refer to the database's only where the same put has those. */
+static void test_pages_of_both_levels(void **unused)
+{
+    struct buf before = BUF_INIT, after = BUF_INIT;
+    char label[16];
+
+    (void)unused;
+    run_daemon(0);
+    f.state->feature_level = 2;
+    for (unsigned i = 1; i <= 600; i++) {
+        struct command command = {.type = COMMAND_TXN_ABORT};
+
+        snprintf(label, sizeof label, "late%u", i);
+        command.finish.txn =
+            coordinator_scene_load(&f.scene, 100000 + i, label, LOAD_FINISH_PRECOMMIT);
+        assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
+        if (i % 300 != 0)
+            continue;
+        list("t", "", 10000, &before);
+        assert_int_equal(run_daemon(0), 1);
+        list("t", "", 70, &after);
+        assert_string_equal(buf_cstr(&after), buf_cstr(&before));
+    }
+    assert_int_equal(count_instants(buf_cstr(&after)), TXNS / 3 * 2 + 600);
+    buf_close(&before);
+    buf_close(&after);
+}
+
 static void test_long_search_returns_a_cursor(void **unused)
 {
     (void)unused;
@@ -319,7 +354,8 @@ static void test_memory_is_bounded(void **unused)
     assert_int_equal(f.state->timeline.bytes, 0);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
+#define LEVEL_2_TEST(name) cmocka_unit_test_setup_teardown(name, setup_level_2, teardown)
 
 int main(void)
 {
@@ -328,6 +364,10 @@ int main(void)
         TEST(test_pages_stay_until_they_are_archived),
         TEST(test_missing_pages_are_an_error),
         TEST(test_gap_between_pages_is_an_error),
+        LEVEL_2_TEST(test_archiving_changes_no_result),
+        LEVEL_2_TEST(test_missing_pages_are_an_error),
+        LEVEL_2_TEST(test_gap_between_pages_is_an_error),
+        TEST(test_pages_of_both_levels),
         TEST(test_long_search_returns_a_cursor),
         TEST(test_background_work_is_summarized),
         TEST(test_requested_action),

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/archive/timeline_rows.h"
 #include "coordinator/archive/txn_rows.h"
 #include "tests/lib/state_builder.h"
 
@@ -618,19 +619,83 @@ static void test_golden_archive_rows(void **unused)
     state_builder_load(&b, "d", "t", "ab");
     const struct txn *txns[] = {b.state.txns.finished.first, b.state.txns.finished.last};
     struct buf rows = BUF_INIT;
-    txn_rows_encode(txns, 2, &rows);
+    txn_rows_encode(txns, 2, 1, &rows);
     assert_true(slice_equal(read_golden("archive-txns-v1.bin", &rows, bytes),
                             slice_of(rows.data, rows.len)));
     buf_close(&rows);
     state_builder_close(&b);
 }
 
+/* Appends the keys of the rows and what their values hold. Compressed bytes vary with zstd's version,
+ * and so does the checksum in the key of a group. */
+static void decode_archive_rows(struct slice bytes, struct buf *out)
+{
+    struct buf scratch = BUF_INIT;
+    struct cursor rows, records;
+    struct slice key, value;
+    cursor_init(&rows, bytes.data, bytes.len);
+    while (archive_row_read(&rows, &key, &value)) {
+        buf_append(out, key.data, key.len - (key.data[0] == ARCHIVE_TXN ? 8 : 0));
+        assert_true(value.len == 0 || value.data[0] == ARCHIVE_PACKED);
+        if (key.data[0] == ARCHIVE_TIMELINE) {
+            struct timeline_page page;
+            timeline_id source;
+            assert_int_equal(timeline_row_decode(key, value, &page, &source), 0);
+            record_encode(timeline_page_record, &page, out);
+            buf_append_u64le(out, source);
+            record_close(timeline_page_record, &page);
+            continue;
+        }
+        txn_rows_read_records(value, &scratch, &records);
+        assert_int_equal(records.err, 0);
+        buf_append(out, records.data, records.len);
+    }
+    assert_int_equal(rows.err, 0);
+    buf_close(&scratch);
+}
+
+static void test_golden_packed_archive_rows(void **unused)
+{
+    (void)unused;
+    enum { TXNS = 130 };
+    static uint8_t bytes[FILE_MAX];
+    const struct txn *txns[TXNS];
+    struct buf rows = BUF_INIT, fresh = BUF_INIT, golden = BUF_INIT;
+    struct state_builder b;
+    state_builder_init(&b);
+    state_builder_participants(&b, 1, 3);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    for (unsigned i = 0; i < TXNS; i++) {
+        char label[LABEL_BYTES];
+        snprintf(label, sizeof label, "%s%08x-0000-4000-8000-00000000c1c1%s",
+                 i % 3 == 1 ? "job_" : "", i * 2654435761u, i % 3 == 2 ? "_1" : "");
+        state_builder_load(&b, "d", "t", label);
+        txns[i] = b.state.txns.finished.last;
+    }
+    b.state.feature_level = 2;
+    txn_rows_encode(txns, TXNS, 2, &rows);
+    assert_true(timeline_rows_encode(&b.state, &rows) >= 4);
+    decode_archive_rows(buf_slice(&rows), &fresh);
+    decode_archive_rows(read_golden("archive-v2.bin", &rows, bytes), &golden);
+    assert_true(slice_equal(buf_slice(&golden), buf_slice(&fresh)));
+    buf_close(&rows);
+    buf_close(&fresh);
+    buf_close(&golden);
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_golden_log),          cmocka_unit_test(test_golden_snapshot),
-        cmocka_unit_test(test_golden_features),     cmocka_unit_test(test_golden_records),
-        cmocka_unit_test(test_golden_archive_rows), cmocka_unit_test(test_golden_level_2),
+        cmocka_unit_test(test_golden_log),
+        cmocka_unit_test(test_golden_snapshot),
+        cmocka_unit_test(test_golden_features),
+        cmocka_unit_test(test_golden_records),
+        cmocka_unit_test(test_golden_archive_rows),
+        cmocka_unit_test(test_golden_level_2),
+        cmocka_unit_test(test_golden_packed_archive_rows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/err.h"
+#include "common/base/utf8.h"
 #include "common/proto/msg_archive.h"
 
 static void test_every_byte_keeps_its_value_and_order(void **unused)
@@ -35,11 +36,42 @@ static void test_every_byte_keeps_its_value_and_order(void **unused)
     buf_close(&again);
 }
 
+static void test_packed_values_of_every_length(void **unused)
+{
+    struct buf rows = BUF_INIT, text = BUF_INIT, again = BUF_INIT;
+    uint8_t bytes[300] = {ARCHIVE_PACKED};
+
+    (void)unused;
+    for (size_t len = 1; len < sizeof bytes; len++) {
+        archive_row_append(&rows, slice_str("k"), slice_of(bytes, len));
+        bytes[len] = (uint8_t)(len * 167);
+    }
+    assert_int_equal(archive_text_from_rows(buf_slice(&rows), &text), 0);
+    assert_true(text.len < rows.len * 5 / 4);
+    assert_true(utf8_valid(text.data, text.len));
+    assert_int_equal(strcspn(buf_cstr(&text), "\"\r"), text.len);
+    assert_int_equal(archive_text_to_rows(buf_slice(&text), &again), 0);
+    assert_true(slice_equal(buf_slice(&rows), buf_slice(&again)));
+    buf_close(&rows);
+    buf_close(&text);
+    buf_close(&again);
+}
+
 static void test_malformed_input(void **unused)
 {
-    static const char *const texts[] = {"=a,=b",          "=a\n",       "a,=b\n",
-                                        "=,=b\n",         "=a,=b,=c\n", "=a,=\xC4\xB0\n",
-                                        "=a,=\xC1\x80\n", "=a,=\xC2"};
+    static const char *const texts[] = {"=a,=b",
+                                        "=a\n",
+                                        "a,=b\n",
+                                        "=,=b\n",
+                                        "=a,=b,=c\n",
+                                        "=a,=\xC4\xB0\n",
+                                        "=a,=\xC1\x80\n",
+                                        "=a,=\xC2",
+                                        "=a,~",
+                                        "=a,~a\n",
+                                        "=a,~aa\n",
+                                        "=a,~,\x01\n",
+                                        "=a,~\xC2\x81\x01\n"};
     struct buf out = BUF_INIT;
 
     (void)unused;
@@ -54,6 +86,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_byte_keeps_its_value_and_order),
+        cmocka_unit_test(test_packed_values_of_every_length),
         cmocka_unit_test(test_malformed_input),
     };
 
