@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "common/proto/message.h"
 #include "common/types/vector.h"
 #include "participant/block/rowset_block.h"
 
@@ -147,6 +148,7 @@ static void measure(const char *name, struct vector *vectors, uint32_t count, ui
                                       : (double)vectors[i].bytes_len + 4.0 * rows;
     }
     struct block_encoder *encoder = block_encoder_open();
+    block_encoder_set_level(encoder, FEATURE_LEVEL_MAX);
     struct block_decoder *decoder = block_decoder_open();
     TG_CHECK(encoder != NULL && decoder != NULL);
     struct buf out = BUF_INIT;

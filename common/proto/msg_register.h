@@ -109,7 +109,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(UINT(uint64_t)), read_epoch) /* read points of earlier epochs must be rejected */ \
     /* For the reported replicas that have something to do. */                                \
     F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)         \
-    F(ADDED(RECORD(rebucket_order)), rebucket)
+    F(ADDED(RECORD(rebucket_order)), rebucket)                                                \
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

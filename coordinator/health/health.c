@@ -308,6 +308,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
         msg_heartbeat_reply_close(reply);
         return TG_NOMEM;
     }
+    reply->feature_level = state->feature_level;
     bool may_be_clone =
         message->staged_count > 0 && catalog_has_lagging(&state->catalog, message->node);
     for (uint32_t i = 0; i < message->staged_count; i++)

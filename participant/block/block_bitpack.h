@@ -9,6 +9,11 @@
 
 enum { BITPACK_GROUP = 256 };
 
+static inline uint32_t block_bitpack_groups(uint32_t count)
+{
+    return (count + BITPACK_GROUP - 1) / BITPACK_GROUP;
+}
+
 /* The bits needed for `value`, 0..64. */
 static inline unsigned block_bitpack_width(uint64_t value)
 {

@@ -2,6 +2,10 @@
 /* Computes column statistics and chooses an encoding. */
 #include "participant/block/block_choose.h"
 
+#include <stddef.h>
+#include <string.h>
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "participant/block/block_bitpack.h"
 
@@ -92,7 +96,7 @@ static inline void add_stats(struct stats *stats, const int32_t *values)
     stats->same += v == before;
 }
 
-/* Computes min, max and the run count. Two accumulators shorten the dependency chain. */
+/* Computes the ranges and the run count. Two accumulators shorten the dependency chain. */
 static void measure_narrow(struct block_numbers *numbers, int32_t *values)
 {
     enum { LANES = 4, STRIDE = 2 * LANES };
@@ -101,24 +105,28 @@ static void measure_narrow(struct block_numbers *numbers, int32_t *values)
     for (uint32_t i = count; i % BITPACK_GROUP != 0; i++)
         values[i] = values[count - 1]; /* pad the last group without affecting the statistics */
 
-    uint32_t filled = (count + BITPACK_GROUP - 1) / BITPACK_GROUP * BITPACK_GROUP;
-    i32x4 first = *(const i32x4_unaligned *)values;
-    struct stats a = {first, first, {0}};
-    struct stats b = a;
-    for (uint32_t at = 0; at < filled; at += STRIDE) {
-        add_stats(&a, values + at);
-        add_stats(&b, values + at + LANES);
-    }
-    a.min = i32x4_min(a.min, b.min);
-    a.max = i32x4_max(a.max, b.max);
-    a.same += b.same;
+    uint32_t groups = block_bitpack_groups(count);
+    uint32_t changes = groups * BITPACK_GROUP;
     int32_t min = values[0];
     int32_t max = values[0];
-    uint32_t changes = filled;
-    for (int lane = 0; lane < LANES; lane++) {
-        min = a.min[lane] < min ? a.min[lane] : min;
-        max = a.max[lane] > max ? a.max[lane] : max;
-        changes += (uint32_t)a.same[lane];
+    for (uint32_t group = 0; group < groups; group++) {
+        const int32_t *from = values + (size_t)group * BITPACK_GROUP;
+        i32x4 first = *(const i32x4_unaligned *)from;
+        struct stats a = {first, first, {0}};
+        struct stats b = a;
+#pragma GCC unroll 4
+        for (size_t at = 0; at < BITPACK_GROUP; at += STRIDE) {
+            add_stats(&a, from + at);
+            add_stats(&b, from + at + LANES);
+        }
+        a.min = i32x4_min(a.min, b.min);
+        a.max = i32x4_max(a.max, b.max);
+        a.same += b.same;
+        numbers->group_min[group] = MIN(MIN(a.min[0], a.min[1]), MIN(a.min[2], a.min[3]));
+        numbers->group_max[group] = MAX(MAX(a.max[0], a.max[1]), MAX(a.max[2], a.max[3]));
+        min = MIN(min, numbers->group_min[group]);
+        max = MAX(max, numbers->group_max[group]);
+        changes += (uint32_t)(a.same[0] + a.same[1] + a.same[2] + a.same[3]);
     }
     numbers->is_narrow = true;
     numbers->narrow = values;
@@ -144,11 +152,19 @@ static void measure_wide(struct block_numbers *numbers, const any_i64 *values)
     numbers->runs = runs;
 }
 
+/* Clearing the groups would cost more than measuring a small column. */
+static void start_numbers(struct block_numbers *numbers, uint32_t count, bool is_codes)
+{
+    memset(numbers, 0, offsetof(struct block_numbers, group_min));
+    numbers->count = count;
+    numbers->is_codes = is_codes;
+}
+
 void block_numbers_load(struct block_numbers *numbers, const void *values, unsigned width,
                         uint32_t count, int32_t *scratch)
 {
     TG_CHECK(count > 0);
-    *numbers = (struct block_numbers){.count = count};
+    start_numbers(numbers, count, false);
     switch (width) {
     case 1:
         widen1(values, count, scratch);
@@ -175,7 +191,7 @@ void block_numbers_load(struct block_numbers *numbers, const void *values, unsig
 void block_numbers_load_codes(struct block_numbers *numbers, uint32_t count, int32_t *scratch)
 {
     TG_CHECK(count > 0);
-    *numbers = (struct block_numbers){.count = count, .is_codes = true};
+    start_numbers(numbers, count, true);
     measure_narrow(numbers, scratch);
 }
 
@@ -232,11 +248,21 @@ static uint32_t find_runs(const struct block_numbers *numbers, uint32_t *starts)
     return longest;
 }
 
-/* Costs are in bits. The baseline is frame of reference, or plain if packing gains too little. RLE
+static uint64_t groups_cost(const struct block_numbers *numbers, unsigned bits)
+{
+    uint64_t cost = 0;
+    for (uint32_t at = 0; at < numbers->count; at += BITPACK_GROUP)
+        cost += bits + BLOCK_GROUP_WIDTH_BITS +
+                MIN(numbers->count - at, BITPACK_GROUP) *
+                    block_numbers_group_bits(numbers, at / BITPACK_GROUP);
+    return cost;
+}
+
+/* Costs are in bits. The baseline is frame of reference, whole or by group, or plain if packing gains too little. RLE
  * and delta decode more slowly, so each must save an eighth over the best so far. Deltas are
  * measured in full only if a sample saves a quarter. */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
-                                 uint32_t *run_starts)
+                                 uint32_t feature_level, uint32_t *run_starts)
 {
     uint64_t n = numbers->count;
     unsigned bits = block_bitpack_width((uint64_t)numbers->max - (uint64_t)numbers->min);
@@ -250,6 +276,13 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
         choice.bits = 8 * width;
     }
     uint64_t base_cost = n * choice.bits;
+    if (feature_level >= 2 && numbers->is_narrow && !numbers->is_codes && n > BITPACK_GROUP) {
+        uint64_t cost = groups_cost(numbers, bits);
+        if (cost < base_cost / 32 * 31) {
+            choice = (struct block_choice){.encoding = BLOCK_GROUPS, .bits = bits};
+            base_cost = cost;
+        }
+    }
     uint64_t best_cost = base_cost;
 
     if (numbers->runs <= n / 2) {

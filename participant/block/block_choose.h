@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "participant/block/block_bitpack.h"
 #include "participant/block/block_format.h"
 #include "participant/block/rowset_block.h"
 
@@ -21,6 +22,8 @@ struct block_numbers {
     int64_t min;
     int64_t max;
     uint32_t runs;
+    /* If is_narrow: the minimum and maximum in `narrow` of each group. */
+    int32_t group_min[BLOCK_GROUPS_MAX], group_max[BLOCK_GROUPS_MAX];
 };
 
 /* Loads `count` integers of `width` bytes (1, 2, 4 or 8) and computes their statistics. `scratch`
@@ -37,8 +40,14 @@ static inline int64_t block_numbers_at(const struct block_numbers *numbers, uint
     return numbers->wide[i];
 }
 
+static inline unsigned block_numbers_group_bits(const struct block_numbers *numbers, uint32_t group)
+{
+    return block_bitpack_width((uint32_t)numbers->group_max[group] -
+                               (uint32_t)numbers->group_min[group]);
+}
+
 struct block_choice {
-    enum block_encoding encoding; /* PLAIN, CONSTANT, FOR, RLE or DELTA */
+    enum block_encoding encoding; /* any but DICTIONARY */
     unsigned bits;                /* of value - min, or of a difference for DELTA */
     unsigned length_bits;         /* RLE: of run length - 1 */
     uint64_t delta_min;           /* DELTA: the minimum delta, modulo 2^64 */
@@ -46,6 +55,6 @@ struct block_choice {
 
 /* Chooses for values of `width` bytes. For RLE, fills run_starts (numbers->runs + 1 entries). */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
-                                 uint32_t *run_starts);
+                                 uint32_t feature_level, uint32_t *run_starts);
 
 #endif

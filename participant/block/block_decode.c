@@ -328,18 +328,60 @@ static void decode_delta(const struct block_decoder *decoder, struct block_windo
     BY_WIDTH(width, add_deltas, to, in, window.count, bits, before, min_delta);
 }
 
-/* Writes the window's values to `to` (count × width bytes). The cursor is past the null bitmap. */
-static void block_decode_fixed(struct block_decoder *decoder, const struct block_column *column,
-                               struct block_window window, struct cursor *cursor, uint8_t *to)
+static void decode_groups(struct block_window window, unsigned value_bits, uint64_t base,
+                          unsigned width, struct cursor *cursor, uint8_t *to)
 {
-    unsigned width = type_width(column->type);
-    struct slice min = cursor_bytes(cursor, width);
-    struct slice max = cursor_bytes(cursor, width);
+    uint32_t groups = block_bitpack_groups(window.rows);
+    uint32_t offsets[BLOCK_GROUPS_MAX], widths[BLOCK_GROUPS_MAX], rest[BITPACK_GROUP];
+    unsigned bits;
+    const uint8_t *packed = block_decode_packed(cursor, groups, MIN(value_bits, 32), &bits);
+    struct slice packed_widths =
+        cursor_bytes(cursor, block_bitpack_size(groups, BLOCK_GROUP_WIDTH_BITS));
     if (cursor->err != 0)
         return;
+    block_bitpack_decode(packed, groups, bits, offsets);
+    block_bitpack_decode(packed_widths.data, groups, BLOCK_GROUP_WIDTH_BITS, widths);
+
+    size_t size = 0;
+    for (uint32_t group = 0; group < groups; group++) {
+        if (widths[group] > bits)
+            cursor_fail(cursor, TG_CORRUPT);
+        size += (MIN(window.rows - group * BITPACK_GROUP, BITPACK_GROUP) * widths[group] + 7) / 8;
+    }
+    const uint8_t *in = packed_widths.data + packed_widths.len;
+    cursor_bytes(cursor, size);
+    if (cursor->err != 0)
+        return;
+    for (uint32_t group = 0, done = 0; done < window.count; group++) {
+        uint32_t first = group * BITPACK_GROUP, rows = MIN(window.rows - first, BITPACK_GROUP);
+        uint32_t n = 0, selected[BITPACK_GROUP];
+        uint8_t *out = to + (size_t)done * width;
+
+        if (window.selected == NULL && first >= window.begin) {
+            n = rows;
+            BY_WIDTH(width, add_packed, out, in, n, widths[group], base + offsets[group]);
+        } else if (window.selected != NULL) {
+            for (; n < rows && done + n < window.count && window.selected[done + n] < first + rows;
+                 n++)
+                selected[n] = window.selected[done + n] - first;
+            if (n > 0 && widths[group] > 0)
+                block_bitpack_select(in, rows, widths[group], selected, n, rest);
+            else
+                memset(rest, 0, n * sizeof *rest);
+            BY_WIDTH(width, add_base, out, rest, n, base + offsets[group]);
+        }
+        done += n;
+        in += (rows * widths[group] + 7) / 8;
+    }
+}
+
+/* `base` is the number that the minimum is encoded as. */
+static void decode_numbers(struct block_decoder *decoder, const struct block_column *column,
+                           struct block_window window, struct slice min, struct slice max,
+                           uint64_t base, struct cursor *cursor, uint8_t *to)
+{
+    unsigned width = (unsigned)min.len;
     unsigned value_bits = width >= 8 ? 64 : 8 * width;
-    uint64_t base = 0;
-    memcpy(&base, min.data, width < 8 ? width : 8);
     unsigned bits;
     const uint8_t *packed;
 
@@ -373,6 +415,9 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
             BY_WIDTH(width, add_packed, to, packed, window.count, bits, base);
         }
         return;
+    case BLOCK_GROUPS:
+        decode_groups(window, value_bits, base, width, cursor, to);
+        return;
     case BLOCK_RLE:
         decode_runs(decoder, window, value_bits, base, width, cursor, to);
         return;
@@ -382,6 +427,36 @@ static void block_decode_fixed(struct block_decoder *decoder, const struct block
     default:
         cursor_fail(cursor, TG_CORRUPT);
     }
+}
+
+static void expand_times(uint32_t count, struct block_time_unit unit, any_i64 *values)
+{
+#pragma GCC unroll 4
+    for (size_t i = 0; i < count; i++)
+        values[i] = block_time_expand((uint64_t)values[i], unit);
+}
+
+/* Writes the window's values to `to` (count × width bytes). The cursor is past the nulls. */
+static void block_decode_fixed(struct block_decoder *decoder, const struct block_column *column,
+                               struct block_window window, struct cursor *cursor, uint8_t *to)
+{
+    unsigned width = type_width(column->type);
+    struct slice min = cursor_bytes(cursor, width);
+    struct slice max = cursor_bytes(cursor, width);
+    bool has_unit = (column->flags & BLOCK_TIME_UNIT) != 0;
+    unsigned index = has_unit ? cursor_u8(cursor) : 0;
+    if (index >= BLOCK_TIME_UNITS)
+        cursor_fail(cursor, TG_CORRUPT);
+    if (cursor->err != 0)
+        return;
+    const struct block_time_unit unit = block_time_units[index];
+    uint64_t base = 0;
+    memcpy(&base, min.data, width < 8 ? width : 8);
+    if (has_unit)
+        base = (base >> DATETIME_DAY_BITS << unit.bits) + type_datetime_us((int64_t)base) / unit.us;
+    decode_numbers(decoder, column, window, min, max, base, cursor, to);
+    if (has_unit && cursor->err == 0)
+        expand_times(window.count, unit, (any_i64 *)(void *)to);
 }
 
 /* ---- variable-length columns ---- */
@@ -733,7 +808,29 @@ static bool expand_bitmap(const uint8_t *bitmap, uint32_t rows, uint8_t *nulls)
     return true;
 }
 
-/* Writes the window's null flags to out->nulls. Sets *nulls to them if there is a bitmap. */
+static void expand_null_runs(struct block_window window, struct cursor *cursor, uint8_t *nulls)
+{
+    uint32_t end = 0, next = 0;
+
+    memset(nulls, 0, window.count);
+    for (uint32_t runs = cursor_u16le(cursor); runs > 0 && cursor->err == 0; runs--) {
+        uint32_t run = cursor_u32le(cursor), first = run & UINT16_MAX, last = run >> 16;
+
+        if (first < end || last < first || last >= window.rows)
+            cursor_fail(cursor, TG_CORRUPT);
+        end = last + 1;
+        if (window.selected != NULL) {
+            for (; next < window.count && window.selected[next] < end; next++)
+                nulls[next] = window.selected[next] >= first;
+            continue;
+        }
+        uint32_t from = MAX(first, window.begin), to = MIN(end, window.begin + window.count);
+        if (from < to)
+            memset(nulls + (from - window.begin), 1, to - from);
+    }
+}
+
+/* Writes the window's null flags to out->nulls. Sets *nulls to them if only some rows are null. */
 static int decode_nulls(const struct block_column *column, struct block_window window,
                         struct cursor *cursor, struct vector *out, const uint8_t **nulls)
 {
@@ -744,7 +841,10 @@ static int decode_nulls(const struct block_column *column, struct block_window w
     if (!out->has_nulls)
         return 0;
     uint8_t *to = out->nulls + out->rows;
-    if ((column->flags & BLOCK_HAS_NULLS) != 0) {
+    if ((column->flags & BLOCK_NULL_RUNS) != 0) {
+        expand_null_runs(window, cursor, to);
+        *nulls = to;
+    } else if ((column->flags & BLOCK_HAS_NULLS) != 0) {
         struct slice bitmap = cursor_bytes(cursor, (window.rows + 7) / 8);
         for (uint32_t i = 0; cursor->err == 0 && window.selected != NULL && i < window.count; i++)
             to[i] = bitmap.data[window.selected[i] / 8] >> window.selected[i] % 8 & 1;

@@ -35,9 +35,10 @@ struct dictionary_entry {
 
 struct block_encoder {
     uint32_t rows; /* capacity of the arrays */
+    uint32_t feature_level;
     void *memory;
     uint8_t *filled;      /* values with NULLs replaced; 16 bytes per row */
-    int64_t *wide;        /* 128-bit values that fit 64 bits */
+    int64_t *wide;        /* 128-bit values that fit 64 bits, or times in a coarser unit */
     int32_t *narrow;      /* see block_choose.h */
     uint32_t *run_starts; /* rows + 1 entries */
     uint64_t *run_values;
@@ -66,7 +67,7 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
                        uint32_t count, bool has_nulls, struct buf *out,
                        struct block_encoded *encoded);
 
-/* Appends integers or dictionary codes as FOR, RLE or DELTA. */
+/* Appends integers or dictionary codes as FOR, GROUPS, RLE or DELTA. */
 int block_encode_numbers(struct block_encoder *encoder, const struct block_numbers *numbers,
                          const struct block_choice *choice, struct buf *out);
 /* Appends `count` lengths from encoder->small: minimum, width, packed offsets. */

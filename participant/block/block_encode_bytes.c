@@ -12,8 +12,11 @@
 enum {
     TRIAL_ROWS = 512,     /* rows sampled before committing to a dictionary */
     TRIAL_DISTINCT = 256, /* most distinct values allowed in that sample */
-    STEPS_PER_ROW = 8,    /* average probe limit; defends against hash flooding */
-    LZ4_BYTES_MIN = 64    /* shorter data is not compressed */
+    /* LZ4 gains little on short values, so a dictionary pays if they are likely to fit in one. */
+    SHORT_BYTES = 7,
+    TRIAL_DISTINCT_SHORT = 480,
+    STEPS_PER_ROW = 8, /* average probe limit; defends against hash flooding */
+    LZ4_BYTES_MIN = 64 /* shorter data is not compressed */
 };
 
 /* Odd constants with well-mixed bits (from the digits of the golden ratio and of pi). */
@@ -151,6 +154,10 @@ static bool build_dictionary(struct block_encoder *encoder, const struct vector 
     const uint8_t *bytes = vector->bytes == NULL ? nothing : vector->bytes;
     const uint32_t *ends = vector->ends + begin;
     const uint8_t *nulls = has_nulls ? vector->nulls + begin : NULL;
+    uint32_t total = ends[count - 1] - (begin == 0 ? 0 : ends[-1]);
+    uint32_t distinct_max = count >= BLOCK_ROWS / 2 && total <= count * SHORT_BYTES
+                                ? TRIAL_DISTINCT_SHORT
+                                : TRIAL_DISTINCT;
     uint64_t steps = 0;
     int32_t code = 0;
     struct probe probes[PROBE_ROWS];
@@ -166,7 +173,7 @@ static bool build_dictionary(struct block_encoder *encoder, const struct vector 
         }
         if (steps > (uint64_t)STEPS_PER_ROW * count)
             return false;
-        if (row + n == TRIAL_ROWS && encoder->entry_count > TRIAL_DISTINCT)
+        if (row + n == TRIAL_ROWS && encoder->entry_count > distinct_max)
             return false;
     }
     return true;
@@ -281,7 +288,7 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
     struct block_choice choice;
     if (fits) {
         block_numbers_load_codes(&codes, count, encoder->narrow);
-        choice = block_choose(&codes, 4, encoder->run_starts);
+        choice = block_choose(&codes, 4, encoder->feature_level, encoder->run_starts);
     }
     uint64_t cost = fits ? dictionary_cost(encoder, &codes, &choice) : UINT64_MAX;
     if (cost >= (uint64_t)total * 8) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Encodes fixed-width columns. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
@@ -106,6 +107,34 @@ static int append_for(struct block_encoder *encoder, const struct block_numbers 
     return 0;
 }
 
+static int append_groups(const struct block_numbers *numbers, unsigned bits, struct buf *out)
+{
+    uint32_t groups = block_bitpack_groups(numbers->count);
+    uint32_t narrow_min = (uint32_t)((uint64_t)numbers->min - (uint64_t)numbers->origin);
+    uint32_t offsets[BLOCK_GROUPS_MAX], widths[BLOCK_GROUPS_MAX], rest[BITPACK_GROUP];
+    size_t offset_bytes = block_bitpack_size(groups, bits);
+    size_t width_bytes = block_bitpack_size(groups, BLOCK_GROUP_WIDTH_BITS);
+    buf_append_u8(out, (uint8_t)bits);
+    size_t header = out->len;
+    if (buf_extend(out, offset_bytes + width_bytes) == NULL)
+        return TG_NOMEM;
+    for (uint32_t group = 0, at = 0; group < groups; group++, at += BITPACK_GROUP) {
+        uint32_t n = MIN(numbers->count - at, BITPACK_GROUP);
+        offsets[group] = (uint32_t)numbers->group_min[group] - narrow_min;
+        widths[group] = block_numbers_group_bits(numbers, group);
+        if (widths[group] == 0)
+            continue;
+        uint8_t *to = buf_extend(out, block_bitpack_size(n, widths[group]));
+        if (to == NULL)
+            return TG_NOMEM;
+        subtract_group(numbers->narrow + at, (uint32_t)numbers->group_min[group], rest);
+        block_bitpack_encode(rest, n, widths[group], to);
+    }
+    block_bitpack_encode(offsets, groups, bits, out->data + header);
+    block_bitpack_encode(widths, groups, BLOCK_GROUP_WIDTH_BITS, out->data + header + offset_bytes);
+    return 0;
+}
+
 static int append_runs(struct block_encoder *encoder, const struct block_numbers *numbers,
                        const struct block_choice *choice, struct buf *out)
 {
@@ -165,6 +194,8 @@ int block_encode_numbers(struct block_encoder *encoder, const struct block_numbe
     switch (choice->encoding) {
     case BLOCK_FOR:
         return append_for(encoder, numbers, choice->bits, out);
+    case BLOCK_GROUPS:
+        return append_groups(numbers, choice->bits, out);
     case BLOCK_RLE:
         return append_runs(encoder, numbers, choice, out);
     case BLOCK_DELTA:
@@ -192,6 +223,35 @@ static bool narrow_i128(struct block_encoder *encoder, const any_i128 *values, u
     return fits;
 }
 
+/* Returns false unless each time is a multiple of the unit. It divides by multiplying with the modular
+ * inverse, which gives a huge quotient for other times (Granlund and Montgomery, "Division by Invariant
+ * Integers using Multiplication", 1994, section 9). */
+static bool count_in_unit(const any_i64 *values, uint32_t count, struct block_time_unit unit,
+                          int64_t *out)
+{
+    unsigned twos = (unsigned)__builtin_ctz(unit.us);
+    uint64_t odd = unit.us >> twos, inverse = odd, days = UINT64_C(1) << unit.bits;
+    for (int i = 0; i < 5; i++) /* each step doubles the correct bits, from three */
+        inverse *= 2 - odd * inverse;
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t product = type_datetime_us(values[i]) * inverse;
+        uint64_t units = product >> twos | product << (64 - twos);
+        if (units >= days)
+            return false;
+        out[i] = (int64_t)((uint64_t)(values[i] >> DATETIME_DAY_BITS) * days + units);
+    }
+    return true;
+}
+
+/* Returns the index of the coarsest unit that the times allow, with them in encoder->wide, or -1. */
+static int choose_time_unit(struct block_encoder *encoder, const any_i64 *values, uint32_t count)
+{
+    for (int unit = 0; unit < BLOCK_TIME_UNITS; unit++)
+        if (count_in_unit(values, count, block_time_units[unit], encoder->wide))
+            return unit;
+    return -1;
+}
+
 int block_encode_fixed(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
                        uint32_t count, bool has_nulls, struct buf *out,
                        struct block_encoded *encoded)
@@ -206,14 +266,23 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
     __int128 range[2];
     struct block_numbers numbers;
     struct block_choice choice = {.encoding = BLOCK_PLAIN};
-    if (width != 16) {
+    uint32_t level = encoder->feature_level;
+    int unit = level >= 2 && vector->type.kind == TYPE_DATETIME
+                   ? choose_time_unit(encoder, values, count)
+                   : -1;
+    if (unit >= 0) {
+        block_numbers_load(&numbers, encoder->wide, width, count, encoder->narrow);
+        range[0] = block_time_expand((uint64_t)numbers.min, block_time_units[unit]);
+        range[1] = block_time_expand((uint64_t)numbers.max, block_time_units[unit]);
+        choice = block_choose(&numbers, width, level, encoder->run_starts);
+    } else if (width != 16) {
         block_numbers_load(&numbers, values, width, count, encoder->narrow);
         range[0] = numbers.min;
         range[1] = numbers.max;
-        choice = block_choose(&numbers, width, encoder->run_starts);
+        choice = block_choose(&numbers, width, level, encoder->run_starts);
     } else if (narrow_i128(encoder, values, count, range)) {
         block_numbers_load(&numbers, encoder->wide, 8, count, encoder->narrow);
-        choice = block_choose(&numbers, width, encoder->run_starts);
+        choice = block_choose(&numbers, width, level, encoder->run_starts);
     } else if (range[0] == range[1]) {
         choice.encoding = BLOCK_CONSTANT;
     }
@@ -221,6 +290,11 @@ int block_encode_fixed(struct block_encoder *encoder, const struct vector *vecto
     encoded->encoding = (uint8_t)choice.encoding;
     buf_append(out, &range[0], width);
     buf_append(out, &range[1], width);
+    if (unit >= 0 && choice.encoding != BLOCK_CONSTANT) {
+        TG_CHECK(choice.encoding != BLOCK_PLAIN); /* the numbers have at most 54 bits */
+        encoded->flags |= BLOCK_TIME_UNIT;
+        buf_append_u8(out, (uint8_t)unit);
+    }
     if (choice.encoding == BLOCK_PLAIN)
         buf_append(out, values, (size_t)count * width);
     else if (choice.encoding != BLOCK_CONSTANT)

@@ -8,7 +8,7 @@
  *   └────────┴────────┴───┴────────┴──────────────┴──────────────┴───┴────────────┴───────────┘
  *             directory: id, type, encoding, flags, offset, len
  *
- *   column data:  [null bitmap] [min, max: fixed width only] [values as the encoding says]
+ *   column data:  [null bitmap or runs] [min, max: fixed width only] [values as the encoding says]
  *
  * Columns are contiguous, so validation accounts for every byte.
  */
@@ -41,6 +41,11 @@ void block_encoder_close(struct block_encoder *encoder)
     free(encoder->entries);
     free(encoder->lz4_state);
     free(encoder);
+}
+
+void block_encoder_set_level(struct block_encoder *encoder, uint32_t feature_level)
+{
+    encoder->feature_level = feature_level;
 }
 
 /* One allocation for all arrays; each starts at a cache line. */
@@ -79,13 +84,33 @@ static int reserve_rows(struct block_encoder *encoder, uint32_t rows)
 
 #define BYTE_ONES UINT64_C(0x0101010101010101)
 
-static uint32_t count_nulls(const struct vector *vector, uint32_t begin, uint32_t count)
+/* The first row from `at` on whose flag differs from is_null, or `count`. */
+static uint32_t skip_flags(const uint8_t *nulls, uint32_t at, uint32_t count, bool is_null)
 {
-    uint32_t nulls = 0;
-    if (vector->has_nulls)
-        for (uint32_t i = 0; i < count; i++)
-            nulls += vector->nulls[begin + i] != 0;
-    return nulls;
+    while (count - at >= 8 && load_u64le(nulls + at) == is_null * BYTE_ONES)
+        at += 8;
+    while (at < count && (nulls[at] != 0) == is_null)
+        at++;
+    return at;
+}
+
+/* Appends nothing and returns false unless the runs take at most half as much as a bitmap. */
+static bool append_null_runs(const uint8_t *nulls, uint32_t count, struct buf *out)
+{
+    size_t start = out->len;
+    uint32_t runs = 0;
+    buf_append_u16le(out, 0);
+    for (uint32_t at = 0, end; (at = skip_flags(nulls, at, count, false)) < count; at = end) {
+        if (NULL_RUNS_HEADER_BYTES + ++runs * NULL_RUN_BYTES > count / 16) {
+            out->len = start;
+            return false;
+        }
+        end = skip_flags(nulls, at, count, true);
+        buf_append_u32le(out, at | (end - 1) << 16);
+    }
+    if (out->err == 0)
+        store_u16le(out->data + start, (uint16_t)runs);
+    return true;
 }
 
 /* Packs null flags into a bitmap, lowest bit first. */
@@ -106,17 +131,20 @@ static void append_bitmap(const uint8_t *nulls, uint32_t count, struct buf *out)
 static int encode_column(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
                          uint32_t count, struct buf *out, struct block_encoded *encoded)
 {
-    uint32_t nulls = count_nulls(vector, begin, count);
-    if (nulls == count) {
+    const uint8_t *nulls = vector->has_nulls ? vector->nulls + begin : NULL;
+    if (nulls != NULL && skip_flags(nulls, 0, count, true) == count) {
         *encoded = (struct block_encoded){BLOCK_CONSTANT, BLOCK_ALL_NULL};
         return 0;
     }
-    encoded->flags = nulls > 0 ? BLOCK_HAS_NULLS : 0;
-    if (nulls > 0)
-        append_bitmap(vector->nulls + begin, count, out);
+    bool has_nulls = nulls != NULL && skip_flags(nulls, 0, count, false) < count;
+    encoded->flags = has_nulls ? BLOCK_HAS_NULLS : 0;
+    if (has_nulls && encoder->feature_level >= 2 && append_null_runs(nulls, count, out))
+        encoded->flags |= BLOCK_NULL_RUNS;
+    else if (has_nulls)
+        append_bitmap(nulls, count, out);
     if (vector->width > 0)
-        return block_encode_fixed(encoder, vector, begin, count, nulls > 0, out, encoded);
-    return block_encode_bytes(encoder, vector, begin, count, nulls > 0, out, encoded);
+        return block_encode_fixed(encoder, vector, begin, count, has_nulls, out, encoded);
+    return block_encode_bytes(encoder, vector, begin, count, has_nulls, out, encoded);
 }
 
 static void write_entry(uint8_t *to, uint32_t id, struct column_type type,
@@ -190,6 +218,16 @@ int block_encode(struct block_encoder *encoder, const struct vector *const *colu
     return err;
 }
 
+/* The size of the null bitmap or runs. The column must lie within the block. */
+static uint32_t null_bytes(const struct block *block, const struct block_column *column)
+{
+    if ((column->flags & BLOCK_NULL_RUNS) == 0)
+        return (column->flags & BLOCK_HAS_NULLS) != 0 ? (block->rows + 7) / 8 : 0;
+    uint32_t runs =
+        column->len >= NULL_RUNS_HEADER_BYTES ? load_u16le(block->data + column->offset) : 0;
+    return NULL_RUNS_HEADER_BYTES + runs * NULL_RUN_BYTES;
+}
+
 /* Validates a directory entry. Returns the offset of the next column, or 0 if it is invalid. */
 static uint64_t check_column(const struct block *block, const struct block_column *column,
                              const uint8_t *entry, uint64_t begin)
@@ -197,12 +235,20 @@ static uint64_t check_column(const struct block *block, const struct block_colum
     const uint8_t *reserved = entry + ENTRY_AT_RESERVED;
     if (column->offset != begin || (reserved[0] | reserved[1] | reserved[2]) != 0)
         return 0;
+    if (begin + column->len > block->len)
+        return 0;
     if (column->type.kind < TYPE_BOOLEAN || column->type.kind > TYPE_KIND_LAST)
         return 0;
-    if (column->encoding < BLOCK_PLAIN || column->encoding > BLOCK_DICTIONARY)
+    if (column->encoding < BLOCK_PLAIN || column->encoding > BLOCK_GROUPS)
         return 0;
     unsigned flags = column->flags;
-    if ((flags & ~(unsigned)(BLOCK_HAS_NULLS | BLOCK_ALL_NULL | BLOCK_LZ4)) != 0)
+    if ((flags & ~(unsigned)(BLOCK_HAS_NULLS | BLOCK_ALL_NULL | BLOCK_LZ4 | BLOCK_NULL_RUNS |
+                             BLOCK_TIME_UNIT)) != 0)
+        return 0;
+    if ((flags & (BLOCK_NULL_RUNS | BLOCK_HAS_NULLS)) == BLOCK_NULL_RUNS)
+        return 0;
+    bool is_packed = column->encoding >= BLOCK_FOR && column->encoding != BLOCK_DICTIONARY;
+    if ((flags & BLOCK_TIME_UNIT) != 0 && (column->type.kind != TYPE_DATETIME || !is_packed))
         return 0;
     bool is_bytes = type_is_bytes(column->type);
     if ((flags & BLOCK_ALL_NULL) != 0) {
@@ -210,15 +256,12 @@ static uint64_t check_column(const struct block *block, const struct block_colum
             return 0;
     } else {
         uint64_t min_len = is_bytes ? 0 : 2 * (uint64_t)type_width(column->type);
-        if ((flags & BLOCK_HAS_NULLS) != 0)
-            min_len += (block->rows + 7) / 8;
-        if (column->len < min_len)
+        if (column->len < null_bytes(block, column) + min_len)
             return 0;
     }
     if ((flags & BLOCK_LZ4) != 0 && (!is_bytes || column->encoding != BLOCK_PLAIN))
         return 0;
-    if (is_bytes ? column->encoding >= BLOCK_FOR && column->encoding <= BLOCK_DELTA
-                 : column->encoding == BLOCK_DICTIONARY)
+    if (is_bytes ? is_packed : column->encoding == BLOCK_DICTIONARY)
         return 0;
     return begin + column->len;
 }
@@ -307,9 +350,7 @@ bool block_column_range(const struct block *block, uint32_t index, union type_va
     unsigned width = type_width(column.type);
     if (width == 0 || (column.flags & BLOCK_ALL_NULL) != 0)
         return false;
-    const uint8_t *at = block->data + column.offset;
-    if ((column.flags & BLOCK_HAS_NULLS) != 0)
-        at += (block->rows + 7) / 8;
+    const uint8_t *at = block->data + column.offset + null_bytes(block, &column);
     memset(min, 0, sizeof *min);
     memset(max, 0, sizeof *max);
     memcpy(min, at, width);

@@ -21,7 +21,8 @@ version_t compaction_next_restore(const struct tablet_state *state);
 struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
-    uint64_t flush_memory; /* limit on the estimated bytes of a flush's input blocks */
+    uint64_t flush_memory;  /* limit on the estimated bytes of a flush's input blocks */
+    uint32_t feature_level; /* that the cluster has reached, or a lower one */
     struct tablet_state state;
     /* Results. */
     uint64_t read_bytes, written_bytes;

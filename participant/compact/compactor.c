@@ -91,6 +91,7 @@ struct compactor {
     struct compactor_options options;
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
+    _Atomic uint32_t feature_level;       /* of the cluster; 0 until a leader has said */
     uint64_t collect_at_ms, forget_at_ms; /* merge worker only */
     pthread_mutex_t lock;                 /* protects everything below; released during I/O */
     struct tablet_work *tablets;          /* by id */
@@ -494,8 +495,10 @@ static uint64_t run_round(struct compactor *c, enum worker worker)
     activate_changed(c);
     for (struct tablet_work *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
          tablet = next) {
-        struct compaction work = {
-            .options = &c->options, .stop = &c->stop, .flush_memory = FLUSH_MEMORY_BYTES};
+        struct compaction work = {.options = &c->options,
+                                  .stop = &c->stop,
+                                  .flush_memory = FLUSH_MEMORY_BYTES,
+                                  .feature_level = atomic_load(&c->feature_level)};
         struct visit visit = {.pending = true};
 
         tablet_set_state(c->options.tablets, tablet->id, &work.state);
@@ -650,6 +653,7 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
 void compactor_on_heartbeat_response(struct compactor *c,
                                      const struct msg_heartbeat_reply *response)
 {
+    atomic_store(&c->feature_level, response->feature_level);
     for (uint32_t i = 0; i < response->visible_count; i++)
         tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
                                 response->visible[i].version);

@@ -93,8 +93,6 @@ static int encode_segment(void *data)
 
     if (f->scratch == NULL)
         f->scratch = memtable_scratch_open();
-    if (f->encoder == NULL)
-        f->encoder = block_encoder_open();
     buf_clear(&f->content);
     int err = memtable_sort(&f->memtable, f->scratch, &columns, &rows);
     if (err != 0)
@@ -121,6 +119,9 @@ static void start_flush(struct tablet_router *r, struct tablet_flush *f, uint32_
 {
     struct tablet_output *output = r->outputs[bucket];
 
+    if (f->encoder == NULL)
+        f->encoder = block_encoder_open();
+    block_encoder_set_level(f->encoder, r->plan->feature_level);
     f->bucket = bucket;
     f->writer = &output->writer;
     f->offset = output->writer.meta.bytes;

@@ -26,11 +26,16 @@ static uint8_t *make_block(uint32_t rows, uint64_t seed, size_t *len)
         vector_init(&vectors[i], sample_types[i]);
         sample_column(&vectors[i], (enum sample_shape)((i + seed) % SAMPLE_SHAPES),
                       i % 3 == 0 ? SAMPLE_SOME_NULLS : SAMPLE_NO_NULLS, rows, seed);
+        /* A single run of nulls in place of many. */
+        for (uint32_t row = 0;
+             seed % 2 == 1 && vectors[i].has_nulls && vectors[i].width > 0 && row < rows; row++)
+            vectors[i].nulls[row] = row / 8 == 1;
         columns[i] = &vectors[i];
         ids[i] = i + 1;
     }
     struct block_encoder *encoder = block_encoder_open();
     struct buf out = BUF_INIT;
+    block_encoder_set_level(encoder, seed % 2 == 1 ? 2 : 1);
     assert_int_equal(block_encode(encoder, columns, ids, COLUMNS, 0, rows, &out), 0);
     block_encoder_close(encoder);
     for (int i = 0; i < COLUMNS; i++)
@@ -122,6 +127,8 @@ static void test_invalid_headers(void **state)
         {BLOCK_HEADER_BYTES + ENTRY_AT_FLAGS, 0x80},
         {BLOCK_HEADER_BYTES + ENTRY_AT_FLAGS, BLOCK_LZ4},
         {BLOCK_HEADER_BYTES + ENTRY_AT_FLAGS, BLOCK_ALL_NULL},
+        {BLOCK_HEADER_BYTES + ENTRY_AT_FLAGS, BLOCK_NULL_RUNS},
+        {BLOCK_HEADER_BYTES + ENTRY_AT_FLAGS, BLOCK_TIME_UNIT},
         {BLOCK_HEADER_BYTES + ENTRY_AT_KIND, 0},
         {BLOCK_HEADER_BYTES + ENTRY_AT_KIND, TYPE_KIND_LAST + 1 + (BLOCK_PLAIN << 24)},
         {BLOCK_HEADER_BYTES + ENTRY_AT_KIND, TYPE_BOOLEAN},

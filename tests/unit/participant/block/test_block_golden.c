@@ -25,7 +25,18 @@ static uint64_t golden_mix(uint64_t counter)
     return z ^ (z >> 31);
 }
 
-enum golden_shape { FIXED_7, RANDOM_9_BITS, RANDOM_40_BITS, RANDOM_ALL, RUNS, STEPS, ONLY_NULLS };
+enum golden_shape {
+    FIXED_7,
+    RANDOM_9_BITS,
+    RANDOM_40_BITS,
+    RANDOM_ALL,
+    RUNS,
+    STEPS,
+    ONLY_NULLS,
+    DRIFT,
+    HOURS,
+    SECONDS
+};
 
 struct golden_column {
     struct column_type type;
@@ -70,6 +81,18 @@ static const struct golden_column encodings_file[] = {
     {{.kind = TYPE_STRING}, RANDOM_ALL, false, BLOCK_PLAIN, 0},
     {{.kind = TYPE_STRING}, ONLY_NULLS, true, BLOCK_CONSTANT, BLOCK_ALL_NULL},
 };
+/* Here has_nulls means a few runs of them. */
+static const struct golden_column level2_file[] = {
+    {{.kind = TYPE_INT}, DRIFT, false, BLOCK_GROUPS, 0},
+    {{.kind = TYPE_LARGEINT}, DRIFT, true, BLOCK_GROUPS, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS},
+    {{.kind = TYPE_DATETIME}, HOURS, false, BLOCK_FOR, BLOCK_TIME_UNIT},
+    {{.kind = TYPE_DATETIME},
+     SECONDS,
+     true,
+     BLOCK_GROUPS,
+     BLOCK_HAS_NULLS | BLOCK_NULL_RUNS | BLOCK_TIME_UNIT},
+    {{.kind = TYPE_STRING}, RUNS, true, BLOCK_DICTIONARY, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS},
+};
 
 static uint64_t golden_number(enum golden_shape shape, uint32_t row)
 {
@@ -84,6 +107,12 @@ static uint64_t golden_number(enum golden_shape shape, uint32_t row)
         return golden_mix(row / 40) % 2;
     case STEPS:
         return (uint64_t)row * 86400000000 + golden_mix(row) % 16;
+    case DRIFT:
+        return row / 256 * 100000 + (row < 512 ? golden_mix(row) % 300 : 0);
+    case HOURS:
+        return (uint64_t)type_pack_datetime(1030689, golden_mix(row) % 24 * 3600000000);
+    case SECONDS:
+        return (uint64_t)type_pack_datetime(1030689 + row / 256, golden_mix(row) % 86400 * 1000000);
     default:
         return golden_mix(row);
     }
@@ -91,8 +120,9 @@ static uint64_t golden_number(enum golden_shape shape, uint32_t row)
 
 static void add_row(struct vector *vector, const struct golden_column *column, uint32_t row)
 {
-    if (column->shape == ONLY_NULLS ||
-        (column->has_nulls && golden_mix(~(uint64_t)row) % 11 == 0)) {
+    bool is_null = (column->flags & BLOCK_NULL_RUNS) != 0 ? row % 250 < 9
+                                                          : golden_mix(~(uint64_t)row) % 11 == 0;
+    if (column->shape == ONLY_NULLS || (column->has_nulls && is_null)) {
         TG_CHECK(vector_append_null(vector) == 0);
         return;
     }
@@ -134,7 +164,8 @@ static void make_columns(const struct golden_column *columns, uint32_t count,
     }
 }
 
-static void encode_columns(const struct vector *vectors, uint32_t count, struct buf *out)
+static void encode_columns(const struct vector *vectors, uint32_t count, uint32_t level,
+                           struct buf *out)
 {
     const struct vector *columns[COLUMNS_MOST];
     uint32_t ids[COLUMNS_MOST];
@@ -143,6 +174,7 @@ static void encode_columns(const struct vector *vectors, uint32_t count, struct 
         ids[i] = i + 1;
     }
     struct block_encoder *encoder = block_encoder_open();
+    block_encoder_set_level(encoder, level);
     TG_CHECK(encoder != NULL && block_encode(encoder, columns, ids, count, 0, ROWS, out) == 0);
     block_encoder_close(encoder);
 }
@@ -174,7 +206,7 @@ static void check_file(const char *name, const struct golden_column *columns, ui
     struct vector vectors[COLUMNS_MOST];
     make_columns(columns, count, vectors);
     struct buf fresh = BUF_INIT;
-    encode_columns(vectors, count, &fresh);
+    encode_columns(vectors, count, columns == level2_file ? 2 : 1, &fresh);
     static uint8_t bytes[FILE_MAX];
     size_t len = golden_file(name, &fresh, bytes);
 
@@ -224,6 +256,12 @@ static void test_v1_encodings(void **state)
     (void)state;
     check_file("block-v1-encodings.bin", encodings_file,
                sizeof encodings_file / sizeof encodings_file[0]);
+}
+
+static void test_level2_encodings(void **state)
+{
+    (void)state;
+    check_file("block-v1-level2.bin", level2_file, sizeof level2_file / sizeof level2_file[0]);
 }
 
 static void test_v1_rowset_metadata(void **state)
@@ -276,6 +314,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_v1_types),
         cmocka_unit_test(test_v1_encodings),
+        cmocka_unit_test(test_level2_encodings),
         cmocka_unit_test(test_v1_rowset_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

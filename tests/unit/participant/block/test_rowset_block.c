@@ -133,6 +133,16 @@ static struct block_column round_trip(struct fixture *f, const struct vector *ve
     return column;
 }
 
+static struct block_column round_trip_at(struct fixture *f, uint32_t level,
+                                         const struct vector *vector, uint32_t begin,
+                                         uint32_t count)
+{
+    block_encoder_set_level(f->encoder, level);
+    struct block_column column = round_trip(f, vector, begin, count);
+    block_encoder_set_level(f->encoder, 1);
+    return column;
+}
+
 static void test_round_trip(void **state)
 {
     static const uint32_t row_counts[] = {1, 2, 100, 255, 256, 257, 1000, 8192};
@@ -143,7 +153,8 @@ static void test_round_trip(void **state)
                 vector_init(&vector, sample_types[t]);
                 sample_column(&vector, shape, nulls, 8192 + 3, (uint64_t)(t * 100 + shape));
                 for (size_t r = 0; r < sizeof row_counts / sizeof row_counts[0]; r++)
-                    round_trip(*state, &vector, r % 2 == 0 ? 3 : 0, row_counts[r]);
+                    round_trip_at(*state, 1 + (uint32_t)(r + (size_t)nulls) % 2, &vector,
+                                  r % 2 == 0 ? 3 : 0, row_counts[r]);
                 vector_close(&vector);
             }
         }
@@ -525,6 +536,92 @@ static void test_limits(void **state)
     vector_close(&vector);
 }
 
+/* Values that drift from group to group, with runs of nulls. A DATETIME counts in `unit_us`. */
+static void make_drifting(struct vector *vector, uint32_t rows, uint64_t unit_us)
+{
+    for (uint32_t row = 0; row < rows; row++) {
+        uint64_t noise = row / 256 % 3 == 2 ? 0 : sample_mix(row) % 8;
+        union type_value value = {.i128 = (int)(row / 256 % 8 * 16 + noise) - 60};
+        if (vector->type.kind == TYPE_DATETIME)
+            value.i64 =
+                type_pack_datetime(1030689 + row / 256 % 8, 86400000000 - (noise + 1) * unit_us);
+        if (row % 1000 < 20 || row == rows - 1)
+            assert_int_equal(vector_append_null(vector), 0);
+        else
+            assert_int_equal(vector_append_fixed(vector, &value), 0);
+    }
+}
+
+static void test_level_2_encodings(void **state)
+{
+    static const struct {
+        uint8_t kind;
+        uint32_t rows;
+        uint64_t unit_us;
+    } cases[] = {{TYPE_TINYINT, 1000, 0},         {TYPE_SMALLINT, 769, 0},
+                 {TYPE_INT, BLOCK_ROWS_MAX, 0},   {TYPE_BIGINT, 2048, 0},
+                 {TYPE_LARGEINT, 1000, 0},        {TYPE_DATETIME, 1100, 3600000000},
+                 {TYPE_DATETIME, 1100, 60000000}, {TYPE_DATETIME, 1100, 1000000},
+                 {TYPE_DATETIME, 1100, 1000}};
+    struct fixture *f = *state;
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        union type_value range[2][2];
+        struct block_column column[2];
+        struct vector vector;
+        vector_init(&vector, (struct column_type){.kind = cases[i].kind});
+        make_drifting(&vector, cases[i].rows, cases[i].unit_us);
+        for (uint32_t level = 2; level >= 1; level--) {
+            struct block block;
+            block_encoder_set_level(f->encoder, level);
+            column[level - 1] = round_trip(f, &vector, 0, vector.rows);
+            uint8_t *bytes = encode_one(f, &vector, 0, vector.rows, &block);
+            assert_true(block_column_range(&block, 0, &range[level - 1][0], &range[level - 1][1]));
+            free(bytes);
+        }
+        assert_true(column[0].encoding < BLOCK_GROUPS && column[0].flags == BLOCK_HAS_NULLS);
+        assert_int_equal(column[1].encoding, BLOCK_GROUPS);
+        assert_int_equal(column[1].flags, BLOCK_HAS_NULLS | BLOCK_NULL_RUNS |
+                                              (cases[i].unit_us != 0 ? BLOCK_TIME_UNIT : 0));
+        assert_true(column[1].len < column[0].len * 2 / 3);
+        assert_memory_equal(range[0], range[1], sizeof range[0]);
+        vector_close(&vector);
+    }
+}
+
+/* The last row alone needs a finer unit. */
+static void test_time_unit_loses_nothing(void **state)
+{
+    static const uint64_t last_us[] = {1, 512, 999, 1000, 1001, 1000000, 86399999999};
+
+    for (size_t i = 0; i < sizeof last_us / sizeof last_us[0]; i++) {
+        int64_t last = type_pack_datetime(9999 << 9 | 12 << 5 | 31, last_us[i]);
+        struct vector vector;
+        vector_init(&vector, (struct column_type){.kind = TYPE_DATETIME, .scale = 6});
+        make_drifting(&vector, 300, 3600000000);
+        assert_int_equal(vector_append_fixed(&vector, &last), 0);
+        assert_int_equal(
+            (round_trip_at(*state, 2, &vector, 0, vector.rows).flags & BLOCK_TIME_UNIT) != 0,
+            last_us[i] % 1000 == 0);
+        vector_close(&vector);
+    }
+}
+
+static void test_many_short_strings_get_a_dictionary(void **state)
+{
+    for (uint64_t distinct = 2000; distinct <= 200000; distinct *= 100) {
+        struct vector vector;
+        vector_init(&vector, (struct column_type){.kind = TYPE_STRING});
+        for (uint32_t row = 0; row < BLOCK_ROWS; row++) {
+            uint64_t bytes = sample_mix(sample_mix(row) % distinct);
+            assert_int_equal(vector_append_bytes(&vector, &bytes, 6), 0);
+        }
+        assert_int_equal(round_trip(*state, &vector, 0, BLOCK_ROWS).encoding,
+                         distinct == 2000 ? BLOCK_DICTIONARY : BLOCK_PLAIN);
+        vector_close(&vector);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -539,6 +636,9 @@ int main(void)
         cmocka_unit_test(test_append_and_find),
         cmocka_unit_test(test_deterministic_encoding),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_level_2_encodings),
+        cmocka_unit_test(test_time_unit_loses_nothing),
+        cmocka_unit_test(test_many_short_strings_get_a_dictionary),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
