@@ -202,6 +202,21 @@ def test_source_package_and_offline_build(system, url):
     assert system.library.exists()
 
 
+def test_mistakes_in_the_folder_of_sources(system, url):
+    folder = system.home / "www"
+    system.pin(f"{url}/good")
+    run = partial(system.run, "build-libraries", TIDEGATE_SOURCES=folder)
+    assert "is not a folder" in run(status=1, TIDEGATE_SOURCES=folder / "absent")
+    assert f"'yyjson' in its name into {folder}.\n" in run(status=1)
+    (folder / "yyjson.tar.gz").write_text("<html>")
+    assert "could not unpack it" in run(status=1)
+
+    # A refused archive is reported even if the network then supplies the source.
+    system.publish("yyjson.tar.gz", LIBRARY | {"src/yyjson.h": b"#error\n"})
+    system.publish("good", LIBRARY)
+    assert f"skipping file:{folder}/yyjson.tar.gz: the content differs" in run()
+
+
 @pytest.mark.parametrize(
     ("name", "version", "static", "fits"),
     [
