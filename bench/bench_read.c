@@ -5,7 +5,10 @@
  *
  * The parts "scans" and "gets" read a DUPLICATE table of one bulk load. "old_gets", "old_ranges" and
  * "old_scans" read a UNIQUE table whose keys all have 20 versions, as of random times. A table is
- * loaded only if the cluster lacks it, so builds can be compared on the same data. */
+ * loaded only if the cluster lacks it, so builds can be compared on the same data.
+ *
+ * "cold_scan", "cold_old_scan" and "cold_gets" run once and only if listed. Each expects an empty page
+ * cache; see bench/run. */
 #include <arpa/inet.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -305,6 +308,12 @@ int main(int argc, char **argv)
     struct client *http = bench_connect(cluster.participants[0].http);
 
     load_tables(http);
+    if (parts != NULL && is_listed(parts, "cold_scan"))
+        scan(http, "cold, one column, csv", "format=csv&columns=orderkey", 1);
+    if (parts != NULL && is_listed(parts, "cold_old_scan"))
+        scan(http, "cold, as of, csv", NULL, 1);
+    if (parts != NULL && is_listed(parts, "cold_gets"))
+        repeat("get", "cold, as of", get_old, 1, 0.2); /* ends before much is cached */
     for (unsigned round = 0; round < ROUNDS; round++) {
         if (is_listed(parts, "scans")) {
             scan(http, "csv", "format=csv", 5);

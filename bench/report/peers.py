@@ -3,6 +3,7 @@
 
 import itertools
 import random
+import subprocess
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -26,6 +27,7 @@ from postgres import INSTALLATIONS, Postgres
 from tidegate import Tidegate
 
 BULK_ROWS, JSON_ROWS = 5_000_000, 2_000_000
+COLD_LOADS = 4  # of BULK_ROWS each
 HISTORY_KEYS, REVISIONS = 1_000_000, 20
 ARCHIVED_LOADS = 20_000
 # {(key model, PostgreSQL's standbys): {clients: target}}
@@ -317,6 +319,30 @@ def buckets(run):
     ]
 
 
+def cold(run):
+    """SUM over data that is not in the page cache (cat of the data files)"""
+    dataset = datasets.lineorder(run, run.scaled(BULK_ROWS))
+    ours = Tidegate(run, participants=1)
+    ours.create(dataset, replicas=1)
+    ours.load(dataset, times=COLD_LOADS)
+    query = f"SELECT sum(quantity) FROM {dataset.name}"
+    total = ours.value(query)
+
+    def cold_ms(action):
+        ours.restart_cold()
+        run.settle()
+        return 1000 * harness.timed(action)
+
+    def our_sum():
+        expect("cold sum", ours.value(query), total)
+
+    def cat():
+        subprocess.run(["cat", *ours.data_files()], stdout=subprocess.DEVNULL, check=True)
+
+    peers = {"`cat` of the cold data file": partial(cold_ms, cat)}
+    return compare(run, "cold SUM", "ms", partial(cold_ms, our_sum), peers, target=3)
+
+
 def advantage(row):
     ratio = median(row["ours"]) / median(row["theirs"])
     return ratio if row["unit"].endswith("/s") else 1 / ratio
@@ -410,5 +436,6 @@ if __name__ == "__main__":
         gets,
         history,
         lake,
+        cold,
     )
     harness.main("peers", __doc__, {s.__name__: s for s in subjects}, show, write)

@@ -3,6 +3,7 @@
 
 import http.client
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -70,6 +71,18 @@ class Tidegate:
             except subprocess.CalledProcessError:
                 return  # it has printed why
             shutil.rmtree(self.directory)
+
+    def data_files(self):
+        return list(self.directory.glob("participant-*/**/data.mdb"))
+
+    def restart_cold(self):
+        """Restarts the nodes without their data in the page cache, which keeps mapped pages."""
+        self.control("stop")
+        for path in self.data_files():
+            with path.open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        self.control("start", "--port-offset", PORT_OFFSET)
+        self.find_nodes()
 
     def api(self, method, path, body=None):
         result = json.load(request(self.coordinators[0], method, f"/api/{path}", body))
@@ -171,9 +184,8 @@ class Tidegate:
         """The pages in use in all participants' files, once that has stopped changing."""
 
         def used():
-            files = self.directory.glob("participant-*/**/data.mdb")
             free = sum(self.metric(node, "store_free_bytes") for node in self.participants)
-            return sum(file.stat().st_size for file in files) - free
+            return sum(file.stat().st_size for file in self.data_files()) - free
 
         def stable():
             before = used()

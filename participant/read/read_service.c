@@ -20,7 +20,8 @@
  * are many or it is slow. A batch never waits for a client or a peer. A get that would, or that the batch
  * has no time for, is scheduled like any other read.
  *
- * A batch that is too small to pay for a thread runs on the loop, if its gets are likely to be fast.
+ * A batch that is too small to pay for a thread runs on the loop, if its gets are likely to be fast. The
+ * store then refuses to wait for the disk, and such a get is scheduled like any other read too.
  *
  * An express or batched attempt sends nothing before it has succeeded, so repeating it duplicates no rows.
  * A crash leaves only the pins that the leader has heard of, which stop counting when the node's lease
@@ -302,7 +303,7 @@ static void end_batch(struct loop_call *post)
     free(batch);
 }
 
-static void run_gets(struct batch *batch)
+static void run_gets(struct batch *batch, bool on_loop)
 {
     struct table_reader_context local = batch->service->context;
     uint64_t now_us = clock_monotonic_us(clock_system());
@@ -311,17 +312,21 @@ static void run_gets(struct batch *batch)
     struct read_memory memory = read_memory_begin(&local, 0, NULL, false);
 
     local.peers = NULL;
+    store_set_read_deadline(on_loop ? deadline_us : 0);
     for (struct read_work *work = batch->items; work != NULL && now_us <= deadline_us;
          work = work->next) {
         struct tg_errmsg ignored = {{0}};
         const uint64_t began_us = now_us;
         bool overflow = false;
 
-        work->succeeded = read_output_run(&local, work->request, &work->point, &work->sink,
-                                          &work->rest, &overflow, &ignored) == 0;
+        int err = read_output_run(&local, work->request, &work->point, &work->sink, &work->rest,
+                                  &overflow, &ignored);
+
+        work->succeeded = err == 0;
         now_us = clock_monotonic_us(clock_system());
-        work->fast = now_us - began_us <= GET_FAST_US;
+        work->fast = err != TG_BUSY && now_us - began_us <= GET_FAST_US;
     }
+    store_set_read_deadline(0);
     read_memory_end(memory, 0, NULL);
 }
 
@@ -329,7 +334,7 @@ static void run_batch(void *data)
 {
     struct batch *batch = data;
 
-    run_gets(batch);
+    run_gets(batch, false);
     loop_post(batch->service->loop, &batch->post);
 }
 
@@ -356,7 +361,7 @@ static void start_batch(struct read_service *service)
         return;
     }
     if (active && on_loop)
-        run_gets(batch);
+        run_gets(batch, true);
     end_batch(&batch->post);
 }
 

@@ -2,6 +2,7 @@
 /* Opens a merge cursor: chooses its columns, opens its runs and moves them to a position. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
@@ -12,6 +13,7 @@
 enum { POSITION_FIELDS = 3 };
 /* Memory limit for the rowset metadata of one merge. */
 #define MERGE_META_BYTES_MAX ((uint64_t)1 << 30)
+enum { MERGE_READ_AHEAD_BYTES = 64 * 1024 * 1024 }; /* shared by the runs of one merge */
 enum { SMALL_ROWSET_BYTES = 16 * 1024, META_BYTES = 512, BLOCK_REF_BYTES = 192 };
 
 /* ---- columns ---- */
@@ -211,8 +213,10 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
         for (uint32_t begin = 0; begin < meta->block_count;) {
             uint32_t end = segment_end(meta, begin);
 
-            run_cursor_open(&c->runs[c->run_count++], &c->readers[i], &c->plan,
-                            c->inputs[i].version, load_of(c, i), begin, end);
+            run_cursor_open(&c->runs[c->run_count], &c->readers[i], &c->plan, c->inputs[i].version,
+                            load_of(c, i), begin, end);
+            c->runs[c->run_count++].ahead.window_max =
+                MIN(MERGE_READ_AHEAD_BYTES / total, READ_AHEAD_BYTES);
             begin = end;
         }
         has_rules = has_rules || meta->rules.len > 0;
@@ -245,8 +249,12 @@ int merge_open_segment(struct merge_cursor *c, uint32_t block, struct tg_errmsg 
         begin = end;
         end = segment_end(meta, begin);
     }
+    /* Segments are short, so the sequence of reads continues through them. */
+    struct read_ahead ahead = c->runs[0].ahead;
+    ahead.end = c->plan.from.len + c->plan.to.len == 0 ? meta->bytes : 0;
     run_cursor_open(&c->runs[0], &c->readers[0], &c->plan, c->inputs[c->input].version,
                     load_of(c, c->input), begin, end);
+    c->runs[0].ahead = ahead;
     c->run_count = 1;
     return 0;
 }

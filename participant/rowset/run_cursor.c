@@ -109,6 +109,26 @@ static uint32_t skip_below(const struct run_cursor *run, struct slice from)
     return begin;
 }
 
+/* The offset after the last block that may have keys in range. The current block must be one. */
+static uint64_t range_end(const struct run_cursor *run)
+{
+    const struct rowset_meta *meta = run->reader->meta;
+    uint32_t begin = run->block + 1;
+    uint32_t end = run->block_end;
+
+    if (begin < end && is_above(&meta->blocks[begin], run->plan->to))
+        end = begin;
+    while (begin < end) {
+        uint32_t middle = begin + (end - begin) / 2;
+
+        if (is_above(&meta->blocks[middle], run->plan->to))
+            end = middle;
+        else
+            begin = middle + 1;
+    }
+    return meta->blocks[end - 1].offset + meta->blocks[end - 1].len;
+}
+
 /* Returns the first row in [begin, end) whose key is at or above `bound`. */
 static uint32_t lower_bound(const struct run_cursor *run, uint32_t begin, uint32_t end,
                             struct slice bound, struct buf *key)
@@ -536,7 +556,10 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     if (run->plan->filter != NULL)
         run->plan->filter->read++;
     run->filled = false;
-    int err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
+    if (run->ahead.end == 0)
+        run->ahead.end = range_end(run);
+    int err =
+        rowset_reader_block_ahead(run->reader, run->block, &run->ahead, &run->scratch, &bytes);
     if (err != 0)
         tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
 

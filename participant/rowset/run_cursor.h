@@ -71,8 +71,9 @@ struct run_cursor {
     uint32_t vectors_block; /* the block in `vectors`, even after moving past it */
     struct block bytes;     /* that block; points into scratch or the store's cache */
     struct buf scratch;
-    struct vector *hidden; /* of a part: indexed by enum run_hidden; follows `vectors` */
-    uint32_t hidden_from;  /* their first decoded row */
+    struct read_ahead ahead; /* its `end` is 0 until the first load */
+    struct vector *hidden;   /* of a part: indexed by enum run_hidden; follows `vectors` */
+    uint32_t hidden_from;    /* their first decoded row */
 };
 
 /* Whether run_cursor_load decodes this column. run_cursor_fill decodes the others. */

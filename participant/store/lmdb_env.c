@@ -184,8 +184,8 @@ static int open_file(struct lmdb_env *env)
     (void)snprintf(path, sizeof path, COPY_PATH, env->path);
     if (stat(path, &file) == 0)
         (void)unlink(path); /* left by an interrupted shrink */
-    /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: the data may be
-     * larger than memory, and extents are read one at a time. */
+    /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: neighbouring
+     * pages often belong to other tablets, so readers request what they need (lmdb_txn_prefetch). */
     return mdb_env_open(env->env, env->path, MDB_NOTLS | MDB_NORDAHEAD, FILE_MODE);
 }
 

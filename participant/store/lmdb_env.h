@@ -16,11 +16,13 @@ enum {
 };
 
 struct disk_reserve;
+struct page_cache;
 
 struct lmdb_env {
     MDB_env *env;
-    struct disk_reserve *disk; /* borrowed; may be NULL */
-    const char *name;          /* static string, for log messages */
+    struct disk_reserve *disk;           /* borrowed; may be NULL */
+    const struct page_cache *page_cache; /* set by the owner, for lmdb_txn_prefetch */
+    const char *name;                    /* static string, for log messages */
     char *path;
     int lock_fd; /* lock.mdb, or -1; valid while `env` is set */
     uint64_t map_bytes;

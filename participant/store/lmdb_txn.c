@@ -5,6 +5,20 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
+#include "participant/store/page_cache.h"
+
+static _Thread_local uint64_t thread_deadline_us;
+
+void lmdb_txn_set_deadline(uint64_t deadline_us)
+{
+    thread_deadline_us = deadline_us;
+}
+
+bool lmdb_txn_has_deadline(void)
+{
+    return thread_deadline_us != 0;
+}
 
 static int begin(struct lmdb_env *env, unsigned flags, struct lmdb_txn *txn)
 {
@@ -22,7 +36,10 @@ static bool may_write(const struct lmdb_txn *txn)
 
 int lmdb_txn_read(struct lmdb_env *env, struct lmdb_txn *txn)
 {
-    return begin(env, MDB_RDONLY, txn);
+    if (thread_deadline_us == 0 || clock_monotonic_us(clock_system()) <= thread_deadline_us)
+        return begin(env, MDB_RDONLY, txn);
+    *txn = (struct lmdb_txn){.env = env, .err = TG_BUSY};
+    return txn->err;
 }
 
 int lmdb_txn_write(struct lmdb_env *env, struct lmdb_txn *txn)
@@ -73,6 +90,26 @@ bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, stru
         return false;
     *value = slice_of(found.mv_data, found.mv_size);
     return true;
+}
+
+bool lmdb_txn_prefetch(struct lmdb_txn *txn, struct slice bytes)
+{
+    const struct page_cache *cache = txn->env->page_cache;
+
+    if (txn->err != 0 || cache->has(cache, bytes))
+        return false;
+    if (thread_deadline_us != 0)
+        txn->err = TG_BUSY;
+    else
+        cache->request(cache, bytes);
+    return true;
+}
+
+int lmdb_txn_fetch(struct lmdb_txn *txn, struct slice bytes)
+{
+    if (bytes.len > txn->env->page_bytes)
+        (void)lmdb_txn_prefetch(txn, bytes);
+    return txn->err;
 }
 
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice value)

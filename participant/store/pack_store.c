@@ -45,7 +45,7 @@ void checkpoint_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
 /* ---- reading ---- */
 
 /* Concatenates the chunks of the first pack that ends above `after`, and returns its last version,
- * or 0. Corrupt chunks are left out, which makes decoding fail. */
+ * or 0. Corrupt chunks are left out, which makes decoding fail. Without `out`, only prefetches them. */
 static version_t read_chunks(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
                              uint64_t series, version_t after, struct buf *out)
 {
@@ -62,7 +62,9 @@ static version_t read_chunks(struct store *store, struct lmdb_txn *txn, tablet_i
     while (found && store_key_parse(cursor.key, KEY_NUMBERS, at) == 0 && at[KEY_TABLET] == tablet &&
            at[KEY_SERIES] == series && (last == 0 || at[KEY_LAST] == last)) {
         last = at[KEY_LAST];
-        if (record_value_decode(cursor.key, cursor.value, &chunk) == 0)
+        if (out == NULL)
+            (void)lmdb_txn_prefetch(txn, cursor.value);
+        else if (record_value_decode(cursor.key, cursor.value, &chunk) == 0)
             buf_append(out, chunk.data, chunk.len);
         found = lmdb_cursor_next(&cursor);
     }
@@ -85,6 +87,7 @@ int pack_get(struct store *store, struct lmdb_txn *txn, tablet_id tablet, versio
         return TG_EXPIRED;
     if (after >= checkpoint.version)
         return TG_NOT_FOUND;
+    (void)read_chunks(store, txn, tablet, checkpoint.series, after, NULL);
     version_t last = read_chunks(store, txn, tablet, checkpoint.series, after, &bytes);
     err = txn->err != 0 ? txn->err : bytes.err;
     if (err == 0)

@@ -1,9 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads sealed rowsets: metadata through the cache, content from extents. */
+/* Reads sealed rowsets: metadata through the cache, content from extents.
+ *
+ * The kernel reads a mapped page only when it is touched, and cannot read ahead for us: the extents of
+ * a rowset lie among those of others. So a read requests its own pages at once, and a sequence of
+ * adjacent reads also requests a window beyond them. The window is no larger than what the sequence
+ * has read, so one that ends early, by a LIMIT or an index, at most doubles its I/O. */
 #include "participant/store/rowset_reader.h"
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "participant/block/rowset_block.h"
@@ -12,7 +18,13 @@
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
-enum { VERIFY_STEP_BYTES = 1024 * 1024 };
+enum {
+    VERIFY_STEP_BYTES = 1024 * 1024,
+    /* If so much of a window is in memory, the following bytes are assumed to be too. Asking the kernel
+     * about every extent would slow a scan of cached data. */
+    SAMPLE_BYTES = 32 * 1024,
+    ASSUMED_BYTES = 512 * 1024
+};
 
 static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id rowset,
                        struct rowset_cached *cached)
@@ -44,7 +56,8 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
         return err;
     store_key_rowset(&key, tablet, rowset);
     MDB_dbi database = is_run_part(rowset) ? store->db_run : store->db_rowset;
-    if (lmdb_txn_get(&txn, database, store_key_slice(&key), &bytes))
+    if (lmdb_txn_get(&txn, database, store_key_slice(&key), &bytes) &&
+        lmdb_txn_fetch(&txn, bytes) == 0)
         err = rowset_value_decode(store_key_slice(&key), bytes, &value);
     else
         err = txn.err != 0 ? txn.err : TG_NOT_FOUND;
@@ -208,37 +221,94 @@ static int missing_extent_error(struct rowset_reader *reader, uint64_t offset)
     return TG_CORRUPT;
 }
 
-/* Appends the bytes from *offset to `end` that follow each other in one class of extents. */
-static int gather_class(struct rowset_reader *reader, int class, uint64_t *offset, uint64_t end,
-                        struct buf *out)
+/* A pass over the extents of [offset, end). */
+struct walk {
+    uint64_t offset, end;
+    struct buf *out;    /* receives the bytes; NULL to only request them */
+    uint64_t requested; /* with `out`: the bytes below this offset need no request */
+    bool is_cold;       /* without `out`: some bytes were not in memory */
+};
+
+static void visit(struct walk *walk, struct lmdb_txn *txn, struct slice bytes)
+{
+    walk->offset += bytes.len;
+    if (walk->out != NULL) {
+        if (walk->offset <= walk->requested || lmdb_txn_fetch(txn, bytes) == 0)
+            buf_append(walk->out, bytes.data, bytes.len);
+    } else if (lmdb_txn_prefetch(txn, bytes)) {
+        walk->is_cold = true;
+    } else if (!walk->is_cold && bytes.len >= SAMPLE_BYTES) {
+        walk->offset += ASSUMED_BYTES;
+    }
+}
+
+/* Visits the extents that follow each other in one class. */
+static int walk_class(struct rowset_reader *reader, int class, struct walk *walk)
 {
     struct lmdb_txn txn;
     struct slice bytes;
     if (lmdb_txn_read(&reader->store->blocks[class], &txn) != 0)
         return txn.err;
-    while (*offset < end &&
-           find_extent(reader, &txn, reader->store->db_block[class], *offset, &bytes)) {
-        uint64_t take = bytes.len < end - *offset ? bytes.len : end - *offset;
-        buf_append(out, bytes.data, take);
-        *offset += take;
-    }
+    while (walk->offset < walk->end &&
+           find_extent(reader, &txn, reader->store->db_block[class], walk->offset, &bytes))
+        visit(walk, &txn, slice_of(bytes.data, MIN(bytes.len, walk->end - walk->offset)));
     lmdb_txn_abort(&txn);
     return txn.err;
 }
 
-/* Appends [offset, offset + len) to `out`. Holds read transactions only during the call. */
-static int gather(struct rowset_reader *reader, uint64_t offset, uint64_t len, struct buf *out)
+/* Stops early at a missing extent. Holds read transactions only during the call. */
+static int walk_extents(struct rowset_reader *reader, struct walk *walk)
 {
-    uint64_t end = offset + len;
     int class = is_run_part(reader->meta->rowset) ? BLOCKS_64K : BLOCKS_256K; /* the likely one */
-    int err = buf_reserve(out, len);
-    for (int misses = 0; err == 0 && offset < end; class = (class + 1) % BLOCK_CLASSES) {
-        uint64_t before = offset;
-        if (misses == BLOCK_CLASSES)
-            return missing_extent_error(reader, offset);
-        err = gather_class(reader, class, &offset, end, out);
-        misses = offset == before ? misses + 1 : 1;
+    int err = 0;
+    for (int misses = 0; err == 0 && walk->offset < walk->end && misses < BLOCK_CLASSES;
+         class = (class + 1) % BLOCK_CLASSES) {
+        uint64_t before = walk->offset;
+        err = walk_class(reader, class, walk);
+        misses = walk->offset == before ? misses + 1 : 1;
     }
+    return err;
+}
+
+/* Records a read of [offset, end), and extends the window once half of it is used. Returns the offset
+ * up to which the content has been requested. */
+static uint64_t read_ahead(struct rowset_reader *reader, struct read_ahead *ahead, uint64_t offset,
+                           uint64_t end)
+{
+    if (offset != ahead->next)
+        ahead->streak = ahead->requested = 0;
+    const uint64_t window =
+        MIN(ahead->streak, ahead->window_max != 0 ? ahead->window_max : READ_AHEAD_BYTES);
+    const uint64_t limit = MAX(ahead->end != 0 ? ahead->end : reader->meta->bytes, end);
+    const uint64_t until = MIN(end + window, limit);
+
+    if (ahead->requested < MIN(end + window / 2, limit) &&
+        (until > end || end - offset > EXTENT_256K_BYTES) && !lmdb_txn_has_deadline()) {
+        /* The read itself reports errors. */
+        (void)walk_extents(reader,
+                           &(struct walk){.offset = MAX(ahead->requested, offset), .end = until});
+        ahead->requested = until;
+    }
+    const uint64_t requested = ahead->requested;
+    ahead->streak += end - offset;
+    ahead->next = end;
+    if (end == reader->meta->bytes) /* the sequence may continue in another rowset */
+        ahead->next = ahead->requested = 0;
+    return requested;
+}
+
+/* Appends [offset, offset + len) to `out`. */
+static int gather(struct rowset_reader *reader, struct read_ahead *ahead, uint64_t offset,
+                  uint64_t len, struct buf *out)
+{
+    struct walk walk = {.offset = offset, .end = offset + len, .out = out};
+    int err = buf_reserve(out, len);
+    if (err != 0)
+        return err;
+    walk.requested = read_ahead(reader, ahead, offset, walk.end);
+    err = walk_extents(reader, &walk);
+    if (err == 0 && walk.offset < walk.end)
+        return missing_extent_error(reader, walk.offset);
     return err != 0 ? err : out->err;
 }
 
@@ -249,7 +319,7 @@ int rowset_reader_bytes(struct rowset_reader *reader, uint64_t offset, uint64_t 
     if (offset > meta->bytes || len > meta->bytes - offset)
         return TG_INVALID;
     if (!reader->cached->is_inline)
-        return gather(reader, offset, len, out);
+        return gather(reader, &reader->ahead, offset, len, out);
     if (len > 0)
         buf_append(out, reader->cached->content.data + offset, len);
     return out->err;
@@ -257,6 +327,12 @@ int rowset_reader_bytes(struct rowset_reader *reader, uint64_t offset, uint64_t 
 
 int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch,
                         struct slice *bytes)
+{
+    return rowset_reader_block_ahead(reader, index, &reader->ahead, scratch, bytes);
+}
+
+int rowset_reader_block_ahead(struct rowset_reader *reader, uint32_t index,
+                              struct read_ahead *ahead, struct buf *scratch, struct slice *bytes)
 {
     if (index >= reader->meta->block_count)
         return TG_INVALID;
@@ -268,7 +344,7 @@ int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf
         return 0;
     }
     buf_clear(scratch);
-    int err = gather(reader, block->offset, block->len, scratch);
+    int err = gather(reader, ahead, block->offset, block->len, scratch);
     *bytes = slice_of(scratch->data, scratch->len);
     return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads sealed rowsets, bound or not, and run parts. Page faults block the calling thread, so do not use this on
- * an event loop. */
+/* Reads sealed rowsets, bound or not, and run parts. Page faults block the calling thread, so an event
+ * loop needs store_set_read_deadline. Reads of adjacent ranges prefetch what follows them. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_READER_H
 #define TG_PARTICIPANT_STORE_ROWSET_READER_H
 
@@ -10,11 +10,26 @@
 
 struct rowset_cached;
 
+enum { READ_AHEAD_BYTES = 4 * 1024 * 1024 };
+
+/* The prefetching of one sequence of reads, which may continue from the end of one rowset at the start
+ * of another. Starts zeroed. */
+struct read_ahead {
+    /* The caller may set these before any read. */
+    uint64_t end;        /* nothing is prefetched from this offset on; 0 for the rowset's end */
+    uint32_t window_max; /* bytes; 0 for READ_AHEAD_BYTES */
+
+    uint64_t next;      /* the offset that continues the sequence */
+    uint64_t streak;    /* bytes read in sequence */
+    uint64_t requested; /* the end of the window */
+};
+
 /* Not thread-safe, but a rowset may have many readers. Pins no pages between calls. */
 struct rowset_reader {
     struct store *store;
     const struct rowset_meta *meta; /* valid while the reader is open */
     struct rowset_cached *cached;
+    struct read_ahead ahead;
 };
 
 /* Whether an error from reading data that should exist means that it is corrupt. */
@@ -47,6 +62,9 @@ void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter);
  * extent), TG_NOT_FOUND (dropped meanwhile), TG_NOMEM, TG_IO. */
 int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch,
                         struct slice *bytes);
+/* The same, for callers that interleave several sequences on one reader. */
+int rowset_reader_block_ahead(struct rowset_reader *reader, uint32_t index,
+                              struct read_ahead *ahead, struct buf *scratch, struct slice *bytes);
 
 /* Reads a block and verifies its checksum. */
 int rowset_reader_check_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch);

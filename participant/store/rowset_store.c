@@ -212,7 +212,7 @@ static bool next_extent(struct store *store, struct lmdb_txn *txns, const struct
     for (int i = BLOCK_CLASSES - 1; i >= 0; i--)
         if (lmdb_txn_get(&txns[i], store->db_block[i], store_key_slice(&key), bytes) &&
             bytes->len > 0)
-            return true;
+            return lmdb_txn_fetch(&txns[i], *bytes) == 0;
     return false;
 }
 

@@ -16,6 +16,7 @@
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
+#include "participant/store/page_cache.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_open.h"
@@ -35,7 +36,8 @@ static const char *const block_names[BLOCK_CLASSES] = {"blocks-64k", "blocks-256
 
 void store_options_init(struct store_options *options)
 {
-    *options = (struct store_options){.meta_map_bytes = META_MAP_BYTES,
+    *options = (struct store_options){.page_cache = page_cache_system(),
+                                      .meta_map_bytes = META_MAP_BYTES,
                                       .blocks_map_bytes = BLOCKS_MAP_BYTES,
                                       .disk_reserve_bytes = DISK_RESERVE_BYTES,
                                       .writer_queue_bytes = WRITER_QUEUE_BYTES,
@@ -45,6 +47,11 @@ void store_options_init(struct store_options *options)
 struct memory_budget *store_memory(const struct store *store)
 {
     return store->options.memory;
+}
+
+void store_set_read_deadline(uint64_t deadline_us)
+{
+    lmdb_txn_set_deadline(deadline_us);
 }
 
 /* ---- identity ---- */
@@ -317,8 +324,11 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         return err;
     store->blocks[BLOCKS_256K].extent_pages = EXTENT_256K_BYTES / store->meta.page_bytes + 1;
     store->meta.disk = store->disk;
-    for (int i = 0; i < BLOCK_CLASSES; i++)
+    store->meta.page_cache = store->options.page_cache;
+    for (int i = 0; i < BLOCK_CLASSES; i++) {
         store->blocks[i].disk = store->disk;
+        store->blocks[i].page_cache = store->options.page_cache;
+    }
     err = open_databases(store);
     if (err == 0 && is_new)
         err = initialize(store);

@@ -17,6 +17,7 @@
 #include "common/types/ids.h"
 
 struct memory_budget;
+struct page_cache;
 struct store;
 
 struct store_options {
@@ -27,6 +28,7 @@ struct store_options {
     uint64_t cache_bytes;        /* cache of rowset metadata and inline content */
     /* The node's root, or NULL. Rows that wait to be written count toward it, but are never refused. */
     struct memory_budget *memory;
+    const struct page_cache *page_cache; /* borrowed */
 };
 
 /* Sets the defaults. */
@@ -43,6 +45,11 @@ void store_close(struct store *store);
 
 /* The option of that name, for background work on the store. */
 struct memory_budget *store_memory(const struct store *store);
+
+/* For a thread that must not wait for the disk. Until it passes 0, its reads of any store fail with
+ * TG_BUSY if they need a large value that is not in memory, or begin after this time on the system's
+ * monotonic clock. That leaves the page faults of one B-tree lookup. */
+void store_set_read_deadline(uint64_t deadline_us);
 
 /* Returns the free pages of a store that is not open to the file system, by replacing each file with
  * a compact copy. It is safe to interrupt. Errors as for store_open. */

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
 #include "participant/tablet/publish.h"
+#include "tests/lib/fake_page_cache.h"
 #include "tests/lib/test_ports.h"
 
 #define SECRET "the nodes' secret"
@@ -56,6 +57,7 @@ void read_node_open(struct read_node *node, struct loop_thread *thread, node_id 
     node->thread = thread;
     test_dir_make(&node->dir);
     store_options_init(&options);
+    options.page_cache = fake_page_cache();
     options.meta_map_bytes = 64 << 20;
     options.blocks_map_bytes = 64 << 20;
     options.disk_reserve_bytes = 0;

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/clock.h"
+#include "tests/lib/fake_page_cache.h"
 #include "tests/lib/read_api.h"
 #include "tests/lib/test_http.h"
 
@@ -795,6 +796,36 @@ static void test_gets_share_only_a_later_request(void **state)
     }
 }
 
+static void evict(void *unused)
+{
+    (void)unused;
+    fake_page_cache_evict();
+}
+
+/* Gets move to the loop only if this machine is fast enough. Either way the loop must not read. */
+static void test_cold_get_leaves_the_loop(void **state)
+{
+    enum { ROWS = 4000 };
+    static char values[ROWS][17];
+    static struct made_row rows[ROWS];
+    struct read_api *f = *state;
+    char row[32];
+
+    for (int32_t k = 0; k < ROWS; k++) {
+        snprintf(values[k], sizeof values[k], "%016lx", checksum64(&k, sizeof k));
+        rows[k] = (struct made_row){k, values[k], false};
+    }
+    read_api_load(f, rows, ROWS, 400);
+    snprintf(row, sizeof row, "7,%s\n", values[7]);
+    for (int i = 0; i < 100; i++)
+        expect(f, "/api/db/t/_get?key=-1", 200, "");
+    loop_thread_call(&f->thread, evict, NULL);
+    expect(f, "/api/db/t/_get?key=7&format=csv", 200, row);
+    assert_true(fake_page_cache_counts().requests > 0);
+    assert_int_equal(fake_page_cache_counts().own_requests, 0);
+    fake_page_cache_fill();
+}
+
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
@@ -832,6 +863,7 @@ int main(void)
         TEST(test_small_response),
         TEST(test_burst_of_gets),
         TEST(test_get_overtakes_slow_batch),
+        TEST(test_cold_get_leaves_the_loop),
         TEST(test_stale_point_is_resolved_again),
         TEST(test_cached_points_give_the_same_responses),
         TEST(test_version_expired_on_replicas),

@@ -13,6 +13,7 @@
 #include "common/base/random.h"
 #include "common/catalog/row_key.h"
 #include "participant/rowset/merge_cursor.h"
+#include "tests/lib/fake_page_cache.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 
@@ -38,6 +39,7 @@ static int setup(void **state)
     options.meta_map_bytes = 64 << 20;
     options.blocks_map_bytes = 64 << 20;
     options.disk_reserve_bytes = 0;
+    options.page_cache = fake_page_cache();
     assert_int_equal(store_open(f->dir.path, &options, &f->store, &msg), 0);
     rowset_maker_schema(&f->unique, true);
     rowset_maker_schema(&f->duplicate, false);
@@ -418,6 +420,59 @@ static void test_random_duplicates_long_keys(void **state)
     check_duplicates(f, &f->text_duplicate, 6);
 }
 
+/* Reads the keys [from, to) of a rowset, or all if `to` is 0, from an empty page cache. */
+static struct page_counts read_cold(struct fixture *f, rowset_id rowset, bool merge, int32_t from,
+                                    int32_t to)
+{
+    struct buf bounds[2] = {BUF_INIT, BUF_INIT}, text = BUF_INIT;
+    struct vector key;
+
+    vector_init(&key, f->duplicate.columns[0].type);
+    for (uint32_t i = 0; i < 2 && to != 0; i++) {
+        rowset_maker_append_key(&key, i == 0 ? from : to);
+        row_key_encode(&(const struct vector *){&key}, 1, i, &bounds[i]);
+    }
+    fake_page_cache_evict();
+    read_text(f, &(struct merge_input){1, rowset}, 1,
+              &(struct merge_options){.schema = &f->duplicate,
+                                      .merge = merge,
+                                      .from = buf_slice(&bounds[0]),
+                                      .to = buf_slice(&bounds[1])},
+              1000, false, &text);
+    const struct page_counts counts = fake_page_cache_counts();
+    fake_page_cache_fill();
+    vector_close(&key);
+    buf_close(&bounds[0]);
+    buf_close(&bounds[1]);
+    buf_close(&text);
+    return counts;
+}
+
+static void test_prefetching_follows_the_range(void **state)
+{
+    enum { BLOCKS = 80, BLOCK = 500, ROWS = BLOCKS * BLOCK };
+    static char values[ROWS][17];
+    static struct made_row rows[ROWS];
+    uint32_t segments[BLOCKS];
+    struct fixture *f = *state;
+
+    for (int32_t k = 0; k < ROWS; k++) {
+        snprintf(values[k], sizeof values[k], "%016lx", checksum64(&k, sizeof k));
+        rows[k] = (struct made_row){k, values[k], false};
+        segments[k / BLOCK] = BLOCK;
+    }
+    rowset_maker_write(f->store, &f->duplicate, TABLET, 1, rows, &(uint32_t){ROWS}, 1, BLOCK);
+    rowset_maker_write(f->store, &f->duplicate, TABLET, 2, rows, segments, BLOCKS, BLOCK);
+    for (int merge = 0; merge <= 1; merge++) {
+        const struct page_counts all = read_cold(f, 1, merge, 0, 0);
+
+        assert_in_range(all.requests, 1, BLOCKS / 3);
+        assert_in_range(read_cold(f, 1, merge, ROWS / 4, ROWS / 2).bytes, all.bytes / 5,
+                        all.bytes / 4 + 2 * all.bytes / BLOCKS);
+    }
+    assert_in_range(read_cold(f, 2, false, 0, 0).requests, 1, BLOCKS / 3); /* across segments */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -429,6 +484,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_random_unique_long_keys, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_duplicates, setup, teardown),
         cmocka_unit_test_setup_teardown(test_random_duplicates_long_keys, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_prefetching_follows_the_range, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
