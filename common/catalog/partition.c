@@ -287,6 +287,28 @@ bool partition_overlaps(const struct partition *partition, struct slice from, st
     return partition->range_count == 0;
 }
 
+bool partition_overlaps_any(const struct partition *partition, const struct buf *bounds,
+                            uint32_t count)
+{
+    for (uint32_t i = 0; i < partition->range_count && count > 0; i++) {
+        const struct partition_range *range = &partition->ranges[i];
+        size_t low = 0, high = count / 2;
+
+        while (low < high) { /* finds the first range that ends above the partition's start */
+            size_t middle = low + (high - low) / 2;
+
+            if (slice_compare(buf_slice(&bounds[2 * middle + 1]), buf_slice(&range->from)) <= 0)
+                low = middle + 1;
+            else
+                high = middle;
+        }
+        if (low < count / 2 &&
+            slice_compare(buf_slice(&bounds[2 * low]), buf_slice(&range->to)) < 0)
+            return true;
+    }
+    return partition->range_count == 0;
+}
+
 bool partition_is_dropped_at(const struct partition *partition, version_t version)
 {
     for (uint32_t i = 0; i < partition->gap_count; i++)

@@ -114,6 +114,9 @@ int partition_map_select(const struct partition_map *map, const char *names, boo
                          struct tg_errmsg *msg);
 /* Whether the partition can hold a key in [from, to). */
 bool partition_overlaps(const struct partition *partition, struct slice from, struct slice to);
+/* The same for any of [bounds[0], bounds[1]), [bounds[2], bounds[3]) and so on, which ascend. */
+bool partition_overlaps_any(const struct partition *partition, const struct buf *bounds,
+                            uint32_t count);
 bool partition_is_truncated_by(const struct partition *partition, version_t version);
 bool partition_is_dropped_by(const struct partition *partition, version_t version);
 /* Whether it was dropped at or before the version, and not restored since. */

@@ -265,6 +265,7 @@ static void extend(struct value_ranges *points, const struct value_ranges *next)
             if (product.count > 2 * PRODUCT_RANGES_MAX || bytes > PRODUCT_BYTES_MAX) {
                 value_ranges_close(&product);
                 points->are_points = false;
+                points->is_coarse = true;
                 return;
             }
         }

@@ -13,6 +13,7 @@ struct value_ranges {
     struct buf *bounds;
     bool is_all;
     bool are_points; /* each range holds only its lower bound, a complete tuple */
+    bool is_coarse;  /* a term was ignored, because it would have made too many ranges */
     int err;
 };
 

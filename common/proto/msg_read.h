@@ -58,18 +58,31 @@ enum {
     F(ADDED(BOOL), any_zone) /* the sender does not know the offset; old leaders use zone_offset */
 RECORD_DECLARE(read_keys, READ_KEYS_FIELDS);
 
-#define MSG_READ_POINT_FIELDS(F)                                                            \
-    F(CHARS(NAME_BYTES), db)                                                                \
-    F(CHARS(NAME_BYTES), table)                                                             \
-    F(RECORD(read_bound), bound)                                                            \
-    F(BOOL, with_changes) /* also list the versions in (after, bound] */                    \
-    F(RECORD(read_bound), after)                                                            \
-    F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */     \
-    /* The newest read epoch the sender has seen; the reply has this one or a later one. */ \
-    F(ADDED(UINT(uint64_t)), read_epoch)                                                    \
-    F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)                          \
-    F(ADDED(BOOL), wants_lease) /* only for the rows at a version or time */                \
-    F(ADDED(RECORD(read_keys)), keys)
+enum { READ_BOUNDS_MAX = 512 };
+
+/* If is_set, the partition keys (partition.h) in [bounds[0], bounds[1]), [bounds[2], bounds[3]) and so
+ * on, ascending. Otherwise all keys. */
+#define READ_RANGES_FIELDS(F) \
+    F(BOOL, is_set)           \
+    F(LIST(BUF(PARTITION_KEY_BYTES_MAX + 1), count, READ_BOUNDS_MAX), bounds)
+RECORD_DECLARE(read_ranges, READ_RANGES_FIELDS);
+
+#define MSG_READ_POINT_FIELDS(F)                                                                       \
+    F(CHARS(NAME_BYTES), db)                                                                           \
+    F(CHARS(NAME_BYTES), table)                                                                        \
+    F(RECORD(read_bound), bound)                                                                       \
+    F(BOOL, with_changes) /* also list the versions in (after, bound] */                               \
+    F(RECORD(read_bound), after)                                                                       \
+    F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */                \
+    /* The newest read epoch the sender has seen; the reply has this one or a later one. */            \
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                               \
+    F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)                                     \
+    F(ADDED(BOOL), wants_lease) /* only for the rows at a version or time */                           \
+    F(ADDED(RECORD(read_keys)), keys)                                                                  \
+    /* The sender has a condition. If the table has many tablets, the reply may be an outline: a point \
+     * whose `ranges` are set and empty. It may be stale, and serves only to compute `ranges`. */      \
+    F(ADDED(BOOL), wants_outline)                                                                      \
+    F(ADDED(RECORD(read_ranges)), ranges) /* like `keys`, lets the reply omit other partitions */
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 /* The leader's promise that the read points of past versions and times stay valid for `us`
@@ -139,7 +152,8 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(RECORD(read_lease)), lease)                                                           \
     /* With a lease: all times from time_us to this one resolve to the version. */                \
     F(ADDED(UINT(uint64_t)), last_us)                                                             \
-    F(ADDED(RECORD(table_zones)), zones) /* the current ones, whichever version is read */
+    F(ADDED(RECORD(table_zones)), zones)  /* the current ones, whichever version is read */       \
+    F(ADDED(RECORD(read_ranges)), ranges) /* partitions outside them are omitted */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -148,9 +148,28 @@ static void handle(struct dispatch_request *request, void (*then)(struct dispatc
         then(request);
 }
 
+/* An outline needs no barrier, because no rows are read with it. */
+static void send_outline(struct dispatch_request *request, const struct table *table)
+{
+    struct tg_errmsg msg = {{0}};
+
+    msg_read_point_reply_init(request->reply);
+    int err = catalog_read_outline(request->state, table, request->message, request->reply, &msg);
+    if (err != 0)
+        dispatch_fail(request, err, msg.text);
+    else
+        dispatch_reply(request);
+}
+
 void handle_read_point(struct dispatch_request *request)
 {
-    handle(request, resolve);
+    const struct msg_read_point *message = request->message;
+    const struct table *table = message->wants_outline ? find_table(request->state, message) : NULL;
+
+    if (table != NULL && read_point_is_pruned(table, message))
+        send_outline(request, table);
+    else
+        handle(request, resolve);
 }
 
 void handle_read_database(struct dispatch_request *request)

@@ -272,8 +272,11 @@ static int fill_partition(const struct table *table, const struct partition *par
 
 bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message)
 {
-    return message->keys.from_count + message->keys.to_count > 0 && !message->with_changes &&
-           table->partitions.kind != PARTITION_NONE && table->tablet_count > WHOLE_POINT_TABLETS;
+    bool has_hint = message->keys.from_count + message->keys.to_count > 0 ||
+                    message->wants_outline || message->ranges.is_set;
+
+    return has_hint && !message->with_changes && table->partitions.kind != PARTITION_NONE &&
+           table->tablet_count > WHOLE_POINT_TABLETS;
 }
 
 /* Invalid keys select all partitions. The participant parses them again, and reports the error. */
@@ -316,14 +319,20 @@ static int fill_partitions(const struct table *table, const struct msg_read_poin
                            struct msg_read_point_reply *reply)
 {
     struct buf low = BUF_INIT, high = BUF_INIT, chosen = BUF_INIT;
+    const struct read_ranges *ranges = &reply->ranges;
+    const bool is_pruned = read_point_is_pruned(table, message);
     size_t tablets = 0;
 
-    if (read_point_is_pruned(table, message))
+    if (is_pruned && message->ranges.is_set)
+        record_copy(read_ranges_record, &message->ranges, &reply->ranges);
+    if (is_pruned)
         find_partition_range(&message->keys, reply, &low, &high);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
         if (high.len > 0 && !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)))
+            continue;
+        if (ranges->is_set && !partition_overlaps_any(partition, ranges->bounds, ranges->count))
             continue;
         buf_append(&chosen, &i, sizeof i);
         tablets += partition->bucket_count;
@@ -401,4 +410,19 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     if (reply->schema.ttl.seconds > 0)
         reply->ttl_us = time_of_read(&message->bound, reply->time_us, now_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
+}
+
+int catalog_read_outline(const struct state *state, const struct table *table,
+                         const struct msg_read_point *message, struct msg_read_point_reply *reply,
+                         struct tg_errmsg *msg)
+{
+    struct msg_read_point outline = *message;
+    version_t version;
+
+    TG_CHECK(read_point_is_pruned(table, message));
+    /* This state may be too old to decide that. The next request will. */
+    if (table_resolve_bound(state, table, message->bound, &version, NULL) != 0)
+        outline.bound = (struct read_bound){.at = READ_LATEST};
+    outline.ranges = (struct read_ranges){.is_set = true};
+    return catalog_read_point(state, &outline, state->timestamp_us, reply, msg);
 }

@@ -11,8 +11,13 @@
  * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
-/* Whether the point lists only the partitions that may hold the message's keys. */
+/* Whether the point lists only the partitions that may hold the message's keys or ranges. */
 bool read_point_is_pruned(const struct table *table, const struct msg_read_point *message);
+/* Like catalog_read_point for a pruned point of `table`, but lists no partition. If the bound does not
+ * resolve, it describes the latest version. */
+int catalog_read_outline(const struct state *state, const struct table *table,
+                         const struct msg_read_point *message, struct msg_read_point_reply *reply,
+                         struct tg_errmsg *msg);
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 

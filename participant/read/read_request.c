@@ -488,8 +488,9 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
     else if (request->mode == FEED_HISTORY)
         message->listing = READ_LIST_RETAINED;
     /* Naming and counting partitions need them all, and the leader reads no time zone files. */
-    if (request->kind != READ_CHANGES && request->partitions == NULL && !request->explain &&
-        (!is_named || is_fixed) && request->from_count + request->to_count > 0)
+    const bool may_prune =
+        request->kind != READ_CHANGES && request->partitions == NULL && !request->explain;
+    if (may_prune && (!is_named || is_fixed) && request->from_count + request->to_count > 0)
         message->keys = (struct read_keys){.from = (struct buf *)request->from,
                                            .from_count = request->from_count,
                                            .to = (struct buf *)request->to,
@@ -498,4 +499,7 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
                                            .zone_offset = is_named ? request->zone.offset
                                                                    : TIME_ZONE_LEGACY_OFFSET,
                                            .any_zone = !is_named};
+    /* Deletes may be returned without matching the condition. Gets have keys, and share points. */
+    message->wants_outline = may_prune && request->where.root != NULL &&
+                             !request->include_deleted && request->kind != READ_GET;
 }

@@ -5,6 +5,8 @@
  * A read runs only while its version is pinned, and calls `done` exactly once. It starts on the loop:
  *
  *   1. Resolve the read point, through point_resolver. A long poll repeats this.
+ *      So does a read with a condition if it gets only an outline (msg_read.h), from which a worker
+ *      first computes the partitions to ask for. It asks for all if the table has changed meanwhile.
  *   2. Pin the version. A clean may have expired it since step 1; if this node has already seen a later
  *      read epoch than the point's, the pin is refused and the read returns to step 1 (read_pins.h).
  *   3. At the end of the turn, schedule the read in one of the four ways below.
@@ -33,10 +35,12 @@
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/metrics.h"
 #include "common/base/thread_pool.h"
 #include "participant/read/feed.h"
 #include "participant/read/get_speed.h"
 #include "participant/read/point_resolver.h"
+#include "participant/read/where_prune.h"
 
 enum {
     STALE_POINTS_MAX = 8,
@@ -66,6 +70,7 @@ struct read_service {
     unsigned get_count;
     struct batch *running;  /* the batch that they wait for, or NULL */
     struct get_speed speed; /* loop only */
+    struct metric *listed_tablets;
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -78,6 +83,10 @@ struct read_work {
     struct msg_read_point_reply point;
     struct cached_point *cached; /* if set, owns the point's memory */
     size_t point_bytes;          /* charged for it, also while the read is queued */
+    bool outlined;               /* `ranges` were computed */
+    struct read_ranges ranges;   /* owned */
+    struct digest ranges_inputs; /* of the outline */
+    struct loop_call post;
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
@@ -133,6 +142,8 @@ static void finish(struct read_work *work, int err, const char *message)
     work->done(work->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &work->rest);
     buf_close(&work->rest);
     discard_point(work);
+    if (work->outlined)
+        record_close(read_ranges_record, &work->ranges);
     free(work);
 }
 
@@ -162,9 +173,47 @@ static int run_read(struct read_work *work, bool *overflow, struct tg_errmsg *ms
                              msg);
 }
 
+static bool has_outline(const struct read_work *work)
+{
+    return work->point.ranges.is_set && !work->outlined;
+}
+
+static void resolve(struct read_work *work);
+
+static void resolve_ranges(struct loop_call *post)
+{
+    struct read_work *work = post->data;
+
+    work->express = false;
+    work->outlined = true;
+    discard_point(work);
+    if (atomic_load(work->sink.stop))
+        finish(work, TG_CANCELED, "");
+    else
+        resolve(work);
+}
+
+/* Binding a condition may be slow, so neither loop does it. */
+static void compute_ranges(struct read_work *work)
+{
+    struct read_memory memory =
+        read_memory_begin(&work->service->context, work->sink.user, work->sink.stop, false);
+
+    if (where_ranges_inputs(&work->point, &work->ranges_inputs))
+        where_ranges(work->request, &work->point, &work->ranges);
+    read_memory_end(memory, 0, NULL);
+    work->post = (struct loop_call){.run = resolve_ranges, .data = work};
+    loop_post(work->service->loop, &work->post);
+}
+
 static void execute(void *data)
 {
     struct read_work *work = data;
+
+    if (has_outline(work)) {
+        compute_ranges(work);
+        return;
+    }
     struct tg_errmsg msg = {{0}};
     bool overflow = false;
     struct read_memory memory = read_memory_begin(&work->service->context, work->sink.user,
@@ -409,8 +458,6 @@ static void schedule_after_turn(struct read_work *work)
 
 /* ---- Resolution ---- */
 
-static void resolve(struct read_work *work);
-
 static void on_poll_timer(void *data)
 {
     struct read_work *work = data;
@@ -473,6 +520,21 @@ static void pin_and_schedule(struct read_work *work)
     }
 }
 
+static bool has_stale_ranges(const struct read_work *work)
+{
+    struct digest inputs;
+
+    return work->ranges.is_set && !(where_ranges_inputs(&work->point, &inputs) &&
+                                    digest_equal(&inputs, &work->ranges_inputs));
+}
+
+static void resolve_without_ranges(struct read_work *work)
+{
+    record_close(read_ranges_record, &work->ranges);
+    discard_point(work);
+    resolve(work);
+}
+
 static void accept_point(struct read_work *work, size_t bytes)
 {
     if (!memory_budget_resize(work->memory, work->sink.user, &work->point_bytes,
@@ -480,6 +542,11 @@ static void accept_point(struct read_work *work, size_t bytes)
         struct tg_errmsg msg;
 
         finish(work, memory_budget_fail(work->memory, bytes * POINT_EXPANSION, &msg), msg.text);
+        return;
+    }
+    metric_add(work->service->listed_tablets, work->point.tablet_count);
+    if (has_outline(work)) {
+        schedule(work);
         return;
     }
     pin_and_schedule(work);
@@ -508,6 +575,8 @@ static void on_resolved(struct read_work *work, int err, const char *message, si
             "the token belongs to another database or a dropped one; restart with after=earliest");
     else if (should_poll(work))
         poll_later(work);
+    else if (has_stale_ranges(work))
+        resolve_without_ranges(work);
     else
         accept_point(work, bytes);
 }
@@ -543,6 +612,8 @@ static void resolve(struct read_work *work)
     message.read_epoch = read_pins_epoch(work->service->pins);
     message.wants_lease = may_share && !message.with_changes &&
                           (message.bound.at == READ_VERSION || message.bound.at == READ_TIME);
+    message.wants_outline = message.wants_outline && !work->outlined;
+    message.ranges = work->ranges;
     work->cached = point_resolver_find(resolver, &message, &work->point);
     if (work->cached != NULL && pin(work)) {
         schedule_after_turn(work);
@@ -610,6 +681,8 @@ struct read_service *read_service_open(struct loop *loop, struct leader_client *
     s->resolver = point_resolver_open(loop, leader);
     s->express_work = (struct thread_pool_item){.run = run_express, .data = s};
     s->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = s};
+    s->listed_tablets = metric_counter("tidegate_read_point_tablets_total",
+                                       "tablets that coordinators listed for reads", NULL, 0);
     atomic_init(&s->refs, 1);
     s->express_pool = thread_pool_open(&options);
     options.threads_max = options.spares_max = threads;

@@ -9,17 +9,7 @@
 #include "common/expr/schema_program.h"
 #include "common/expr/sql_print.h"
 
-static bool may_match(const struct partition *partition, const struct value_ranges *values)
-{
-    for (uint32_t i = 0; i < partition->range_count; i++) {
-        uint32_t at = value_ranges_seek(values, buf_slice(&partition->ranges[i].from));
-
-        if (at < values->count &&
-            slice_compare(buf_slice(&values->bounds[at]), buf_slice(&partition->ranges[i].to)) < 0)
-            return true;
-    }
-    return partition->range_count == 0;
-}
+enum { RANGES_BYTES_MAX = 16 * 1024 };
 
 /* Returns false if the encoded values of the distribution columns cannot be decoded. */
 static bool hash_values(const struct msg_read_point_reply *point, struct slice encoded,
@@ -71,7 +61,8 @@ static int keep_tablets(const struct msg_read_point_reply *point,
         const struct partition *partition = &point->partitions.list[i];
         const uint32_t buckets = partition->bucket_count;
 
-        if (buckets == 0 || !may_match(partition, partition_values))
+        if (buckets == 0 ||
+            !partition_overlaps_any(partition, partition_values->bounds, partition_values->count))
             continue;
         TG_CHECK(partition->first_tablet + buckets <= point->tablet_count);
         for (uint32_t j = 0; j < (hashed ? hash_count : buckets); j++)
@@ -87,9 +78,34 @@ static int keep_tablets(const struct msg_read_point_reply *point,
     return err;
 }
 
+/* Whether the point lists every partition that can hold one of the values. Coarse values may exceed
+ * the ranges of a wider condition, and so cannot tell. */
+static bool covers(const struct read_ranges *listed, const struct value_ranges *values)
+{
+    const struct value_ranges set = {.count = listed->count & ~1u, .bounds = listed->bounds};
+
+    for (uint32_t i = 0; listed->is_set && !values->is_coarse && i < values->count; i += 2) {
+        const struct slice from = buf_slice(&values->bounds[i]),
+                           to = buf_slice(&values->bounds[i + 1]);
+        const uint32_t at = value_ranges_seek(&set, from);
+
+        if (at == set.count || slice_compare(from, buf_slice(&set.bounds[at])) < 0 ||
+            slice_compare(buf_slice(&set.bounds[at + 1]), to) < 0)
+            return false;
+    }
+    return true;
+}
+
+static int fail_unlisted(struct tg_errmsg *msg)
+{
+    return tg_fail(
+        msg, TG_STALE,
+        "could not read the table: its partitions were listed for another condition; retry");
+}
+
 static int prune(struct schema_program *p, const struct sql_node *where,
                  const struct read_request *request, const struct msg_read_point_reply *point,
-                 struct read_terms *terms)
+                 struct read_terms *terms, struct tg_errmsg *msg)
 {
     const struct partition_map *map = &point->partitions;
     const struct expr *condition =
@@ -98,6 +114,8 @@ static int prune(struct schema_program *p, const struct sql_node *where,
     int err =
         schema_program_ranges(p, condition, map->columns, map->column_count, &partition_values);
 
+    if (err == 0 && !covers(&point->ranges, &partition_values))
+        err = fail_unlisted(msg);
     if (err == 0)
         err = schema_program_ranges(p, condition, point->distribution, point->distribution_count,
                                     &bucket_values);
@@ -131,12 +149,14 @@ static int apply_condition(const struct sql_node *where, const struct read_reque
 
     if (!request->ignore_indexes && (where != NULL || request->kind == READ_GET))
         terms->condition.indexes = point->indexes;
+    if (point->ranges.is_set && (where == NULL || request->include_deleted))
+        return fail_unlisted(msg);
     if (where == NULL)
         return 0;
     memcpy(terms->condition.time_zone, terms->zone.name, sizeof terms->condition.time_zone);
     schema_program_open(&program, &point->schema,
                         &(struct expr_env){&terms->zone, request->now_us, NULL});
-    int err = prune(&program, where, request, point, terms);
+    int err = prune(&program, where, request, point, terms, msg);
     if (err != 0 && expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
     schema_program_close(&program);
@@ -173,4 +193,69 @@ int where_prune(const struct read_request *request, const struct msg_read_point_
     int err = b.lexer.err != 0 ? b.lexer.err : apply_condition(where, request, point, terms, msg);
     sql_tree_close(&tree);
     return err;
+}
+
+/* ---- Before the partitions are listed ---- */
+
+/* Too many ranges are replaced by one that spans them. */
+static void copy_ranges(const struct value_ranges *values, struct read_ranges *ranges)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < values->count; i++)
+        bytes += values->bounds[i].len;
+    const bool spans = values->count > READ_BOUNDS_MAX || bytes > RANGES_BYTES_MAX;
+    const uint32_t count = spans ? 2 : values->count;
+
+    *ranges = (struct read_ranges){.is_set = true,
+                                   .bounds = tg_must_calloc(count + 1, sizeof *ranges->bounds)};
+    while (ranges->is_set && ranges->count < count) {
+        const struct buf *from = &values->bounds[ranges->count * (spans ? values->count - 1 : 1)];
+        struct buf *to = &ranges->bounds[ranges->count++];
+
+        if (from->len <= PARTITION_KEY_BYTES_MAX + 1)
+            buf_append(to, from->data, from->len);
+        ranges->is_set = to->len == from->len;
+    }
+    if (!ranges->is_set)
+        record_close(read_ranges_record, ranges);
+}
+
+void where_ranges(const struct read_request *request, const struct msg_read_point_reply *outline,
+                  struct read_ranges *ranges)
+{
+    const struct partition_map *map = &outline->partitions;
+    const bool owns_zone = request->zone.name[0] == '\0';
+    struct time_zone zone = request->zone;
+    struct schema_program p;
+    struct value_ranges values;
+
+    *ranges = (struct read_ranges){0};
+    if (owns_zone &&
+        time_zone_open_recorded(table_zones_for_requests(&outline->zones), &zone, NULL) != 0)
+        return;
+    schema_program_open(&p, &outline->schema, &(struct expr_env){&zone, request->now_us, NULL});
+    const struct expr *condition =
+        expr_bind_predicate(p.program, request->where.root, schema_program_resolve, &p);
+    if (schema_program_ranges(&p, condition, map->columns, map->column_count, &values) == 0 &&
+        !values.is_all)
+        copy_ranges(&values, ranges);
+    value_ranges_close(&values);
+    schema_program_close(&p);
+    if (owns_zone)
+        time_zone_close(&zone);
+}
+
+bool where_ranges_inputs(const struct msg_read_point_reply *point, struct digest *digest)
+{
+    const struct partition_map map = partition_map_like(&point->partitions);
+    struct buf bytes = BUF_INIT;
+
+    record_encode(schema_record, &point->schema, &bytes);
+    record_encode(partition_map_record, &map, &bytes);
+    record_encode(table_zones_record, &point->zones, &bytes);
+    const bool is_complete = bytes.err == 0;
+    *digest = digest_of(bytes.data, bytes.len);
+    buf_close(&bytes);
+    return is_complete;
 }

@@ -143,9 +143,7 @@ static void run_query(struct rpc_cursor *c, const struct dml_statement *statemen
     struct sql_table tables[DML_TABLES_MAX];
     struct dml_table descriptions[DML_TABLES_MAX] = {{0}};
 
-    for (uint32_t i = 0; i < statement->table_count; i++)
-        sql_table_open(&c->base.work, &statement->tables[i], &tables[i], &descriptions[i]);
-    if (sql_work_choose_zone(&c->base.work, tables, statement->table_count))
+    if (sql_tables_open(&c->base.work, statement, tables, descriptions))
         dml_run_query(&c->base.work.ctx, statement, descriptions, &output);
     for (uint32_t i = 0; i < statement->table_count; i++)
         sql_table_close(&tables[i]);

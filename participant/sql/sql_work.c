@@ -141,8 +141,10 @@ static void start_pin(struct loop_call *call)
                       &pin->table->snapshot, on_pinned);
 }
 
-bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
-                    struct sql_table *table, struct dml_table *description)
+/* With `where`, the table may lack the partitions in which no row matches. */
+static bool open_table(struct sql_work *work, const struct dml_table_name *name,
+                       const struct sql_node *where, struct sql_table *table,
+                       struct dml_table *description)
 {
     struct pin pin = {table, {.kind = READ_SCAN, .bound = name->bound}, COMPLETION_INIT};
     const struct schema *schema = &table->snapshot.point.schema;
@@ -151,6 +153,10 @@ bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
     *table = (struct sql_table){.work = work};
     memcpy(pin.request.db, name->db, sizeof pin.request.db);
     memcpy(pin.request.table, name->table, sizeof pin.request.table);
+    pin.request.where.root = where;
+    pin.request.now_us = work->ctx.env.now_us;
+    if (session->time_zone[0] != '\0')
+        pin.request.zone = work->ctx.zone; /* borrowed */
     if (dml_check(&work->ctx, 0))
         run_on_loop(work, start_pin, &pin, &pin.done);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
@@ -171,6 +177,12 @@ bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
     return true;
 }
 
+bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
+                    struct sql_table *table, struct dml_table *description)
+{
+    return open_table(work, name, NULL, table, description);
+}
+
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count)
 {
     if (count == 0)
@@ -183,6 +195,51 @@ bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables,
                    table_zones_for_requests(first)) != 0)
             zone = first->cluster;
     return dml_context_default_zone(&work->ctx, zone);
+}
+
+/* A condition that all rows match that the statement reads from a table, or NULL. */
+static const struct sql_node *condition_of(struct sql_builder *b,
+                                           const struct dml_statement *statement, uint32_t table)
+{
+    struct sql_node *any = NULL;
+
+    for (uint32_t i = 0; i < statement->select_count; i++) {
+        const struct dml_select *select = &statement->selects[i];
+        struct sql_node *where = (struct sql_node *)select->where; /* not modified */
+
+        if (select->table != table)
+            continue;
+        if (where == NULL || select->partitions != NULL)
+            return NULL;
+        any = any != NULL ? sql_node_call(b, "or", any, where) : where;
+    }
+    return b->lexer.err == 0 ? any : NULL;
+}
+
+bool sql_tables_open(struct sql_work *work, const struct dml_statement *statement,
+                     struct sql_table *tables, struct dml_table *descriptions)
+{
+    for (uint32_t i = 0; i < statement->table_count; i++) {
+        struct sql_tree tree = {0};
+        struct sql_builder builder = {.tree = &tree};
+
+        open_table(work, &statement->tables[i], condition_of(&builder, statement, i), &tables[i],
+                   &descriptions[i]);
+        sql_tree_close(&tree);
+    }
+    sql_work_choose_zone(work, tables, statement->table_count);
+    /* Each table was pruned in its own zone, but the statement has only one. */
+    for (uint32_t i = 0; i < statement->table_count && work->ctx.err == 0; i++) {
+        const struct msg_read_point_reply *point = &tables[i].snapshot.point;
+
+        if (!point->ranges.is_set || work->ctx.session->time_zone[0] != '\0' ||
+            statement->table_count == 1 ||
+            strcmp(table_zones_for_requests(&point->zones), work->ctx.zone.name) == 0)
+            continue;
+        sql_table_close(&tables[i]);
+        sql_table_open(work, &statement->tables[i], &tables[i], &descriptions[i]);
+    }
+    return work->ctx.err == 0;
 }
 
 void sql_table_close(struct sql_table *table)

@@ -48,6 +48,10 @@ bool sql_table_open(struct sql_work *work, const struct dml_table_name *name,
                     struct sql_table *table, struct dml_table *description);
 /* Gives a statement without a zone that of its open tables, or the cluster's if theirs differ. */
 bool sql_work_choose_zone(struct sql_work *work, const struct sql_table *tables, uint32_t count);
+/* Opens the statement's tables, with only the partitions that its conditions need, and chooses its zone.
+ * Close them all even on failure. */
+bool sql_tables_open(struct sql_work *work, const struct dml_statement *statement,
+                     struct sql_table *tables, struct dml_table *descriptions);
 void sql_table_close(struct sql_table *table);
 
 /* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.

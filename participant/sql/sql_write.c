@@ -278,8 +278,7 @@ static void attempt(struct sql_work *work, const struct dml_statement *statement
                       .schema = &w.table.snapshot.point.schema};
     struct dml_table table;
 
-    if (sql_table_open(work, &statement->tables[0], &w.table, &table) &&
-        sql_work_choose_zone(work, &w.table, 1)) {
+    if (sql_tables_open(work, statement, &w.table, &table)) {
         if (statement->kind == DML_INSERT)
             format_values(&w);
         else

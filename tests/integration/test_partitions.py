@@ -232,6 +232,108 @@ def test_pruning_by_the_leader_keeps_the_result(cluster):
     assert found > len(reads) * 6
 
 
+BUCKETS = 33  # four partitions are too many to list
+MANY = f"DISTRIBUTED BY HASH(j) BUCKETS {BUCKETS}"
+
+
+def listed(c, action):
+    """Returns the action's result, and the number of partitions that the leader listed for it."""
+    name = "tidegate_read_point_tablets_total"
+    before = c.participants[0].metric(name)
+    result = action()
+    return result, (c.participants[0].metric(name) - before) / BUCKETS
+
+
+def scan_listed(c, where, more=""):
+    """Checks a scan against one whose condition is opaque. Returns rows and listed partitions."""
+
+    def scan(condition):
+        return get(c, f"_scan?order=key&where={urllib.parse.quote(condition)}{more}").text()
+
+    rows, partition_count = listed(c, lambda: scan(where))
+    assert rows == scan(f"if({where}, 1, 0) = 1"), where
+    return len(rows.splitlines()), partition_count
+
+
+def test_leader_lists_the_partitions_of_a_condition(cluster):
+    c = start(cluster)
+    c.sql(f"""CREATE TABLE d.t (j INT, k DATETIME NOT NULL, v INT) UNIQUE KEY(j, k)
+        AUTO PARTITION BY RANGE(date_trunc(k, 'day')) () {MANY}""")
+    c.load_ok("t", lines(f"1\t2024-01-0{d} {h}:00:00\t{d}" for d in range(1, 7) for h in (10, 20)))
+    second = "k >= '2024-01-02' AND k < '2024-01-03'"
+    instant = "k = from_unixtime(1704139200)"  # 2024-01-01 20:00 in UTC
+    many = ", ".join(f"'2024-01-0{d} 10:00:00.{n:03}'" for d in (2, 4) for n in range(150))
+    for where, more, expected in [
+        (second, "", (2, 1)),
+        (f"{second} AND v = 1", "", (0, 1)),
+        (f"{second} OR v = 1", "", (4, 6)),
+        (f"NOT ({second})", "", (10, 5)),
+        ("k IN ('2024-01-01 10:00:00', '2024-01-06 20:00:00')", "", (2, 2)),
+        ("k > now() - INTERVAL 1 DAY OR k IS NULL", "", (0, 0)),
+        ("1 = 0", "", (0, 0)),
+        (instant, "", (1, 1)),
+        (instant, "&timezone=Pacific/Kiritimati", (1, 1)),  # the next day
+    ]:
+        assert scan_listed(c, where, more) == expected, where
+    assert c.participants[0].get("/api/d/t/_scan?where=nothing=1").status == 400
+    assert c.participants[0].get("/api/d/t/_scan?where=v=1&version=9").status != 200
+
+    def sql(statement):
+        return listed(c, lambda: [int(row[0]) for row in c.sql(statement, "d")["data"]])
+
+    assert sql(f"SELECT v FROM t WHERE {second}") == ([2, 2], 1)
+    assert sql(f"SELECT v FROM t WHERE k IN ({many}) ORDER BY v") == ([2, 4], 3)
+    assert sql(f"SELECT v FROM t WHERE {instant} UNION SELECT v FROM t WHERE {second}") == (
+        [1, 2],
+        2,
+    )
+    assert sql(f"SELECT v FROM t WHERE {instant} UNION SELECT max(v) FROM t") == ([1, 6], 6)
+    c.sql("SET GLOBAL time_zone = '+14:00'")
+    assert sql(f"SELECT v FROM t WHERE {instant}") == ([2], 1)
+
+    # A table with a zone of its own is read in the cluster's if the statement has another table.
+    c.sql("CREATE TABLE d.u (v INT)")
+    ttl = "'row_ttl.column' = 'k', 'row_ttl.seconds' = '3000000000', 'row_ttl.time_zone' = 'UTC'"
+    c.sql(f"ALTER TABLE d.t SET ({ttl})")
+    assert sql(f"SELECT v FROM t WHERE {instant}") == ([1], 1)
+    assert sql(f"SELECT v FROM t WHERE {instant} UNION SELECT v FROM u")[0] == [2]
+
+    past = "&version=" + get(c, "_scan?limit=1").headers["x-tidegate-version"]
+    assert listed(c, lambda: c.sql("DELETE FROM d.t WHERE k >= '2024-01-06'"))[1] == 1
+    c.sql("ALTER TABLE d.t DROP PARTITION p20240102000000")
+    c.sql("ALTER TABLE d.t RENAME COLUMN k renamed")
+    c.sql("ALTER TABLE d.t RENAME COLUMN v k")
+    c.load_ok("t", lines(["1\t2024-01-02 15:00:00\t9"]))
+    assert scan_listed(c, second, past) == (2, 2)  # the dropped partition and its successor
+    assert scan_listed(c, second.replace("k", "renamed")) == (1, 1)
+    assert scan_listed(c, "k >= 5") == (3, 6)
+
+
+def test_leader_lists_the_list_partitions_of_a_condition(cluster):
+    c = start(cluster)
+    c.sql(f"""CREATE TABLE d.t (j INT, k VARCHAR(2)) DUPLICATE KEY(j) PARTITION BY LIST(k, j) (
+        PARTITION a VALUES IN (('1', 1), (NULL, 1)), PARTITION b VALUES IN (('01', 1), ('z', 1)),
+        PARTITION c VALUES IN (('1', 2)), PARTITION d VALUES IN (('', NULL))) {MANY}""")
+    c.load_ok("t", lines(["1\t1", "1\t\\N", "1\t01", "1\tz", "2\t1", "\\N\t"]))
+    for where, expected in {
+        "k IS NULL": (1, 1),
+        "k = '1'": (2, 2),
+        "k = '1' AND j = 2": (1, 1),
+        "k = '' AND j IS NULL": (1, 1),
+        "k > '1'": (1, 1),
+        "k NOT IN ('1', '')": (2, 1),
+        "k = NULL": (0, 0),
+        "j = 2": (1, 4),
+        f"k < '{'1' * 1100}'": (4, 4),
+    }.items():
+        assert scan_listed(c, where) == expected, where
+    # The first condition has too many combinations to use j, unlike that of the whole statement.
+    texts, numbers = (", ".join(map(quote, range(70))) for quote in ("'{}'".format, str))
+    statement = f"""SELECT j FROM t WHERE k IN ({texts}) AND j IN ({numbers})
+        UNION SELECT j FROM t WHERE k = 'z' AND j < 100"""
+    assert sorted(int(row[0]) for row in c.sql(statement, "d")["data"]) == [1, 2]
+
+
 def test_auto_partitions_while_a_participant_is_down(cluster):
     c = start(cluster, 3)
     c.sql("CREATE TABLE d.t (k DATE) AUTO PARTITION BY RANGE (date_trunc(k, 'month')) ()")

@@ -52,6 +52,14 @@ static int handle_read_point(struct read_api *api, const struct msg_read_point *
         api->stale_points--;
         reply.read_epoch--;
     }
+    if (api->stale_outline && (message->wants_outline || message->ranges.is_set)) {
+        partition_map_close(&reply.partitions);
+        reply.partitions = (struct partition_map){.kind = PARTITION_RANGE, .column_count = 1};
+        strcpy(reply.zones.cluster, message->wants_outline ? "+01:00" : "+02:00");
+        reply.tablet_count = 0;
+        record_copy(read_ranges_record, &message->ranges, &reply.ranges);
+        reply.ranges.is_set = true;
+    }
     msg_read_point_reply_encode(&reply, header);
     msg_read_point_reply_close(&reply);
     return 0;

@@ -29,6 +29,7 @@ struct read_api {
     unsigned held_count;
     unsigned stale_points;   /* how many more get a response from an earlier epoch */
     struct read_lease lease; /* granted to those who ask */
+    bool stale_outline;      /* the time zone changes after each outline; ranges select nothing */
     unsigned points;         /* read point requests received */
 };
 

@@ -491,6 +491,21 @@ struct late_load {
     pthread_t thread;
 };
 
+static void test_stale_outline_is_not_used(void **state)
+{
+    static const char target[] = "/api/db/t/_scan?where=k%3D2&format=csv";
+    struct read_api *f = *state;
+
+    load_three(f);
+    expect(f, target, 200, "2,B\n"); /* as from a leader that knows no outlines */
+    assert_int_equal(points(f), 1);
+    pthread_mutex_lock(&f->lock);
+    f->stale_outline = true;
+    pthread_mutex_unlock(&f->lock);
+    expect(f, target, 200, "2,B\n");
+    assert_int_equal(points(f), 1 + 3);
+}
+
 static void *load_late(void *data)
 {
     static const struct made_row row = {5, "late", 0};
@@ -864,6 +879,7 @@ int main(void)
         TEST(test_burst_of_gets),
         TEST(test_get_overtakes_slow_batch),
         TEST(test_cold_get_leaves_the_loop),
+        TEST(test_stale_outline_is_not_used),
         TEST(test_stale_point_is_resolved_again),
         TEST(test_cached_points_give_the_same_responses),
         TEST(test_version_expired_on_replicas),

@@ -12,7 +12,7 @@
 #include "common/catalog/period.h"
 #include "common/catalog/row_key.h"
 #include "common/expr/sql_parse.h"
-#include "participant/read/read_request.h"
+#include "participant/read/where_prune.h"
 
 enum { BUCKETS = 16 };
 
@@ -144,6 +144,46 @@ static void test_partition_pruning(void **state)
         assert_int_equal(make(point, &request, &terms, &msg), 0);
         assert_int_equal(terms.tablet_count, cases[i].tablets);
         assert_true(terms.tablet_count == 0 || terms.tablets[0] / 4 == cases[i].first_partition);
+        read_terms_close(&terms);
+    }
+}
+
+static struct read_request scan_where(const char *where)
+{
+    struct read_request request = {.kind = READ_SCAN};
+
+    if (where != NULL)
+        assert_int_equal(sql_parse_expression(where, NULL, &request.where, NULL), 0);
+    return request;
+}
+
+static void test_point_must_cover_the_condition(void **state)
+{
+    static const struct {
+        const char *where;
+        int err;
+    } cases[] = {{"day = '1970-01-02'", 0},
+                 {"day > '1970-01-05' AND id = 1", 0},
+                 {"1 = 0", 0},
+                 {"day = '1970-01-03'", TG_STALE},
+                 {"day <= '1970-01-02'", TG_STALE},
+                 {"day >= '1970-01-02'", TG_STALE},
+                 {"id = 1", TG_STALE},
+                 {NULL, TG_STALE}};
+    struct msg_read_point_reply *point = *state;
+    struct read_request request = scan_where("day = '1970-01-02' OR day >= '1970-01-04'");
+
+    partition_map_close(&point->partitions);
+    point->partitions = (struct partition_map){.kind = PARTITION_RANGE, .column_count = 1};
+    where_ranges(&request, point, &point->ranges);
+    read_request_close(&request);
+    assert_int_equal(point->ranges.count, 4);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct read_terms terms;
+        struct tg_errmsg msg;
+
+        request = scan_where(cases[i].where);
+        assert_int_equal(make(point, &request, &terms, &msg), cases[i].err);
         read_terms_close(&terms);
     }
 }
@@ -355,6 +395,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_partition_pruning, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_point_must_cover_the_condition, setup, teardown),
         TEST(test_default_columns),
         TEST(test_column_selection),
         TEST(test_only_some_tablets),
