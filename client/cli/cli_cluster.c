@@ -538,7 +538,7 @@ int cli_cluster(int argc, char **argv)
         {"participants", 0, CLI_UINT, &call.plan.participants, CLUSTER_PARTICIPANTS_MAX, "N",
          "start: number of participants (default 3)"},
         {"port-offset", 0, CLI_TEXT, &call.offset_text, 0, "N",
-         "start: added to all ports; a multiple of 100, or auto"},
+         "start: use other ports; a multiple of 100, or auto"},
         {"tls", 0, CLI_BOOL, &call.plan.tls, 0, NULL, "start: use TLS, with a new CA in DIR/certs"},
         {"coordinator-option", 0, CLI_LIST, &call.coordinator_options, 0, "K=V",
          "start: extra line for coordinator.conf"},
