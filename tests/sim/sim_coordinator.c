@@ -22,7 +22,8 @@ enum {
     REPLACE_DEAD_MS = 2500, /* this and the next are enabled for some seeds only */
     COMPARE_INTERVAL_MS = 8000,
     PARTICIPANT_TIMEOUT_US = 400 * 1000, /* short, so that calls time out and are repeated */
-    PAUSE_US_MIN = 500 * 1000,
+    PAUSE_DELAY_US = 100 * 1000,
+    PAUSE_US_MIN = 800 * 1000,
     PAUSE_US_MAX = 2500 * 1000,
     UNAWARE_US_MAX = 1000 * 1000,
     SNAPSHOT_BYTES = 6 * 1024,
@@ -39,9 +40,9 @@ struct sim_coordinator {
     bool up, down;
     uint64_t incarnation;
     bool wake;
-    bool dying;  /* its disk has failed */
-    bool asking; /* within ask_term */
-    bool pauses; /* when the response to its next round arrives */
+    bool dying;         /* its disk has failed */
+    bool asking;        /* within ask_term */
+    uint64_t pauses_us; /* if not 0, it pauses then, or at an earlier response to a round */
     uint64_t resumes_us;
     struct raft_core raft;
     struct coordinator_core core;
@@ -61,7 +62,7 @@ static void ignore_response(void *data, int err, const char *message, struct sli
     (void)data, (void)err, (void)message, (void)header;
 }
 
-/* Clients soon give up on a paused node. These reads wait for it; sim_response_end checks them. */
+/* Unlike clients, these reads do not give up on a paused node. sim_response_end checks them. */
 static void read_every_table(struct sim_coordinator *coordinator)
 {
     for (unsigned i = 0; i < SIM_TABLES; i++) {
@@ -99,7 +100,10 @@ static void after_pause(struct sim_coordinator *coordinator, uint64_t us, void (
 
 void sim_coordinator_pause(struct sim_coordinator *coordinator)
 {
-    coordinator->pauses = true;
+    if (!sim_coordinator_is_leader(coordinator) || is_paused(coordinator))
+        return;
+    coordinator->pauses_us = coordinator->net->world.now_us + PAUSE_DELAY_US;
+    read_every_table(coordinator); /* starts a round */
 }
 
 /* ---- the core's network ---- */
@@ -140,8 +144,7 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct sim_outgoing call = *(struct sim_outgoing *)data;
     free(data);
-    if (call.confirms && call.coordinator->pauses && call.coordinator->up &&
-        !call.coordinator->net->settling)
+    if (call.confirms && call.coordinator->pauses_us != 0 && call.coordinator->up)
         begin_pause(call.coordinator);
     if (!is_paused(call.coordinator)) {
         deliver(call, reply);
@@ -309,6 +312,8 @@ static void on_tick(void *data)
     if (coordinator == NULL)
         return;
     sim_start_timer(coordinator, COORDINATOR_TICK_MS * 1000, on_tick);
+    if (coordinator->pauses_us != 0 && coordinator->net->world.now_us >= coordinator->pauses_us)
+        begin_pause(coordinator);
     if (is_paused(coordinator))
         return;
     note_lost_pins(coordinator);
@@ -452,8 +457,8 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
         .data = coordinator,
     };
     coordinator->down = false;
-    coordinator->dying = coordinator->pauses = false;
-    coordinator->resumes_us = 0;
+    coordinator->dying = false;
+    coordinator->pauses_us = coordinator->resumes_us = 0;
     coordinator->incarnation++;
     raft_core_init(&coordinator->raft, &options);
     if (net->options->seed % 2 == 0) {
