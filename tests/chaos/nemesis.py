@@ -10,6 +10,7 @@ from net import CLIENTS, both_ways
 
 CLOCKS = [1, 10, 60, 3600, 86400]
 TIMES = [0.3, 1, 2, 4, 8]
+RESET = "meta l4proto tcp reject with tcp reset"
 
 
 class Nemesis(threading.Thread):
@@ -268,7 +269,7 @@ class Reset(NetworkFault):
         """The sender gets a reset; the receiver may not notice."""
         self.history.count("resets")
         pairs = both_ways(victims, self.names() + [CLIENTS])
-        self.cut(pairs, "meta l4proto tcp reject with tcp reset", [0.02, 0.1, 1])
+        self.cut(pairs, RESET, [0.02, 0.1, 1])
 
     def disconnect(self, victims):
         """Closes both ends of every connection."""
@@ -343,22 +344,28 @@ class Clock(Nemesis):
 
 
 class Depose(Nemesis):
-    """Replaces the leader without its knowing: its timers stop, and it is cut off from the other
-    coordinators, along with one participant, which keeps sending it reads."""
+    """Replaces the leader without its knowing: its timers stop and it is isolated. Once its successor
+    has had time to commit, one participant can reach only the old leader, and sends it reads."""
 
     ACTIONS = {"depose leader": 1}
     NEEDS_NET = True
 
     def depose(self, victims):
         self.history.count("depositions")
-        leader = victims[0]
-        side = [leader.name, self.random.choice(self.cluster.participants).name]
+        leader, net = victims[0], self.cluster.net
+        stray = self.random.choice(self.cluster.participants).name
         others = [c.name for c in self.cluster.coordinators if c is not leader]
+        rest = [node.name for node in self.cluster.nodes() if node.name != stray]
         leader.faults.stop_timers(True)
-        rules = self.cluster.net.cut(both_ways(side, others), "drop")
-        self.hold([4, 8])
+        isolation = net.cut(both_ways([leader.name], rest + [CLIENTS]), RESET)
+        rules = net.cut(both_ways([stray], [leader.name]), RESET)
+        self.hold([4])
+        net.heal(rules)
+        rules = net.cut(both_ways([stray], others), RESET)
+        self.hold([4])
         leader.faults.stop_timers(False)
-        self.cluster.net.heal(rules)
+        net.heal(rules)
+        net.heal(isolation)
 
 
 class Storm(Nemesis):

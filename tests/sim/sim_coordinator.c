@@ -80,7 +80,7 @@ static void read_every_table(struct sim_coordinator *coordinator)
 static void begin_pause(struct sim_coordinator *coordinator)
 {
     struct sim_net *net = coordinator->net;
-    coordinator->pauses = false;
+    coordinator->pauses_us = 0;
     coordinator->resumes_us =
         net->world.now_us + sim_world_between(&net->world, PAUSE_US_MIN, PAUSE_US_MAX);
     mem_raft_stall(net->mem, coordinator->i,
