@@ -33,6 +33,7 @@ enum {
     LOAD_US_MAX = 120 * 1000,
     READ_US_MAX = 120 * 1000,
     STATEMENT_US_MAX = 5 * 1000 * 1000,
+    PAUSE_INTERVAL_US = 3 * 1000 * 1000,
     SETTLE_US_MAX = 60 * 1000 * 1000,
     SETTLE_STEP_US = 200 * 1000,
     COLLECT_US = 5 * 1000 * 1000,  /* time allowed for garbage collection */
@@ -108,6 +109,16 @@ static void on_statement_timer(void *data)
                     on_statement_timer, cluster, NULL);
 }
 
+static void on_pause_timer(void *data)
+{
+    struct cluster *cluster = data;
+    if (cluster->net.settling)
+        return;
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++)
+        sim_coordinator_pause(cluster->coordinators[i]);
+    sim_world_after(&cluster->net.world, PAUSE_INTERVAL_US, on_pause_timer, cluster, NULL);
+}
+
 /* ---- phases ---- */
 
 static void cluster_open(struct cluster *cluster, const struct cluster_sim_options *options,
@@ -165,6 +176,8 @@ static void cluster_work(struct cluster *cluster)
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
     if (options->load_jobs)
         sim_jobs_start(&cluster->net, cluster->coordinators, cluster->clients);
+    if (options->pause_leaders)
+        sim_world_after(world, PAUSE_INTERVAL_US / 4, on_pause_timer, cluster, NULL);
     sim_nodes_start_moves(&cluster->nodes);
     if (options->inject_faults) {
         sim_nemesis_start(&cluster->nemesis);

@@ -27,6 +27,7 @@ struct cluster_sim_options {
     uint64_t span_us;    /* maximum duration of the workload */
     unsigned operations; /* maximum number of client operations */
     bool inject_faults;
+    bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
     bool load_jobs;
     bool read_leases;
     unsigned mutant; /* 0, or a deliberate bug that the checks must detect */

@@ -50,7 +50,7 @@ void sim_coordinator_servers(const struct sim_coordinator *coordinator,
                              struct consensus_servers *servers);
 /* The running coordinator with the highest applied index, or NULL. */
 struct sim_coordinator *sim_coordinator_newest(struct sim_coordinator **coordinators);
-/* Pauses a leader just before it learns the result of a round of confirmation. It may be replaced
+/* If it leads, pauses it just before it learns the result of a round of confirmation. It may be replaced
  * in the meantime, and does not notice that for a while after it resumes. */
 void sim_coordinator_pause(struct sim_coordinator *coordinator);
 /* Steps the wall clock. */

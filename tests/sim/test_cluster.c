@@ -56,7 +56,6 @@ static void test_with_faults(void **state)
         sum.installs += result.installs;
         sum.reads += result.reads;
         sum.refused_reads += result.refused_reads;
-        sum.deposed_reads += result.deposed_reads;
         sum.merges += result.merges;
         sum.restores += result.restores;
         sum.rebucketings += result.rebucketings;
@@ -88,10 +87,29 @@ static void test_with_faults(void **state)
     assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
-    assert_true(sum.deposed_reads > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
+}
+
+static void test_deposed_leader_serves_no_stale_read(void **state)
+{
+    (void)state;
+    uint64_t deposed_reads = 0;
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .pause_leaders = true,
+                                              .read_leases = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("seed %lu: %s", seed, result.failure);
+        deposed_reads += result.deposed_reads;
+    }
+    print_message("%lu reads reached a deposed leader\n", deposed_reads);
+    assert_true(deposed_reads > 0);
 }
 
 static void test_load_jobs_and_read_leases(void **state)
@@ -176,6 +194,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_without_faults),
+        cmocka_unit_test(test_deposed_leader_serves_no_stale_read),
         cmocka_unit_test(test_with_faults),
         cmocka_unit_test(test_load_jobs_and_read_leases),
         cmocka_unit_test(test_deterministic),
