@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a node to offset its wall clock, stop its monotonic clock, fail its syncs or throttle
- * its writes. */
+/* Preloaded into a node to offset or stop its clocks, fail its syncs or throttle its writes. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -29,7 +28,7 @@ struct faults {
     char file[240];       /* path of the last failed sync */
     int64_t write_rate;   /* bytes per second; 0 for no limit */
     int64_t slowed;       /* number of delayed writes */
-    int64_t stopped_ns;   /* if not 0, the monotonic clock does not pass it */
+    int64_t stopped_ns;   /* if not 0, the monotonic time at which the clocks stop */
 };
 
 static struct faults *faults;
@@ -56,15 +55,34 @@ static int64_t clock_offset(void)
     return faults != NULL ? __atomic_load_n(&faults->clock_ns, __ATOMIC_RELAXED) : 0;
 }
 
-static int wall_clock(clockid_t id, struct timespec *time)
+static int real_clock(clockid_t id, struct timespec *time)
 {
-    int result = real_clock_gettime != NULL ? real_clock_gettime(id, time)
-                                            : (int)syscall(SYS_clock_gettime, id, time);
-    int64_t offset = clock_offset();
+    return real_clock_gettime != NULL ? real_clock_gettime(id, time)
+                                      : (int)syscall(SYS_clock_gettime, id, time);
+}
 
-    if (result != 0 || offset == 0 || (id != CLOCK_REALTIME && id != CLOCK_REALTIME_COARSE))
+static int64_t nanoseconds(const struct timespec *time)
+{
+    return (int64_t)time->tv_sec * 1000000000 + time->tv_nsec;
+}
+
+static int faulty_clock(clockid_t id, struct timespec *time)
+{
+    int result = real_clock(id, time);
+    int64_t stopped = faults != NULL ? __atomic_load_n(&faults->stopped_ns, __ATOMIC_RELAXED) : 0;
+    struct timespec now;
+
+    if (result != 0)
         return result;
-    int64_t ns = (int64_t)time->tv_sec * 1000000000 + time->tv_nsec + offset;
+    int64_t ns = nanoseconds(time);
+    if (id == CLOCK_REALTIME || id == CLOCK_REALTIME_COARSE) {
+        ns += clock_offset();
+        if (stopped != 0 && real_clock(CLOCK_MONOTONIC, &now) == 0 && nanoseconds(&now) > stopped)
+            ns -= nanoseconds(&now) - stopped;
+    } else if ((id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) && stopped != 0 &&
+               ns > stopped) {
+        ns = stopped;
+    }
     time->tv_sec = ns / 1000000000;
     time->tv_nsec = ns % 1000000000;
     return 0;
@@ -72,13 +90,7 @@ static int wall_clock(clockid_t id, struct timespec *time)
 
 int clock_gettime(clockid_t id, struct timespec *time)
 {
-    int result = wall_clock(id, time);
-    int64_t stopped = faults != NULL ? __atomic_load_n(&faults->stopped_ns, __ATOMIC_RELAXED) : 0;
-
-    if (result == 0 && stopped != 0 && (id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) &&
-        (int64_t)time->tv_sec * 1000000000 + time->tv_nsec > stopped)
-        *time = (struct timespec){stopped / 1000000000, stopped % 1000000000};
-    return result;
+    return faulty_clock(id, time);
 }
 
 int gettimeofday(struct timeval *restrict out, void *restrict zone)
@@ -86,7 +98,7 @@ int gettimeofday(struct timeval *restrict out, void *restrict zone)
     struct timespec now;
 
     (void)zone;
-    if (wall_clock(CLOCK_REALTIME, &now) != 0)
+    if (faulty_clock(CLOCK_REALTIME, &now) != 0)
         return -1;
     out->tv_sec = now.tv_sec;
     out->tv_usec = now.tv_nsec / 1000;
@@ -97,7 +109,7 @@ time_t time(time_t *out)
 {
     struct timespec now = {0};
 
-    (void)wall_clock(CLOCK_REALTIME, &now);
+    (void)faulty_clock(CLOCK_REALTIME, &now);
     if (out != NULL)
         *out = now.tv_sec;
     return now.tv_sec;

@@ -344,7 +344,7 @@ class Clock(Nemesis):
 
 
 class Depose(Nemesis):
-    """Replaces the leader without its knowing: its timers stop and it is isolated. Once its successor
+    """Replaces the leader without its knowing: its clocks stop and it is isolated. Once its successor
     has had time to commit, one participant can reach only the old leader, and sends it reads."""
 
     ACTIONS = {"depose leader": 1}
@@ -352,20 +352,21 @@ class Depose(Nemesis):
 
     def depose(self, victims):
         self.history.count("depositions")
-        leader, net = victims[0], self.cluster.net
+        net, leader = self.cluster.net, victims[0].name
         stray = self.random.choice(self.cluster.participants).name
-        others = [c.name for c in self.cluster.coordinators if c is not leader]
-        rest = [node.name for node in self.cluster.nodes() if node.name != stray]
-        leader.faults.stop_timers(True)
-        isolation = net.cut(both_ways([leader.name], rest + [CLIENTS]), RESET)
-        rules = net.cut(both_ways([stray], [leader.name]), RESET)
+        others = [c.name for c in self.cluster.coordinators if c.name != leader]
+        rest = [p.name for p in self.cluster.participants if p.name != stray]
+        victims[0].faults.stop_clocks(True)
+        # Clients and participants get resets, so that they move on at once.
+        isolation = net.cut(both_ways([leader], others))
+        isolation += net.cut([(name, leader) for name in [*rest, CLIENTS]], RESET)
+        rules = net.cut([(stray, leader)], RESET)
         self.hold([4])
         net.heal(rules)
-        rules = net.cut(both_ways([stray], others), RESET)
+        rules = net.cut([(stray, other) for other in others], RESET)
         self.hold([4])
-        leader.faults.stop_timers(False)
-        net.heal(rules)
-        net.heal(isolation)
+        victims[0].faults.stop_clocks(False)
+        net.heal(rules + isolation)
 
 
 class Storm(Nemesis):

@@ -36,8 +36,8 @@ class FaultPage:
         """Offsets the node's wall clock from the machine's."""
         struct.pack_into("q", self.map, 0, int(seconds * 1e9))
 
-    def stop_timers(self, stopped):
-        """Stops the node's monotonic clock a moment from now, or lets it catch up."""
+    def stop_clocks(self, stopped):
+        """Stops the node's clocks a moment from now, or lets them catch up."""
         struct.pack_into("q", self.map, 272, time.monotonic_ns() + 10**7 if stopped else 0)
 
     def fail_syncs(self, count):
