@@ -58,7 +58,7 @@ RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
  * or the leader would refuse loads indefinitely. */
 #define TABLET_BACKLOG_FIELDS(F)                                     \
     F(UINT(tablet_id), tablet)                                       \
-    F(UINT(uint32_t), tail) /* visible rowsets that await a flush */ \
+    F(UINT(uint32_t), tail) /* visible rowsets whose flush is late */ \
     F(UINT(uint32_t), runs) /* runs that await a merge */
 RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 

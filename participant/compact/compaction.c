@@ -82,8 +82,12 @@ static struct run_build describe_build(const struct compaction *work, const stru
 static int build_and_commit(struct compaction *work, const struct run_build *build,
                             struct manifest_edit *edit)
 {
-    int err = build->rows > 0 ? run_build(build, edit, &work->msg) : 0;
+    struct buf deferred = BUF_INIT;
+    struct run_build deferring = *build;
 
+    deferring.deferred = &deferred;
+    int err = build->rows > 0 ? run_build(&deferring, edit, &work->msg) : 0;
+    edit->deferred = buf_slice(&deferred);
     if (err == 0 && build->splits && edit->run.newest.rows + edit->rest.newest.rows != build->rows)
         err = tg_fail(
             &work->msg, TG_DIGEST,
@@ -95,6 +99,7 @@ static int build_and_commit(struct compaction *work, const struct run_build *bui
     work->read_bytes = build->bytes;
     work->written_bytes =
         edit->run.newest.bytes + edit->run.history.bytes + edit->rest.newest.bytes;
+    buf_close(&deferred);
     run_release(&edit->run);
     return err;
 }

@@ -49,7 +49,10 @@ enum {
     READER_WAIT_MS =
         2000,            /* a requested clean then finishes, and the trim follows the last reader */
     IDLE_PACK_SHARE = 8, /* an idle tablet is packed at this fraction of pack_versions */
-    IDLE_FLUSH_ROWSETS = 4 /* a shorter tail is cheap to read and not worth a copy */
+    IDLE_FLUSH_ROWSETS = 4, /* a shorter tail is cheap to read and not worth a copy */
+    EARLY_FLUSH_SHARE = 8, /* a tail that is read or large is flushed at this fraction of flush_rowsets */
+    EARLY_FLUSH_BYTES = 1024 * 1024,
+    COLLECT_MS = 500 /* the inputs of small merges are deleted together, in one transaction */
 };
 
 enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
@@ -91,9 +94,9 @@ struct compactor {
     struct compactor_options options;
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
-    _Atomic uint32_t feature_level;       /* of the cluster; 0 until a leader has said */
-    uint64_t collect_at_ms, forget_at_ms; /* merge worker only */
+    _Atomic uint32_t feature_level; /* of the cluster; 0 until a leader has said */
     pthread_mutex_t lock;                 /* protects everything below; released during I/O */
+    uint64_t collect_at_ms, forget_at_ms;
     struct tablet_work *tablets;          /* by id */
     struct tablet_work *active;
     struct large_merge large;
@@ -195,6 +198,7 @@ static void record_cleaning(struct compactor *c, struct tablet_work *tablet, uin
     if (bytes_in > 0)
         add_work(&tablet->report.clean, bytes_in, bytes_out);
     if (bytes_in > bytes_out) {
+        c->collect_at_ms = 0;
         c->stats.freed_bytes += bytes_in - bytes_out;
         /* A flush that ran out of space may fit now. */
         tablet->retry_at_ms[WORK_FLUSH] = MIN(tablet->retry_at_ms[WORK_FLUSH],
@@ -210,10 +214,24 @@ static void refresh_state(struct compactor *c, struct compaction *work)
     tablet_set_state(c->options.tablets, work->state.tablet, &work->state);
 }
 
+/* A flush has a fixed cost, and a smaller run must be merged more often. So a tail of small loads may grow
+ * long, unless reads pay for that. */
+static bool tail_is_long(const struct compactor *c, const struct tablet_state *state, bool idle)
+{
+    uint32_t rowsets = compaction_tail(state).count;
+
+    if (rowsets >= c->options.flush_rowsets)
+        return true;
+    if (idle || rowsets < IDLE_FLUSH_ROWSETS)
+        return rowsets >= IDLE_FLUSH_ROWSETS;
+    return rowsets >= c->options.flush_rowsets / EARLY_FLUSH_SHARE &&
+           (state->tail_read || version_map_bytes(&state->map, state->manifest->flushed,
+                                                  state->visible) >= EARLY_FLUSH_BYTES);
+}
+
 /* Returns true if the flush could not take the whole tail. */
 static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
 {
-    uint32_t rowsets = compaction_tail(&work->state).count;
     version_t visible = work->state.visible;
     bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
     bool due = compaction_tail_has(&work->state, MAX(work->state.manifest->retention.horizon,
@@ -222,14 +240,14 @@ static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, stru
 
     if (c->options.flush_rowsets > 0)
         due =
-            due || rowsets >= c->options.flush_rowsets ||
+            due || tail_is_long(c, &work->state, idle) ||
             compaction_next_restore(&work->state) != UINT64_MAX ||
-            (idle && rowsets >= IDLE_FLUSH_ROWSETS) ||
             (changelog_tail_is_packed(&work->state) && compaction_tail_has(&work->state, visible));
     tablet->flushed = idle && !due;
     if (!due || in_backoff(c, tablet, WORK_FLUSH))
         return false;
     pthread_mutex_unlock(&c->lock);
+    tablet_set_note_tail_read(c->options.tablets, tablet->id, false);
     int err = compaction_flush(work);
     refresh_state(c, work);
     pthread_mutex_lock(&c->lock);
@@ -245,14 +263,15 @@ static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, stru
 
 static void collect_garbage(struct compactor *c)
 {
-    if (clock_monotonic_ms(c->options.clock) < c->collect_at_ms)
+    if (clock_monotonic_ms(c->options.clock) < c->collect_at_ms ||
+        tablet_set_run_stats(c->options.tablets).garbage_parts == 0)
         return;
     pthread_mutex_unlock(&c->lock);
     int err = tablet_set_collect_garbage(c->options.tablets);
     pthread_mutex_lock(&c->lock);
     if (err != 0)
         log_warn("compact", "delete_failed error=%s", tg_err_name(err));
-    c->collect_at_ms = clock_monotonic_ms(c->options.clock) + (err != 0 ? RETRY_MIN_MS : POLL_MS);
+    c->collect_at_ms = clock_monotonic_ms(c->options.clock) + COLLECT_MS;
 }
 
 static bool clean_requested(const struct tablet_work *tablet)
@@ -385,6 +404,8 @@ static void run_merge(struct compactor *c, struct tablet_work *tablet, struct co
         return;
     }
     c->stats.merges++;
+    if (work->read_bytes >= RUN_WRITE_BYTES)
+        c->collect_at_ms = 0;
     c->stats.written_bytes += work->written_bytes;
     if (plan.cleans)
         record_cleaning(c, tablet, work->read_bytes, work->written_bytes);
@@ -700,8 +721,8 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
     for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
         struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
-        if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0 ||
-            backlog.tail < c->options.flush_rowsets)
+        backlog.tail -= MIN(backlog.tail, c->options.flush_rowsets);
+        if (tablet->backoff_ms[WORK_FLUSH] != 0 || c->options.flush_rowsets == 0)
             backlog.tail = 0;
         if (tablet->backoff_ms[WORK_MERGE] != 0)
             backlog.runs = 0;

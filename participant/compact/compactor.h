@@ -14,7 +14,7 @@ struct compactor_options {
     struct tablet_set *tablets;
     struct clock *clock;
     struct memory_budget *memory; /* may be NULL */
-    uint32_t flush_rowsets;       /* tail length that triggers a flush; 0: work only on orders */
+    uint32_t flush_rowsets;       /* a tail this long is always flushed; 0: work only on orders */
     uint32_t merge_runs;          /* runs of similar size that trigger a merge; at least 2 */
     uint32_t block_rows;          /* rows per block of a run */
     uint32_t pack_versions;       /* flushed versions that trigger packing; 0: never */
@@ -30,7 +30,8 @@ struct compactor *compactor_open(const struct compactor_options *options);
 void compactor_close(struct compactor *compactor);
 
 /* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and
- * returns their count. Omits work that is failing, which slowing loads would not help. No I/O. */
+ * returns their count. A tail counts only beyond flush_rowsets. Omits work that is failing, which
+ * slowing loads would not help. No I/O. */
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
                            struct tablet_backlog *list, uint32_t max);
 

@@ -251,6 +251,9 @@ static int finish_part(struct builder *b, struct part_writer *w, struct tg_errms
     rowset_writer_finish(&w->writer);
     w->part->rows = meta->rows;
     w->part->bytes = meta->bytes;
+    /* check_output reads the parts from the store. */
+    if (b->build->deferred != NULL && !b->cleans && !b->build->reclaims && run_store_is_small(meta))
+        return run_store_defer(meta, &w->pending, b->build->deferred);
     err = run_store_write(b->build->store, meta, &w->pending, write_flags(b) | RUN_FINISH);
     if (err != 0)
         return err;

@@ -25,6 +25,8 @@ struct run_build {
     /* The last version that will read the run, or UINT64_MAX. Later images are dropped. */
     version_t top;
     bool splits; /* DUPLICATE: takes exactly the rows of the run's versions, expired or not */
+    /* If not NULL, small parts may be appended to it instead of written (run_store_defer). */
+    struct buf *deferred;
     uint32_t block_rows;
     const atomic_bool *stop; /* cancels the build with TG_CANCELED */
 };

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/codec/record.h"
 #include "participant/store/disk_reserve.h"
@@ -71,10 +72,17 @@ int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags)
     return find_space(store, bytes, flags, &file);
 }
 
+struct deferred_part {
+    struct store_key key;
+    size_t len;
+};
+
 struct change {
     MDB_dbi database;
     struct store_key key;
     struct buf value;
+    struct slice parts; /* from run_store_defer: a struct deferred_part before each value */
+    MDB_dbi part_database;
     bool remove;
     bool essential;
 };
@@ -83,6 +91,13 @@ static int apply_change(void *data, struct lmdb_txn *txn)
 {
     const struct change *change = data;
     struct slice key = store_key_slice(&change->key);
+    struct deferred_part part;
+
+    for (size_t at = 0; at < change->parts.len; at += sizeof part + part.len) {
+        memcpy(&part, change->parts.data + at, sizeof part);
+        lmdb_txn_put(txn, change->part_database, store_key_slice(&part.key),
+                     slice_of(change->parts.data + at + sizeof part, part.len));
+    }
     if (change->remove)
         lmdb_txn_delete(txn, change->database, key);
     else
@@ -98,7 +113,7 @@ static int commit_change(struct store *store, struct change *change)
     int err = change->value.err;
     if (err == 0)
         err = store_writer_run(store->meta_writer, change->essential,
-                               change->value.len + RECORD_OVERHEAD_BYTES, apply_change, change);
+                               change->value.len + change->parts.len + RECORD_OVERHEAD_BYTES, apply_change, change);
     buf_close(&change->value);
     return err;
 }
@@ -161,32 +176,64 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
     return err;
 }
 
+bool run_store_is_small(const struct rowset_meta *meta)
+{
+    return meta->bytes <= EXTENT_64K_BYTES;
+}
+
+/* The record of a finished part. `pending` is what is not in extents. */
+static void encode_part(const struct store_key *key, const struct rowset_meta *meta,
+                        const struct buf *pending, struct buf *out)
+{
+    struct buf encoded = BUF_INIT;
+
+    record_encode_checked(rowset_meta_record, meta, &encoded);
+    const struct rowset_value value = {.is_inline = run_store_is_small(meta),
+                                       .digest = meta->digest,
+                                       .meta = buf_slice(&encoded),
+                                       .content = buf_slice(pending)};
+    out->err = encoded.err;
+    rowset_value_encode(store_key_slice(key), &value, out);
+    buf_close(&encoded);
+}
+
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
                     unsigned flags)
 {
     bool finish = flags & RUN_FINISH;
+    bool is_inline = finish && run_store_is_small(meta);
     struct change record = {.database = store->db_run, .essential = flags & RUN_RECLAIMS};
-    struct rowset_value value = {.is_inline = finish && meta->bytes <= EXTENT_64K_BYTES,
-                                 .digest = meta->digest};
-    struct buf encoded = BUF_INIT;
     int err = 0;
 
     store_key_rowset(&record.key, meta->tablet, meta->rowset);
-    if (!value.is_inline && pending->len == meta->bytes)
+    if (!is_inline && pending->len == meta->bytes)
         err = commit_change(store, &record); /* empty: marks the part as unfinished */
-    if (err == 0 && !value.is_inline)
+    if (err == 0 && !is_inline)
         err = write_extents(store, meta, pending, flags);
     if (err == 0)
         err = FAILPOINT_ERROR("compact.mid_write", TG_NOSPACE);
     if (err != 0 || !finish)
         return err;
-    record_encode_checked(rowset_meta_record, meta, &encoded);
-    value.meta = slice_of(encoded.data, encoded.len);
-    value.content = slice_of(pending->data, pending->len);
-    record.value.err = encoded.err;
-    rowset_value_encode(store_key_slice(&record.key), &value, &record.value);
-    buf_close(&encoded);
+    encode_part(&record.key, meta, pending, &record.value);
     return commit_change(store, &record);
+}
+
+int run_store_defer(const struct rowset_meta *meta, const struct buf *content, struct buf *parts)
+{
+    TG_CHECK(run_store_is_small(meta) && content->len == meta->bytes);
+    struct deferred_part part = {0};
+    struct buf value = BUF_INIT;
+    int err = FAILPOINT_ERROR("compact.mid_write", TG_NOSPACE);
+
+    store_key_rowset(&part.key, meta->tablet, meta->rowset);
+    encode_part(&part.key, meta, content, &value);
+    part.len = value.len;
+    if (err == 0 && (err = value.err) == 0) {
+        buf_append(parts, &part, sizeof part);
+        buf_append(parts, value.data, value.len);
+    }
+    buf_close(&value);
+    return err != 0 ? err : parts->err;
 }
 
 struct drop {
@@ -262,8 +309,16 @@ int run_store_list(struct store *store, struct buf *keys)
 
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record)
 {
-    struct change change = {
-        .database = store->db_manifest, .remove = record.len == 0, .essential = true};
+    return run_store_commit(store, tablet, record, slice_of(NULL, 0));
+}
+
+int run_store_commit(struct store *store, tablet_id tablet, struct slice record, struct slice parts)
+{
+    struct change change = {.database = store->db_manifest,
+                            .parts = parts,
+                            .part_database = store->db_run,
+                            .remove = record.len == 0,
+                            .essential = parts.len == 0};
     store_key_tablet(&change.key, tablet);
     if (!change.remove)
         record_value_encode(store_key_slice(&change.key), record, &change.value);

@@ -25,6 +25,12 @@ int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags);
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
                     unsigned flags);
 
+/* Whether run_store_defer accepts a finished part. */
+bool run_store_is_small(const struct rowset_meta *meta);
+/* Appends a small part, all of whose bytes are in `content`, to those that run_store_commit will write.
+ * No I/O. Returns 0 or TG_NOMEM. */
+int run_store_defer(const struct rowset_meta *meta, const struct buf *content, struct buf *parts);
+
 struct run_key {
     tablet_id tablet;
     rowset_id part;
@@ -36,6 +42,8 @@ int run_store_list(struct store *store, struct buf *keys);
 
 /* Durably replaces a tablet's manifest. An empty record deletes it. May use the disk reserve. */
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record);
+/* The same, and writes deferred parts in that transaction. With any, it may not use the reserve. */
+int run_store_commit(struct store *store, tablet_id tablet, struct slice record, struct slice parts);
 /* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
  * Returns TG_NOT_FOUND after the last. */
 int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record);

@@ -117,6 +117,7 @@ struct manifest_edit {
     const struct retention *retention; /* ignored unless it is newer */
     uint32_t loss_generation;          /* likewise */
     const struct retention *issued; /* if `retention` adds parents to it, its seq is not adopted */
+    struct slice deferred;          /* new parts that are not yet stored; see run_store_defer */
     version_t clustered;            /* ignored unless it is higher */
     /* Clustering. */
     version_t copied; /* `run` has the rows of all spans up to this version */

@@ -446,6 +446,9 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
     tablet_set_state(tablets, request->tablet, &c->state);
+    if (request->mode == READ_TABLET_ROWS && request->version > c->state.manifest->flushed &&
+        !c->state.tail_read)
+        tablet_set_note_tail_read(tablets, request->tablet, true);
     int err = check_retained(c, msg);
     if (err == 0)
         err = recover(c, start(c, msg), msg);

@@ -7,7 +7,8 @@
  * changelog entry that an open state needs. A new manifest takes effect in these steps:
  *
  *   1. The compactor writes new parts, which no manifest lists yet.
- *   2. tablet_set_commit applies its edit to the current manifest and stores the result.
+ *   2. tablet_set_commit applies its edit to the current manifest and stores the result. Small parts
+ *      are written only now, in the same transaction.
  *   3. It replaces the manifest in memory. States that are already open keep the old one.
  *   4. When the last manifest that lists a part is released, the part becomes garbage, and
  *      tablet_set_collect_garbage deletes it.
@@ -59,6 +60,7 @@ static void reader_group_release(struct reader_group *group)
 struct tablet {
     tablet_id id;
     bool suspect;
+    atomic_bool tail_read;    /* see tablet_set_note_tail_read; needs only the read lock */
     bool changed;             /* listed in set->changed */
     uint32_t loss_generation; /* the highest of any manifest that it has had */
     version_t visible;
@@ -446,6 +448,15 @@ version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet)
     return visible;
 }
 
+void tablet_set_note_tail_read(struct tablet_set *set, tablet_id tablet, bool read)
+{
+    pthread_rwlock_rdlock(&set->lock);
+    struct tablet *found = find(set, tablet);
+    if (found != NULL)
+        atomic_store(&found->tail_read, read);
+    pthread_rwlock_unlock(&set->lock);
+}
+
 void tablet_set_suspect(struct tablet_set *set, tablet_id tablet)
 {
     pthread_rwlock_wrlock(&set->lock);
@@ -485,6 +496,7 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
         state->readers = found->readers;
         atomic_fetch_add(&state->readers->refs, 1);
         state->visible = found->visible;
+        state->tail_read = atomic_load(&found->tail_read);
         state->loss_generation = found->loss_generation;
         state->generation = found->generation;
     }
@@ -564,7 +576,7 @@ int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
         err = record.err;
     }
     if (err == 0)
-        err = run_store_set_manifest(set->store, state->tablet, slice_of(record.data, record.len));
+        err = run_store_commit(set->store, state->tablet, buf_slice(&record), edit->deferred);
     if (err == 0)
         err = install(set, state, manifest);
     pthread_mutex_unlock(&set->commit_lock);

@@ -45,6 +45,9 @@ void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t
 /* The highest version noted as visible, 0 if none. May exceed the last bound version. */
 version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet);
 
+/* Records that a read has merged the tail, which is then flushed earlier. A flush clears the mark. */
+void tablet_set_note_tail_read(struct tablet_set *set, tablet_id tablet, bool read);
+
 /* ---- runs ---- */
 
 /* A consistent snapshot of a tablet, which keeps its runs and its changelog on disk. An unknown tablet is empty. */
@@ -55,6 +58,7 @@ struct tablet_state {
     struct version_map map;
     struct manifest *manifest; /* never NULL */
     version_t visible;
+    bool tail_read;
     uint32_t loss_generation;
     uint64_t generation; /* changes when versions are removed or runs are discarded */
 };

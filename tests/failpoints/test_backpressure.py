@@ -7,14 +7,15 @@ import pytest
 
 from tide import assert_load_failed, wait_until
 
-TAIL_MAX = 2000  # BACKPRESSURE_TAIL_MAX
+FLUSH_ROWSETS = 8
+TAIL_MAX = FLUSH_ROWSETS + 2000  # BACKPRESSURE_TAIL_MAX
 
 
 @pytest.mark.failpoints
 def test_stalled_flush_refuses_only_new_loads(cluster, tmp_path):
     failpoints = tmp_path / "failpoints"
     failpoints.write_text("compact.before_swap hold:600000 1\n")
-    c = cluster(1, 1)
+    c = cluster(1, 1, participant=[f"compaction_flush_rowsets={FLUSH_ROWSETS}"])
     node = c.participants[0]
     node.stop()
     node.start(env={"TIDEGATE_FAILPOINTS": str(failpoints)})
