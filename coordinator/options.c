@@ -82,6 +82,10 @@ const struct config_option coordinator_option_table[] = {
 
     NUMBER(clean_interval_ms, 50, 3600000, "2000",
            "Milliseconds between checks for expired versions and holds.", "Retention"),
+    NUMBER(changelog_keep_ms, 0, 31536000000, "3600000",
+           "Milliseconds for which small loads into DUPLICATE tables are stored twice, which makes "
+           "their changes faster to read; 0 keeps both copies until the version expires.",
+           NULL),
 
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
            "Seconds before a precommitted transaction is aborted unless it is committed.",

@@ -46,6 +46,7 @@ struct coordinator_options {
     uint64_t election_timeout_ms;
     uint64_t heartbeat_ms;
     uint64_t clean_interval_ms;
+    uint64_t changelog_keep_ms;
     uint64_t participant_lease_ms;
     uint64_t replace_dead_after_s;
     bool balance;

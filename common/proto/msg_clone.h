@@ -164,19 +164,20 @@ MESSAGE_DECLARE(msg_clone_pack, MSG_CLONE_PACK_FIELDS);
 
 /* Reads the images of a key range that are visible at a version, in the format of a run. Errors:
  * TG_BEHIND (the chains differ), TG_EXPIRED, TG_CORRUPT. */
-#define MSG_CLONE_IMAGES_FIELDS(F)                                                          \
-    F(RECORD(clone_ref), ref)                                                               \
-    F(UINT(version_t), chain_version) /* at least `version` */                              \
-    F(RAW(struct digest), chain)      /* the requester's, up to there */                    \
-    F(UINT(version_t), version)                                                             \
-    F(BOOL, keyed)                                                                          \
-    /* Unless keyed: only the rows of versions [first, last], and none of bulk versions. */ \
-    F(UINT(version_t), first)                                                               \
-    F(UINT(version_t), last)                                                                \
-    F(RECORD(key_range), keys)                                                              \
-    F(RANGE(uint32_t, 0, UINT16_MAX), block_rows)                                           \
-    F(BUF(READ_POSITION_MAX), position)  /* from the previous response of any replica */    \
-    F(ADDED(UINT(version_t)), clustered) /* versions up to it do not count as bulk */
+#define MSG_CLONE_IMAGES_FIELDS(F)                                                            \
+    F(RECORD(clone_ref), ref)                                                                 \
+    F(UINT(version_t), chain_version) /* at least `version` */                                \
+    F(RAW(struct digest), chain)      /* the requester's, up to there */                      \
+    F(UINT(version_t), version)                                                               \
+    F(BOOL, keyed)                                                                            \
+    /* Unless keyed: only the rows of versions [first, last], and none of bulk versions. */   \
+    F(UINT(version_t), first)                                                                 \
+    F(UINT(version_t), last)                                                                  \
+    F(RECORD(key_range), keys)                                                                \
+    F(RANGE(uint32_t, 0, UINT16_MAX), block_rows)                                             \
+    F(BUF(READ_POSITION_MAX), position)       /* from the previous response of any replica */ \
+    F(ADDED(UINT(version_t)), clustered)      /* versions up to it do not count as bulk */    \
+    F(ADDED(UINT(uint32_t)), loss_generation) /* the requester's */
 MESSAGE_DECLARE(msg_clone_images, MSG_CLONE_IMAGES_FIELDS);
 
 #define MSG_CLONE_IMAGES_REPLY_FIELDS(F)                                    \

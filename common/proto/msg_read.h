@@ -152,8 +152,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(RECORD(read_lease)), lease)                                                           \
     /* With a lease: all times from time_us to this one resolve to the version. */                \
     F(ADDED(UINT(uint64_t)), last_us)                                                             \
-    F(ADDED(RECORD(table_zones)), zones)  /* the current ones, whichever version is read */       \
-    F(ADDED(RECORD(read_ranges)), ranges) /* partitions outside them are omitted */
+    F(ADDED(RECORD(table_zones)), zones)    /* the current ones, whichever version is read */     \
+    F(ADDED(RECORD(read_ranges)), ranges)   /* partitions outside them are omitted */             \
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -233,7 +234,10 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
      * may be left out. The reply's statistics say how many were. */                                   \
     F(ADDED(UINT(uint64_t)), skip_rows)                                                                \
     F(ADDED(UINT(uint64_t)), user) /* from fair_share_user(), or 0 */                                  \
-    F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */
+    F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */                \
+    /* With written_until, for a DUPLICATE tablet at either end of that range, from feature level 2:   \
+     * unless the range starts an era, exactly the rows up to written_after are left out. */           \
+    F(ADDED(BOOL), only_added)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may

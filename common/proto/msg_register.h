@@ -56,8 +56,8 @@ RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
 
 /* Work that compaction has yet to do on a replica. It must exclude whatever compaction cannot reduce,
  * or the leader would refuse loads indefinitely. */
-#define TABLET_BACKLOG_FIELDS(F)                                     \
-    F(UINT(tablet_id), tablet)                                       \
+#define TABLET_BACKLOG_FIELDS(F)                                      \
+    F(UINT(tablet_id), tablet)                                        \
     F(UINT(uint32_t), tail) /* visible rowsets whose flush is late */ \
     F(UINT(uint32_t), runs) /* runs that await a merge */
 RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);

@@ -73,6 +73,7 @@ void coordinator_core_init(struct coordinator_core *core,
                                        .waits = &core->waits,
                                        .growth = &core->growth,
                                        .self = options->self,
+                                       .changelog_keep_ms = options->daemons.changelog_keep_ms,
                                        .feature_level = options->daemons.feature_level,
                                        .peer_status = &core->peers.table};
     core_peers_init(core);

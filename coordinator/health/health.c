@@ -296,7 +296,7 @@ void health_offer_rebucketing(struct health *health, const struct state *state, 
 }
 
 int health_build_response(const struct state *state, const struct msg_heartbeat *message,
-                          bool after_barrier, struct msg_heartbeat_reply *reply)
+                          bool after_barrier, uint64_t trim_us, struct msg_heartbeat_reply *reply)
 {
     memset(reply, 0, sizeof *reply);
     reply->dead = calloc(message->staged_count + 1, sizeof *reply->dead);
@@ -304,7 +304,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
     reply->dropped = calloc(message->tablet_count + 1, sizeof *reply->dropped);
     reply->visible = calloc(message->tablet_count + 1, sizeof *reply->visible);
     if (reply->dead == NULL || reply->stopped == NULL || reply->dropped == NULL ||
-        reply->visible == NULL || replica_orders_build(state, message, reply) != 0) {
+        reply->visible == NULL || replica_orders_build(state, message, trim_us, reply) != 0) {
         msg_heartbeat_reply_close(reply);
         return TG_NOMEM;
     }

@@ -96,10 +96,10 @@ bool health_load_is_lost(const struct health *health, const struct participants 
 bool health_has_retired(const struct state *state, const struct msg_heartbeat *message);
 /* Builds the response to a heartbeat; the caller closes it. Tablets that moved away are reported as
  * dropped only if after_barrier, meaning that state reflects a Raft barrier passed after the
- * heartbeat arrived: a tablet can move back, so stale state is not safe for this. Returns 0 or
- * TG_NOMEM. */
+ * heartbeat arrived: a tablet can move back, so stale state is not safe for this. For trim_us, see
+ * replica_orders_build. Returns 0 or TG_NOMEM. */
 int health_build_response(const struct state *state, const struct msg_heartbeat *message,
-                          bool after_barrier, struct msg_heartbeat_reply *reply);
+                          bool after_barrier, uint64_t trim_us, struct msg_heartbeat_reply *reply);
 /* Fills in the next copy for a node to begin, if any. Its heartbeat must have been recorded. */
 void health_offer_rebucketing(struct health *health, const struct state *state, node_id node,
                               struct rebucket_order *order);

@@ -2,7 +2,10 @@
 /* Replica reports and orders. */
 #include "coordinator/health/replica_reports.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
+#include "coordinator/state/horizon.h"
 
 enum {
     PRUNE_MS = 60000,
@@ -219,11 +222,38 @@ static size_t add_index_plan(const struct table *table, struct replica_order *or
     return order->index_plan.len;
 }
 
+/* The last result of horizon_allowed, which visits all tablets of the table. */
+struct trim_limit {
+    const struct table *table;
+    version_t version;
+};
+
+/* Returns 0 unless the replica's trim mark may rise. Holds and repairs limit it as they limit the horizon. */
+static version_t next_trim_mark(const struct state *state, const struct tablet *tablet,
+                                const struct replica_report *report, uint64_t until_us,
+                                struct trim_limit *limit)
+{
+    const struct table *table = tablet->table;
+    version_t done = MAX(report->trim_mark, table->retention.horizon);
+
+    if (state->feature_level < 2 || table->schema.key_model != KEY_DUPLICATE ||
+        done >= tablet_last_touched(tablet))
+        return 0;
+    version_t mark = table_version_at(table, until_us);
+    if (mark <= done)
+        return 0;
+    if (limit->table != table)
+        *limit = (struct trim_limit){table, horizon_allowed(state, table, UINT64_MAX)};
+    mark = MIN(mark, limit->version);
+    return mark > done ? mark : 0;
+}
+
 int replica_orders_build(const struct state *state, const struct msg_heartbeat *message,
-                         struct msg_heartbeat_reply *reply)
+                         uint64_t trim_us, struct msg_heartbeat_reply *reply)
 {
     uint32_t versions = 0;
     size_t plan_bytes = 0;
+    struct trim_limit limit = {0};
 
     for (uint32_t i = 0; i < message->report_count && versions < ORDERED_VERSIONS_MAX; i++) {
         const struct replica_report *report = &message->reports[i];
@@ -237,9 +267,12 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
                                       .compact_action = next_action(tablet, report, ACTION_COMPACT),
                                       .clean_action = next_action(tablet, report, ACTION_CLEAN)};
 
+        if (trim_us != 0) /* an action's id is the time of its request */
+            order.trim_mark =
+                next_trim_mark(state, tablet, report, MAX(trim_us, order.compact_action), &limit);
         bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
         if (!indexes && report->retention_seq >= retention->issued.seq &&
-            order.compact_action == 0 && order.clean_action == 0 &&
+            order.compact_action == 0 && order.clean_action == 0 && order.trim_mark == 0 &&
             report->clustered >= order.clustered)
             continue;
         if (reply->orders == NULL)

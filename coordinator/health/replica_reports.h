@@ -35,8 +35,9 @@ struct table_work *replica_reports_work(const struct replica_reports *reports, t
 
 bool replica_report_has_done(const struct replica_report *report,
                              const struct table_action *action);
-/* Adds an order for each reported replica that has something to do. Returns 0 or TG_NOMEM. */
+/* Adds an order for each reported replica that has something to do. DUPLICATE replicas may trim the versions
+ * that completed by the time trim_us, or before a requested compaction; none if it is 0. Returns 0 or TG_NOMEM. */
 int replica_orders_build(const struct state *state, const struct msg_heartbeat *message,
-                         struct msg_heartbeat_reply *reply);
+                         uint64_t trim_us, struct msg_heartbeat_reply *reply);
 
 #endif

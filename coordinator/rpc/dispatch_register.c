@@ -61,6 +61,18 @@ void handle_register(struct dispatch_request *request)
     dispatch_propose(request, &command, on_registered);
 }
 
+/* It rises in steps, because replicas read a run for each one. A wrong clock changes no result. */
+static uint64_t trim_time(const struct dispatch *dispatch)
+{
+    uint64_t keep_us = dispatch->changelog_keep_ms * 1000;
+
+    if (keep_us == 0)
+        return 0;
+    uint64_t now_us = dispatch->consensus->ops->now_us(dispatch->consensus);
+    now_us -= now_us % (keep_us / 4);
+    return now_us > keep_us ? now_us - keep_us : 1;
+}
+
 static void reply_to_heartbeat(struct dispatch_request *request, bool after_barrier)
 {
     struct dispatch *dispatch = request->dispatch;
@@ -69,7 +81,8 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
     int err = TG_FENCED;
 
     if (participants_is_current(&request->state->participants, message->node, message->epoch))
-        err = health_build_response(request->state, message, after_barrier, reply);
+        err = health_build_response(request->state, message, after_barrier, trim_time(dispatch),
+                                    reply);
     if (err == 0)
         err =
             health_record_heartbeat(dispatch->health, message, clock_monotonic_ms(dispatch->clock));

@@ -401,6 +401,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
         reply->after = MIN(table->retention.horizon, reply->version);
     }
     reply->read_epoch = state->read_epoch;
+    reply->feature_level = state->feature_level;
     reply->zones = state_table_zones(state, table);
     if (err == 0)
         err = table_schema_between(table, message->with_changes ? reply->after : reply->version,

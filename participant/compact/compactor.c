@@ -10,7 +10,7 @@
  * active until it is idle and nothing is left to do. Two threads each visit the active tablets in turn.
  * One only flushes, so that a long merge does not let the tails grow. On each visit, the other:
  *
- *   1. Stores the leader's newest retention record and clustering mark in the manifest.
+ *   1. Stores the leader's newest retention record, clustering mark and trim mark in the manifest.
  *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.
  *   3. Packs the flushed entries of the changelog, if there are enough of them.
  *   4. Notes which requested actions are finished, so that a heartbeat reports them.
@@ -37,7 +37,9 @@
 #include "common/base/thread_pool.h"
 #include "participant/compact/compaction.h"
 #include "participant/compact/garbage.h"
+#include "participant/compact/trim_mark.h"
 #include "participant/store/rowset_reader.h"
+#include "participant/store/rowset_store.h"
 #include "participant/tablet/changelog_edit.h"
 
 enum {
@@ -50,14 +52,15 @@ enum {
         2000,            /* a requested clean then finishes, and the trim follows the last reader */
     IDLE_PACK_SHARE = 8, /* an idle tablet is packed at this fraction of pack_versions */
     IDLE_FLUSH_ROWSETS = 4, /* a shorter tail is cheap to read and not worth a copy */
-    EARLY_FLUSH_SHARE = 8, /* a tail that is read or large is flushed at this fraction of flush_rowsets */
+    EARLY_FLUSH_SHARE =
+        8, /* a tail that is read or large is flushed at this fraction of flush_rowsets */
     EARLY_FLUSH_BYTES = 1024 * 1024,
     COLLECT_MS = 500 /* the inputs of small merges are deleted together, in one transaction */
 };
 
 enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
-enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_KINDS };
-static const char *const work_names[WORK_KINDS] = {"flush", "merge", "pack", "clean"};
+enum work_kind { WORK_FLUSH, WORK_MERGE, WORK_PACK, WORK_CLEAN, WORK_MARK, WORK_KINDS };
+static const char *const work_names[WORK_KINDS] = {"flush", "merge", "pack", "clean", "trim_mark"};
 
 struct tablet_work {
     tablet_id id;
@@ -95,9 +98,9 @@ struct compactor {
     struct thread_pool *pools[WORKERS];
     atomic_bool stop;
     _Atomic uint32_t feature_level; /* of the cluster; 0 until a leader has said */
-    pthread_mutex_t lock;                 /* protects everything below; released during I/O */
+    pthread_mutex_t lock;           /* protects everything below; released during I/O */
     uint64_t collect_at_ms, forget_at_ms;
-    struct tablet_work *tablets;          /* by id */
+    struct tablet_work *tablets; /* by id */
     struct tablet_work *active;
     struct large_merge large;
     struct compactor_stats stats;
@@ -132,6 +135,7 @@ static void forget_dropped(struct compactor *c)
     if (clock_monotonic_ms(c->options.clock) < c->forget_at_ms)
         return;
     c->forget_at_ms = clock_monotonic_ms(c->options.clock) + FORGET_MS + HASH_COUNT(c->tablets);
+    window_cache_age(tablet_set_windows(c->options.tablets));
     for (struct tablet_work *tablet = c->tablets, *next; tablet != NULL; tablet = next) {
         next = tablet->hh.next;
         if (tablet->prev == NULL && tablet_set_last(c->options.tablets, tablet->id) == 0)
@@ -338,11 +342,60 @@ struct visit {
     bool pending; /* a step was due, whether or not it could run */
 };
 
+/* Whether versions that the trim mark could pass must be packed first. */
+static bool mark_awaits_pack(const struct compactor *c, const struct tablet_work *tablet,
+                             const struct tablet_state *state)
+{
+    version_t mark = MIN(tablet->report.trim_mark, state->manifest->flushed);
+
+    return c->options.pack_versions != 0 && changelog_unpacked(state) > 0 &&
+           version_map_count(&state->map, mark) > state->map.checkpoint.resident;
+}
+
+/* A requested merge goes first, because it may not be large once the mark has passed its runs. */
+static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
+                            struct compaction *work, struct visit *visit)
+{
+    const struct merge_policy requested = {.compact = tablet->compact_version};
+    version_t mark = trim_mark_next(&work->state, tablet->report.trim_mark);
+
+    if (mark == 0)
+        return;
+    visit->pending = true;
+    bool merges = compaction_tail_has(&work->state, tablet->compact_version) ||
+                  merge_plan_requested(work->state.manifest, &requested).count > 0;
+    if (in_backoff(c, tablet, WORK_MARK) || c->large.tablet == tablet ||
+        (merges && tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0))
+        return;
+    pthread_mutex_unlock(&c->lock);
+    int err = trim_mark_raise(work, mark);
+    pthread_mutex_lock(&c->lock);
+    refresh_state(c, work);
+    record_result(c, tablet, WORK_MARK, work, err);
+    visit->worked |= err == 0;
+}
+
+/* Whether a step towards the leader's trim mark is due, and is neither failing nor held up. */
+static bool awaits_mark(const struct compactor *c, const struct tablet_work *tablet,
+                        const struct tablet_state *state, bool awaits_trim)
+{
+    if (tablet->report.trim_mark == 0 || rowset_store_is_held(state->store, state->tablet) ||
+        tablet->backoff_ms[WORK_PACK] + tablet->backoff_ms[WORK_MARK] +
+                tablet->backoff_ms[WORK_CLEAN] !=
+            0)
+        return false;
+    return awaits_trim || mark_awaits_pack(c, tablet, state) ||
+           trim_mark_next(state, tablet->report.trim_mark) != 0;
+}
+
 static void trim_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *work,
                            struct visit *visit)
 {
     uint64_t freed = 0;
     uint64_t deadline_ms = tablet->reader_deadline_ms;
+    /* Otherwise the entries have expired, which makes it part of a clean. */
+    bool by_mark = work->state.manifest->trim_mark >
+                   MAX(work->state.manifest->retention.horizon, work->state.map.checkpoint.trimmed);
 
     tablet->reader_deadline_ms = 0;
     if (!changelog_trim_is_due(&work->state))
@@ -356,7 +409,10 @@ static void trim_changelog(struct compactor *c, struct tablet_work *tablet, stru
     pthread_mutex_lock(&c->lock);
     refresh_state(c, work);
     record_result(c, tablet, WORK_CLEAN, work, err);
-    record_cleaning(c, tablet, freed, 0);
+    if (!by_mark)
+        record_cleaning(c, tablet, freed, 0);
+    else if (freed > 0)
+        add_work(&tablet->report.logcompaction, freed, 0);
     visit->worked |= err == 0;
     if (err == TG_BUSY && c->large.tablet != tablet)
         tablet->reader_deadline_ms =
@@ -370,7 +426,8 @@ static void pack_changelog(struct compactor *c, struct tablet_work *tablet, stru
     struct pack_stats stats = {0};
 
     if (c->options.pack_versions == 0 ||
-        unpacked * (tablet->flushed ? IDLE_PACK_SHARE : 1) < c->options.pack_versions)
+        (unpacked * (tablet->flushed ? IDLE_PACK_SHARE : 1) < c->options.pack_versions &&
+         !mark_awaits_pack(c, tablet, &work->state)))
         return;
     visit->pending = true;
     if (in_backoff(c, tablet, WORK_PACK))
@@ -455,14 +512,15 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
             compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
 }
 
-static void finish_orders(struct tablet_work *tablet, const struct tablet_state *state,
-                          const struct merge_policy *policy, uint64_t now_ms)
+static void finish_orders(const struct compactor *c, struct tablet_work *tablet,
+                          const struct tablet_state *state, const struct merge_policy *policy)
 {
+    uint64_t now_ms = clock_monotonic_ms(c->options.clock);
     const struct manifest *manifest = state->manifest;
     bool awaits_trim = changelog_trim_is_due(state) &&
                        (tablet->reader_deadline_ms == 0 || now_ms < tablet->reader_deadline_ms);
 
-    if (policy->compact == tablet->compact_version &&
+    if (policy->compact == tablet->compact_version && !awaits_mark(c, tablet, state, awaits_trim) &&
         merge_plan_requested(manifest, policy).count == 0) {
         tablet->report.compact_action = tablet->compact_action;
         tablet->compact_version = 0;
@@ -481,10 +539,11 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
 
     adopt_retention(c, tablet, work);
     adopt_mark(c, tablet, work);
+    raise_trim_mark(c, tablet, work, &visit);
     trim_changelog(c, tablet, work, &visit);
     pack_changelog(c, tablet, work, &visit);
     struct merge_policy policy = policy_of(c, tablet, &work->state);
-    finish_orders(tablet, &work->state, &policy, clock_monotonic_ms(c->options.clock));
+    finish_orders(c, tablet, &work->state, &policy);
     visit.pending |= c->large.tablet == tablet || tablet->offered.seq != 0;
     if (merge_plan_next(work->state.manifest, &policy).count == 0)
         return visit;
@@ -660,6 +719,7 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
         tablet->offered_required = order->required_version;
     }
     tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
+    tablet->report.trim_mark = MAX(tablet->report.trim_mark, order->trim_mark);
     if (order->compact_action > tablet->compact_action) {
         tablet->compact_action = order->compact_action;
         tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);

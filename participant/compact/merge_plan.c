@@ -117,6 +117,11 @@ static struct merge_plan plan_all(const struct manifest *manifest,
         size = add_run(size, run, false);
         if (run->bulk || run->first > limit || !fits(size, LARGE_WORK_SCALE))
             break;
+        /* Reading the changes of trimmed versions scans their run, so it must not grow large. */
+        if (plan.count > 0 && !fits(size, 1) && runs->first <= manifest->trim_mark &&
+            manifest->retention.horizon < manifest->trim_mark &&
+            manifest->retention.horizon < run->last)
+            break;
         plan.large = !fits(size, 1);
     }
     if (runs->first <= policy->after || (plan.large && policy->small_only))

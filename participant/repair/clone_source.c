@@ -242,17 +242,27 @@ static bool has_images(const struct tablet_state *state, version_t version)
             version_map_era(&state->map, UINT64_MAX) <= flushed);
 }
 
+/* Replicas have different trim marks, so this one may have deleted the chain of a retained version. A
+ * mark passes only confirmed versions, which change only if they are declared lost. */
+static bool has_passed(const struct tablet_state *state, const struct msg_clone_images *message)
+{
+    return message->chain_version < state->manifest->trim_mark &&
+           message->loss_generation == state->loss_generation;
+}
+
 static int serve_images(struct request *r)
 {
     const struct msg_clone_images *message = &r->images;
     struct msg_clone_images_reply reply = {0};
     struct buf inputs = BUF_INIT;
-    struct digest chain;
+    struct digest chain = message->chain;
     int err = has_images(&r->state, message->version) &&
                       message->clustered >= r->state.manifest->clustered
-                  ? changelog_chain(&r->state, message->chain_version, &chain)
+                  ? 0
                   : TG_EXPIRED;
 
+    if (err == 0 && !has_passed(&r->state, message))
+        err = changelog_chain(&r->state, message->chain_version, &chain);
     if (err == 0)
         err = digest_equal(&chain, &message->chain) ? image_inputs(&r->state, message, &inputs)
                                                     : TG_BEHIND;

@@ -218,6 +218,10 @@ static void note_lost(struct repair *r, const struct key_range *keys)
 
     damage->keys = r->lost ? enclose(&damage->keys, keys) : *keys;
     damage->has_keys = r->lost = true;
+    /* The change feed must not pass over these rows. */
+    if (changelog_expired(&r->state) < changelog_start(&r->state) &&
+        damage->changes < changelog_start(&r->state))
+        damage->changes = changelog_start(&r->state);
 }
 
 static int copy_range(struct repair *r, struct output *out, struct key_range keys, bool local)
@@ -483,6 +487,7 @@ static int choose_read_version(struct repair *r)
     int err = changelog_find(&r->state, next, &last, &r->request.chain);
 
     r->request.chain_version = last <= r->flushed ? next : r->flushed;
+    r->request.loss_generation = r->state.loss_generation;
     r->request.keyed = r->state.manifest->keyed;
     r->request.clustered = r->state.manifest->clustered;
     return err != 0 ? err : changelog_chain(&r->state, r->flushed, &r->request.chain);
@@ -534,6 +539,7 @@ static int install(struct repair *r, version_t keep)
                                    .loss_generation = r->state.loss_generation,
                                    .keyed = r->state.manifest->keyed,
                                    .clustered = r->state.manifest->clustered,
+                                   .trim_mark = r->state.manifest->trim_mark,
                                    .merge_on_write = r->state.manifest->merge_on_write,
                                    .retention = r->retention,
                                    .issued = r->state.manifest->issued,

@@ -47,7 +47,7 @@ static void note_entries(struct check *c, version_t first, version_t last)
     version_t after;
 
     note_version(c, first);
-    if (last <= changelog_start(&c->state))
+    if (last <= changelog_expired(&c->state))
         return;
     if (last > c->damage->last)
         c->damage->last = last;

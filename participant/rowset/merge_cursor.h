@@ -36,11 +36,11 @@ struct merge_input {
  *
  *     mode        flags               returns                           only this mode accepts
  *     sequential  none                rows as loaded, in their order
- *     images      merge               every image, in key order         previous_count, ordinals, ignored
+ *     images      merge               every image, in key order         previous_count, ignored
  *     newest      merge, newest_wins  each key's newest image
  *     raw         merge, raw          rows as stored, in key order
  *
- * A sequential cursor ignores raw, single_key and only_keys, so that both phases of a scan can use the
+ * Only the first two accept ordinals. A sequential cursor ignores raw, single_key and only_keys, so that both phases of a scan can use the
  * same options. */
 struct merge_options {
     const struct schema *schema; /* must outlive the cursor */
@@ -52,6 +52,7 @@ struct merge_options {
     version_t deleted_after; /* ...if their version is above this one */
     struct slice from, to;   /* encoded key range [from, to); empty: unbounded; copied */
     version_t version;       /* parts return only the images visible at this version; 0: all */
+    version_t version_after; /* below `version`: and only those written above this one */
     struct vector *ordinals; /* if not NULL, each row's ordinal is appended as BIGINT */
     bool *part_failed;       /* if not NULL, set when an error comes from a run part */
     /* When merging: `from` is a complete key and the only one in the range, and the inputs are ordered
@@ -100,6 +101,10 @@ void merge_cursor_position(const struct merge_cursor *cursor, struct buf *out);
 bool merge_position_is_merged(struct slice position);
 /* The version in which a sequential read resumes; 0 if the position is empty or malformed. */
 version_t merge_position_version(struct slice position);
+/* The ordinal within that version. */
+uint64_t merge_position_ordinal(struct slice position);
+/* Appends the position at which a sequential read continues with the rows from (version, ordinal) on. */
+void merge_position_encode(version_t version, uint64_t ordinal, struct buf *out);
 /* The type of an output column. */
 struct column_type merge_cursor_type(const struct merge_cursor *cursor, uint32_t column);
 

@@ -100,6 +100,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     }
     c->plan.columns = c->columns;
     c->plan.version = c->options.version;
+    c->plan.version_after = c->options.version_after;
     c->plan.has_ordinals = schema->key_model == KEY_DUPLICATE;
     c->plan.part_failed = c->options.part_failed;
     c->plan.filter = c->options.filter;
@@ -307,6 +308,26 @@ version_t merge_position_version(struct slice position)
     return parse_position(position, &at) == 0 ? at.version : 0;
 }
 
+uint64_t merge_position_ordinal(struct slice position)
+{
+    struct position at;
+
+    return parse_position(position, &at) == 0 ? at.ordinal : 0;
+}
+
+static void encode_position(struct slice key, version_t version, uint64_t ordinal, struct buf *out)
+{
+    mp_array(out, POSITION_FIELDS);
+    mp_bin(out, key.data, key.len);
+    mp_uint(out, version);
+    mp_uint(out, ordinal);
+}
+
+void merge_position_encode(version_t version, uint64_t ordinal, struct buf *out)
+{
+    encode_position(slice_of(NULL, 0), version, ordinal, out);
+}
+
 /* Whether a segment of a load rowset precedes (< 0), contains (0) or follows the position. */
 static int compare_segment(const struct run_cursor *run, const struct position *at)
 {
@@ -373,10 +394,8 @@ void merge_cursor_position(const struct merge_cursor *c, struct buf *out)
         buf_append(out, c->opened_at.data, c->opened_at.len);
         return;
     }
-    mp_array(out, POSITION_FIELDS);
-    mp_bin(out, c->last_key.data, c->last_key.len);
-    mp_uint(out, c->options.newest_wins ? 0 : c->last_version);
-    mp_uint(out, c->options.newest_wins ? 0 : c->last_ordinal + 1);
+    encode_position(buf_slice(&c->last_key), c->options.newest_wins ? 0 : c->last_version,
+                    c->options.newest_wins ? 0 : c->last_ordinal + 1, out);
 }
 
 /* ---- opening and closing ---- */
@@ -413,8 +432,9 @@ static void assert_valid_options(const struct merge_options *o, uint32_t input_c
     bool returns_all_images = o->merge && !o->newest_wins && !o->raw;
 
     TG_CHECK(!o->newest_wins || (o->merge && !o->raw));
-    TG_CHECK(returns_all_images ||
-             (o->previous_count == 0 && o->ordinals == NULL && o->ignored == NULL));
+    TG_CHECK(returns_all_images || (o->previous_count == 0 && o->ignored == NULL));
+    TG_CHECK(o->ordinals == NULL || (!o->newest_wins && !o->raw));
+    TG_CHECK(o->version_after == 0 || o->version_after < o->version);
     TG_CHECK(o->previous_count <= input_count);
     TG_CHECK(!o->single_key || o->from.len > 0);
     TG_CHECK(o->only_keys == NULL || o->only_keys->options.merge);

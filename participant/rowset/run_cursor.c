@@ -502,7 +502,7 @@ static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
 
 static uint32_t select_visible(const struct run_cursor *run, uint32_t *restrict rows)
 {
-    const version_t version = run->version;
+    const version_t after = run->plan->version_after, version = run->version;
     const bool history = run->hidden[RUN_SUPERSEDED].rows > 0;
     uint32_t count = 0;
 
@@ -510,7 +510,8 @@ static uint32_t select_visible(const struct run_cursor *run, uint32_t *restrict 
         bool current = !history || version < run_cursor_hidden(run, RUN_SUPERSEDED, row);
 
         rows[count] = row;
-        count += current & (run_cursor_hidden(run, RUN_VERSIONS, row) <= version);
+        count +=
+            current & (run_cursor_hidden(run, RUN_VERSIONS, row) - after - 1 < version - after);
     }
     return count;
 }
@@ -525,7 +526,7 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
     union type_value oldest, newest;
 
     if (!history && block_column_range(&run->bytes, versions, &oldest, &newest) &&
-        (version_t)newest.i64 <= version)
+        (version_t)oldest.i64 > run->plan->version_after && (version_t)newest.i64 <= version)
         return 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
     int err = 0;

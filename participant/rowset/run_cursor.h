@@ -37,6 +37,7 @@ struct run_plan {
     struct slice from;           /* encoded key, inclusive; empty = from the start */
     struct slice to;             /* encoded key, exclusive; empty = to the end */
     version_t version;           /* parts return only the images visible at this version; 0: all */
+    version_t version_after;     /* with `version`: and only those written above this one */
     struct block_filter *filter; /* may be NULL */
     bool has_ordinals;           /* parts have an ordinal column */
     /* When resuming, parts skip the rows below this key that precede (version, ordinal). */

@@ -113,7 +113,8 @@ static int commit_change(struct store *store, struct change *change)
     int err = change->value.err;
     if (err == 0)
         err = store_writer_run(store->meta_writer, change->essential,
-                               change->value.len + change->parts.len + RECORD_OVERHEAD_BYTES, apply_change, change);
+                               change->value.len + change->parts.len + RECORD_OVERHEAD_BYTES,
+                               apply_change, change);
     buf_close(&change->value);
     return err;
 }

@@ -43,7 +43,8 @@ int run_store_list(struct store *store, struct buf *keys);
 /* Durably replaces a tablet's manifest. An empty record deletes it. May use the disk reserve. */
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record);
 /* The same, and writes deferred parts in that transaction. With any, it may not use the reserve. */
-int run_store_commit(struct store *store, tablet_id tablet, struct slice record, struct slice parts);
+int run_store_commit(struct store *store, tablet_id tablet, struct slice record,
+                     struct slice parts);
 /* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
  * Returns TG_NOT_FOUND after the last. */
 int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record);

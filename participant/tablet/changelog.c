@@ -3,6 +3,7 @@
 #include "participant/tablet/changelog.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "participant/store/rowset_reader.h"
@@ -19,7 +20,14 @@ version_t changelog_start(const struct tablet_state *state)
 {
     version_t expired = min_version(state->manifest->retention.horizon, state->manifest->flushed);
 
-    return expired > state->map.checkpoint.trimmed ? expired : state->map.checkpoint.trimmed;
+    return MAX(MAX(expired, state->manifest->trim_mark), state->map.checkpoint.trimmed);
+}
+
+version_t changelog_expired(const struct tablet_state *state)
+{
+    version_t start = changelog_start(state);
+
+    return state->manifest->trim_mark != 0 ? MIN(state->manifest->retention.horizon, start) : start;
 }
 
 uint64_t changelog_bytes(const struct tablet_state *state, version_t until)
@@ -66,6 +74,12 @@ bool changelog_is_referenced(const struct manifest *manifest, version_t version)
 {
     return manifest->span_count > 0 && bsearch(&version, manifest->spans, manifest->span_count,
                                                sizeof *manifest->spans, compare_span) != NULL;
+}
+
+bool changelog_is_kept(const struct manifest *manifest, version_t version)
+{
+    return (manifest->trim_mark != 0 && version > manifest->retention.horizon) ||
+           changelog_is_referenced(manifest, version);
 }
 
 void changelog_open_stored(struct changelog_cursor *c, const struct tablet_state *state,
@@ -122,7 +136,7 @@ bool changelog_next(struct changelog_cursor *c)
     while (c->err == 0 && c->after < start) {
         if (!next_in_map(c, start))
             c->after = start;
-        else if (changelog_is_referenced(c->state->manifest, c->after))
+        else if (changelog_is_kept(c->state->manifest, c->after))
             return true;
     }
     if (c->err != 0 || c->after >= c->until)

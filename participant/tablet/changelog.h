@@ -16,6 +16,10 @@
 /* The changelog has all entries above this version. Runs can be rebuilt only if it is 0. */
 version_t changelog_start(const struct tablet_state *state);
 
+/* The changes of all later versions can be read. It is below changelog_start only if the manifest has a
+ * trim mark: the versions in between are then resident, or else only in the runs (run_changes.h). */
+version_t changelog_expired(const struct tablet_state *state);
+
 /* The stored size of the entries up to `until`, bulk versions included. Interpolates within the packs.
  * No I/O. */
 uint64_t changelog_bytes(const struct tablet_state *state, version_t until);
@@ -29,6 +33,9 @@ int changelog_find(const struct tablet_state *state, version_t version, version_
 
 /* Whether `version` is in one of the manifest's bulk spans. */
 bool changelog_is_referenced(const struct manifest *manifest, version_t version);
+
+/* Whether a resident version outlives a trim, because a scan or the change feed reads it. */
+bool changelog_is_kept(const struct manifest *manifest, version_t version);
 
 struct changelog_cursor {
     struct publish_bind entry; /* with table 0; valid until the next call */

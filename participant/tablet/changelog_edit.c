@@ -111,20 +111,21 @@ int changelog_pack(struct tablet_set *set, const struct tablet_state *state,
 
 /* ---- trimming ---- */
 
-/* The highest version, at most `trimmed`, up to which the manifest refers to all resident entries. */
+/* The highest version, at most `trimmed`, up to which all resident entries are kept. */
 static version_t referenced_prefix(const struct tablet_state *state)
 {
     const struct version_map *map = &state->map;
     const struct manifest *manifest = state->manifest;
     version_t trimmed = map->checkpoint.trimmed;
+    version_t expired = min_version(trimmed, changelog_expired(state));
     version_t end = 0;
 
-    for (uint32_t i = 0; i < manifest->span_count && end < trimmed; i++) {
+    for (uint32_t i = 0; i < manifest->span_count && end < expired; i++) {
         if (version_map_count(map, manifest->spans[i].after) > version_map_count(map, end))
             break;
         end = manifest->spans[i].last;
     }
-    return version_map_count(map, trimmed) > version_map_count(map, end) ? end : trimmed;
+    return version_map_count(map, expired) > version_map_count(map, end) ? end : trimmed;
 }
 
 bool changelog_trim_is_due(const struct tablet_state *state)
@@ -149,9 +150,11 @@ static int plan_trim(const struct tablet_state *state, version_t through,
     if (checkpoint->version > checkpoint->trimmed + TRIM_VERSIONS ||
         version_map_count(map, start) > checkpoint->resident + TRIM_VERSIONS)
         start = min_version(start, checkpoint->trimmed + TRIM_VERSIONS);
-    change->after = referenced_prefix(state);
+    change->after = through != 0 ? 0 : referenced_prefix(state);
     change->until = checkpoint->trimmed = through > start ? through : start;
     TG_CHECK(change->until <= state->manifest->flushed); /* the tail is the only copy of its rows */
+    /* Of the entries up to the trim mark, the map must have only the resident ones. */
+    TG_CHECK(version_map_count(map, state->manifest->trim_mark) <= checkpoint->resident);
     if (change->until > checkpoint->version)
         err = changelog_find(state, change->until, &checkpoint->version, &checkpoint->chain);
     uint32_t end = version_map_count(map, change->until);
@@ -159,7 +162,8 @@ static int plan_trim(const struct tablet_state *state, version_t through,
         struct publish_bind bind;
 
         err = version_map_entry(map, i, &bind);
-        if (err == 0 && changelog_is_referenced(state->manifest, bind.version))
+        if (err == 0 && (bind.version > through ? changelog_is_kept : changelog_is_referenced)(
+                            state->manifest, bind.version))
             err = changelog_change_keep(change, &bind, ENTRY_RESIDENT);
         free(bind.rowsets);
     }
@@ -178,7 +182,8 @@ int changelog_trim(struct tablet_set *set, tablet_id tablet, version_t through, 
     struct changelog_change change =
         change_of(&state, through != 0 ? CHANGE_REPAIR : CHANGE_MAINTAIN);
     through = min_version(through, state.manifest->flushed);
-    if (changelog_trim_is_due(&state) || through > change.before.trimmed) {
+    if (changelog_trim_is_due(&state) ||
+        through > min_version(change.before.trimmed, changelog_expired(&state))) {
         err = plan_trim(&state, through, &change);
         if (err == 0)
             err = tablet_set_change(set, &state, &change, NULL);

@@ -20,8 +20,8 @@ int changelog_pack(struct tablet_set *set, const struct tablet_state *state,
 
 /* Whether changelog_trim has anything to do. No I/O. */
 bool changelog_trim_is_due(const struct tablet_state *state);
-/* Deletes the flushed entries up to the manifest's horizon, or up to `through` if that is higher,
- * except for bulk versions in the manifest's spans. Adds the bytes deleted to *freed. One call does a
+/* Deletes the flushed entries up to the manifest's horizon or trim mark, or up to `through` if that is higher,
+ * except for bulk versions that are kept (changelog_is_kept; up to `through`, only those in spans). Adds the bytes deleted to *freed. One call does a
  * bounded amount of work, and needs no free space. Returns TG_BUSY until every tablet_state that was
  * open at the first attempt is closed, including the caller's. A nonzero `through` is for repair, and waits for neither readers nor holds. */
 int changelog_trim(struct tablet_set *set, tablet_id tablet, version_t through, uint64_t *freed);

@@ -77,6 +77,8 @@ const char *manifest_check(const struct manifest *m)
                 "the inherited ranges are out of order");
         REQUIRE(range->last < range->era, "an era inherits versions that do not precede it");
     }
+    REQUIRE(m->trim_mark <= m->flushed, "the trim mark is in the tail");
+    REQUIRE(m->trim_mark == 0 || !m->keyed, "a keyed tablet has a trim mark");
     return NULL;
 }
 
@@ -130,7 +132,8 @@ static RECORD_DEFINE(inherited_range, INHERITED_FIELDS);
     F(ADDED(BOOL), merge_on_write)                                                          \
     F(ADDED(LIST(RECORD(inherited_range), inherited_count, MANIFEST_ITEMS_MAX)), inherited) \
     F(ADDED(RECORD(retention)), issued)                                                     \
-    F(ADDED(UINT(version_t)), clustered)
+    F(ADDED(UINT(version_t)), clustered)                                                    \
+    F(ADDED(UINT(version_t)), trim_mark)
 static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_valid);
 
 void manifest_encode(const struct manifest *manifest, struct buf *out)
@@ -376,6 +379,7 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     m->loss_generation =
         edit->loss_generation > old->loss_generation ? edit->loss_generation : old->loss_generation;
     m->clustered = edit->clustered > old->clustered ? edit->clustered : old->clustered;
+    m->trim_mark = MAX(edit->trim_mark, old->trim_mark);
     edit_runs(m, old, edit);
     edit_spans(m, old, edit);
     edit_inherited(m, old, &edit->run);

@@ -91,6 +91,7 @@ struct manifest {
         issued; /* the same without the parents that this replica added; zero if none */
     uint32_t loss_generation; /* see tablet_set_note_loss */
     version_t clustered;      /* DUPLICATE: bulk versions up to it are in runs, or are due to be */
+    version_t trim_mark; /* DUPLICATE: up to it, only versions of bulk size stay in the changelog */
     uint32_t run_count, span_count, inherited_count;
     struct run *runs; /* both ascending and disjoint */
     struct bulk_span *spans;
@@ -119,6 +120,7 @@ struct manifest_edit {
     const struct retention *issued; /* if `retention` adds parents to it, its seq is not adopted */
     struct slice deferred;          /* new parts that are not yet stored; see run_store_defer */
     version_t clustered;            /* ignored unless it is higher */
+    version_t trim_mark;            /* likewise */
     /* Clustering. */
     version_t copied; /* `run` has the rows of all spans up to this version */
     struct run rest;  /* the rows of the last input run that follow `run` */

@@ -8,11 +8,13 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/tablet/changelog.h"
+#include "participant/tablet/run_changes.h"
 
 enum { CHANGES_PHASE_ROWSETS = 256, PACKED_TAIL_MAX = 16 * 1024 /* versions */ };
 /* Part of the protocol: the two reads of a difference may go to different replicas. */
@@ -30,7 +32,10 @@ struct tablet_cursor {
     bool raw;
     bool part_failed;
     struct changelog_cursor changes;
-    bool more_changes; /* after the current phase */
+    struct run_changes from_runs; /* unless done, the current phase; `phase` is then empty */
+    version_t assigned;           /* the changes up to it are in this phase or an earlier one */
+    bool more_changes;            /* after the current phase */
+    version_t added_after;        /* if not 0, the merge leaves out the rows up to this version */
 };
 
 static void add_input(struct buf *inputs, version_t version, rowset_id rowset)
@@ -135,9 +140,35 @@ static int changelog_failed(const struct tablet_cursor *c, int err, struct tg_er
 {
     if (err == TG_EXPIRED)
         return tg_fail(msg, err, "changes of tablet %lu have expired; the earliest version is %lu",
-                       c->state.tablet, changelog_start(&c->state));
+                       c->state.tablet, changelog_expired(&c->state));
     return tg_fail(msg, err, "could not read the changelog of tablet %lu: %s", c->state.tablet,
                    tg_strerror(err));
+}
+
+static struct version_view rowsets_between(const struct tablet_cursor *c, version_t after,
+                                           version_t last)
+{
+    struct version_view view;
+
+    TG_CHECK(version_map_between(&c->state.map, after, last, 0, &view) == 0);
+    return view;
+}
+
+/* The next phase of the trimmed versions: one that is resident, or all those before it. */
+static int add_trimmed_changes(struct tablet_cursor *c, version_t last)
+{
+    struct version_view resident = rowsets_between(c, c->assigned, last);
+    version_t first = c->assigned + 1;
+
+    if (resident.count > 0 && resident.rowsets[0].version == first) {
+        c->assigned = first;
+        add_rowsets(&c->sequential, version_view_between(resident, 0, first));
+    } else {
+        c->assigned = resident.count > 0 ? resident.rowsets[0].version - 1 : last;
+        c->from_runs = (struct run_changes){{first, 0}, c->assigned};
+    }
+    c->more_changes = true;
+    return c->sequential.err;
 }
 
 /* Changes are read in phases, since there can be millions of versions. */
@@ -145,6 +176,9 @@ static int add_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct publish_bind *entry = &c->changes.entry;
 
+    if (c->assigned < c->changes.after)
+        return add_trimmed_changes(c, c->changes.after);
+    c->assigned = UINT64_MAX;
     while (c->sequential.len < CHANGES_PHASE_ROWSETS * sizeof(struct merge_input) &&
            (c->more_changes = changelog_next(&c->changes)))
         for (uint32_t i = 0; i < entry->rowset_count; i++)
@@ -159,10 +193,19 @@ static int add_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
 static int open_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct msg_read_tablet *r = &c->request;
-    version_t resume = merge_position_version(slice_of(r->position.data, r->position.len));
+    version_t resume = merge_position_version(buf_slice(&r->position));
+    version_t after = c->assigned = resume > r->after ? resume - 1 : r->after;
 
-    changelog_open(&c->changes, &c->state, resume > r->after ? resume - 1 : r->after, r->version);
-    return add_changes(c, msg);
+    if (after < r->version && c->state.manifest->flushed < c->state.map.checkpoint.trimmed &&
+        after < c->state.map.checkpoint.trimmed)
+        return changelog_failed(c, TG_CORRUPT, msg); /* the manifest is lost */
+    if (c->state.manifest->trim_mark != 0)
+        after = MAX(after, MIN(changelog_start(&c->state), r->version));
+    changelog_open(&c->changes, &c->state, after, r->version);
+    int err = add_changes(c, msg);
+    if (resume != 0 && c->from_runs.next.version == resume)
+        c->from_runs.next.ordinal = merge_position_ordinal(buf_slice(&r->position));
+    return err;
 }
 
 /* While runs are being rebuilt, the tail reaches back into the packs. */
@@ -179,15 +222,6 @@ static int load_tail(struct tablet_cursor *c, struct tg_errmsg *msg)
         return tg_fail(msg, TG_BUSY, "tablet %lu is rebuilding its runs; retry later",
                        c->state.tablet);
     return 0;
-}
-
-static struct version_view rowsets_between(const struct tablet_cursor *c, version_t after,
-                                           version_t last)
-{
-    struct version_view view;
-
-    TG_CHECK(version_map_between(&c->state.map, after, last, 0, &view) == 0);
-    return view;
 }
 
 static void add_inherited(const struct tablet_cursor *c, version_t era, struct buf *bulk)
@@ -320,6 +354,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .from = slice_of(r->from.data, r->from.len),
         .to = slice_of(r->to.data, r->to.len),
         .version = r->version,
+        .version_after = c->added_after,
         .part_failed = &c->part_failed,
         .only_keys = c->written,
         .single_key = tablet_cursor_is_single_key(r),
@@ -360,38 +395,97 @@ static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
                    history ? r->after : r->version, r->tablet, retention->horizon);
 }
 
+/* Appends the rowsets that the request's range of versions has above `after`. Stops early, and sets *all,
+ * if they are more than `max` or start an era. */
+static int list_written(struct tablet_cursor *c, version_t after, size_t max, struct buf *inputs,
+                        bool *all, struct tg_errmsg *msg)
+{
+    struct changelog_cursor log;
+
+    changelog_open(&log, &c->state, after, c->request.written_until);
+    while (!*all && changelog_next(&log)) {
+        for (uint32_t i = 0; i < log.entry.rowset_count; i++)
+            add_input(inputs, log.entry.version, log.entry.rowsets[i].rowset);
+        *all = log.entry.replace || inputs->len / sizeof(struct merge_input) > max;
+    }
+    return changelog_close(&log) != 0 ? changelog_failed(c, log.err, msg) : inputs->err;
+}
+
+/* Finds the rows that the range added to a DUPLICATE tablet: in a few rowsets, or else where a scan would.
+ * Sets *all if the range starts an era. */
+static int choose_added(struct tablet_cursor *c, bool *all, struct tg_errmsg *msg)
+{
+    const struct manifest *manifest = c->state.manifest;
+    const version_t after = c->request.written_after, until = c->request.written_until;
+    uint32_t end = manifest_count_runs(manifest, until);
+    bool from_runs = after < changelog_start(&c->state);
+    int err =
+        from_runs ? 0 : list_written(c, after, WRITTEN_ROWSETS_MAX, &c->merged, &from_runs, msg);
+
+    if (err != 0 || !from_runs)
+        return err;
+    buf_clear(&c->merged);
+    *all = end > 0 && manifest->runs[end - 1].era > after;
+    for (uint32_t i = 0; i < end; i++)
+        if (manifest->runs[i].last > after)
+            add_input(&c->merged, 0, manifest->runs[i].newest.id);
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        add_span(&c->merged, rowsets_between(c, after, until), &manifest->spans[i]);
+    return list_written(c, MAX(after, manifest->flushed), SIZE_MAX, &c->merged, all, msg);
+}
+
 /* Merges the keys of the request's range of versions, unless they are too many or start an era. */
 static int open_written(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct msg_read_tablet *r = &c->request;
     const struct merge_options options = {
         .schema = &r->schema, .merge = true, .from = buf_slice(&r->from), .to = buf_slice(&r->to)};
-    struct merge_input inputs[WRITTEN_ROWSETS_MAX] = {{0}};
-    struct changelog_cursor log;
-    uint32_t count = 0;
+    struct buf inputs = BUF_INIT;
     bool all = false;
+    int err = r->written_after < changelog_start(&c->state)
+                  ? changelog_failed(c, TG_EXPIRED, msg)
+                  : list_written(c, r->written_after, WRITTEN_ROWSETS_MAX, &inputs, &all, msg);
+
+    if (err == 0 && !all)
+        err = merge_cursor_open(c->store, r->tablet, (const void *)inputs.data,
+                                (uint32_t)(inputs.len / sizeof(struct merge_input)), &options,
+                                slice_of(NULL, 0), &c->written, msg);
+    buf_close(&inputs);
+    return err;
+}
+
+/* Chooses the inputs of one side of a difference. */
+static int choose_written(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    bool all = false;
+    int err;
 
     merge_cursor_close(c->written);
     c->written = NULL;
+    c->added_after = 0;
     if (version_map_last(&c->state.map) < r->required_version)
         return tg_fail(msg, TG_BEHIND, "local replica of tablet %lu does not have version %lu",
                        r->tablet, r->required_version);
+    if (c->state.manifest->flushed < c->state.map.checkpoint.trimmed)
+        return changelog_failed(c, TG_CORRUPT, msg);
     if (r->required_version > r->version) /* it covers written_until too */
         c->request.required_version = r->version;
-    if (r->written_after < changelog_start(&c->state))
+    if (!r->only_added)
+        return (err = open_written(c, msg)) != 0 ? err : choose_inputs(c, msg);
+    if (r->mode != READ_TABLET_ROWS || !r->in_key_order || r->schema.key_model != KEY_DUPLICATE ||
+        (r->version != r->written_after && r->version != r->written_until))
+        return tg_fail(msg, TG_INVALID, "invalid request for the added rows of tablet %lu",
+                       r->tablet);
+    if (r->written_after < changelog_expired(&c->state))
         return changelog_failed(c, TG_EXPIRED, msg);
-    changelog_open(&log, &c->state, r->written_after, r->written_until);
-    while (!all && changelog_next(&log)) {
-        all = log.entry.replace || log.entry.rowset_count > WRITTEN_ROWSETS_MAX - count;
-        for (uint32_t i = 0; !all && i < log.entry.rowset_count; i++)
-            inputs[count++] = (struct merge_input){log.entry.version, log.entry.rowsets[i].rowset};
-    }
-    int err = changelog_close(&log);
-    if (err != 0)
-        return changelog_failed(c, err, msg);
-    return all ? 0
-               : merge_cursor_open(c->store, r->tablet, inputs, count, &options, slice_of(NULL, 0),
-                                   &c->written, msg);
+    if ((err = choose_added(c, &all, msg)) != 0)
+        return err;
+    if (all || r->version <= r->written_after)
+        buf_clear(&c->merged);
+    else
+        c->added_after = r->written_after;
+    return all ? choose_inputs(c, msg) : 0;
 }
 
 /* Starts or restarts the read at its position. */
@@ -401,13 +495,14 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
 
     buf_clear(&c->sequential);
     buf_clear(&c->merged);
-    int err = c->request.written_until != 0 ? open_written(c, msg) : 0;
-    if (err == 0)
-        err = choose_inputs(c, msg);
+    int err = c->request.written_until != 0 ? choose_written(c, msg) : choose_inputs(c, msg);
     if (err != 0)
         return err;
     if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0)
         return TG_NOMEM;
+    if (c->from_runs.next.version != 0 &&
+        c->from_runs.next.version == merge_position_version(position))
+        position = slice_of(NULL, 0);
     return open_phase(
         c, c->merged.len > 0 && (c->sequential.len == 0 || merge_position_is_merged(position)),
         position, msg);
@@ -473,6 +568,22 @@ void tablet_cursor_close(struct tablet_cursor *c)
     free(c);
 }
 
+static int next_from_runs(struct tablet_cursor *c, uint32_t max, struct vector *out,
+                          struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    const struct merge_options options = {.schema = &r->schema,
+                                          .column_count = r->column_count,
+                                          .columns = r->columns,
+                                          .from = buf_slice(&r->from),
+                                          .to = buf_slice(&r->to),
+                                          .part_failed = &c->part_failed,
+                                          .filter = c->filter};
+
+    return run_changes_next(&c->from_runs, &c->state, tablet_set_windows(c->tablets), &options, max,
+                            out, versions, rows, msg);
+}
+
 int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out,
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
@@ -481,7 +592,9 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
             vector_clear(&out[i]);
         if (versions != NULL)
             vector_clear(versions);
-        int err = merge_cursor_next(c->phase, max, out, versions, rows, msg);
+        int err = run_changes_is_done(&c->from_runs)
+                      ? merge_cursor_next(c->phase, max, out, versions, rows, msg)
+                      : next_from_runs(c, max, out, versions, rows, msg);
         if (err == 0 && (*rows > 0 || (c->merged.len == 0 && !c->more_changes)))
             break;
         if (err == 0 && c->more_changes)
@@ -493,7 +606,11 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
     }
     if (*rows > 0) {
         buf_clear(&c->request.position);
-        merge_cursor_position(c->phase, &c->request.position);
+        if (run_changes_is_done(&c->from_runs))
+            merge_cursor_position(c->phase, &c->request.position);
+        else
+            merge_position_encode(c->from_runs.next.version, c->from_runs.next.ordinal,
+                                  &c->request.position);
     }
     return c->request.position.err;
 }

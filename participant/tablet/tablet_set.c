@@ -73,6 +73,7 @@ struct tablet {
 struct tablet_set {
     struct store *store;
     struct part_registry parts;
+    struct window_cache *windows;
     pthread_mutex_t commit_lock; /* serializes writes of manifests; taken before `lock` */
     pthread_rwlock_t lock;       /* protects everything below */
     struct tablet *tablets;      /* ascending by id */
@@ -347,6 +348,7 @@ int tablet_set_open(struct store *store, struct tablet_set **set)
     pthread_rwlock_init(&self->lock, NULL);
     pthread_mutex_init(&self->commit_lock, NULL);
     self->store = store;
+    self->windows = window_cache_open(store != NULL ? store_memory(store) : NULL);
     atomic_init(&self->parts.next_id, RUN_PART_ID_MIN);
     int err = store == NULL ? 0 : version_store_each(store, load_version, self);
     if (err == 0 && store != NULL)
@@ -375,6 +377,7 @@ void tablet_set_close(struct tablet_set *set)
         next = pin->next;
         free(pin);
     }
+    window_cache_close(set->windows);
     buf_close(&set->changed);
     pthread_mutex_destroy(&set->commit_lock);
     free(set->tablets);
@@ -591,7 +594,7 @@ void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *found = find_generation(set, state);
     bool discard = found != NULL && found->manifest->retention.horizon == 0 &&
-                   found->map.checkpoint.trimmed == 0;
+                   found->manifest->trim_mark == 0 && found->map.checkpoint.trimmed == 0;
     if (discard) {
         discard_runs(set, found);
         set->stats.discards++;
@@ -663,6 +666,11 @@ int tablet_set_collect_garbage(struct tablet_set *set)
         atomic_fetch_sub(&set->parts.garbage_count, count);
     }
     return err;
+}
+
+struct window_cache *tablet_set_windows(struct tablet_set *set)
+{
+    return set->windows;
 }
 
 struct run_stats tablet_set_run_stats(struct tablet_set *set)

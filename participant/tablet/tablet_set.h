@@ -7,6 +7,7 @@
 #include "participant/store/changelog_store.h"
 #include "participant/tablet/manifest.h"
 #include "participant/tablet/version_map.h"
+#include "participant/tablet/window_cache.h"
 
 struct tablet_set;
 
@@ -77,13 +78,15 @@ struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet);
 int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
                       const struct manifest_edit *edit);
 /* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
- * changelog. Once versions have expired that is impossible, and the tablet becomes suspect instead. No I/O. */
+ * changelog. Once it is trimmed that is impossible, and the tablet becomes suspect instead. No I/O. */
 void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state);
 /* From now on, reads of the tablet with a lower loss generation fail. Call it before removing lost
  * data, and again after replacing the manifest, which stores it. Blocks. */
 int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss_generation);
 /* Deletes discarded manifests and unreferenced parts. Blocks. After an error, retry. */
 int tablet_set_collect_garbage(struct tablet_set *set);
+
+struct window_cache *tablet_set_windows(struct tablet_set *set);
 
 struct run_stats {
     uint64_t bytes;         /* of the parts in current manifests */

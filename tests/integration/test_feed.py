@@ -162,6 +162,14 @@ def test_changes_match_the_versions(cluster, model):
             assert [row[2:] for row in read(f"_changes?mode=keys&until={b}", a)] == keys
 
     check_retained(range(last + 1), 0)
+    if model == "duplicate":  # a requested compaction leaves the changes only in the runs
+        loaded = read("_changes?mode=log", 0)
+        t.call("_compact", method="POST")
+        wait_for_jobs(c)
+        for node in c.participants:
+            assert node.metric("tidegate_compaction_failures_total") == 0
+        assert read("_changes?mode=log", 0) == loaded
+        check_retained(range(last + 1), 0)
     t.call("_savepoint?name=s&version=2", method="POST")
     clean(t, 4)
     check_retained([0, 2, *range(last - 3, last + 1)], last - 3)

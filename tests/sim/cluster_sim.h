@@ -88,9 +88,10 @@ struct cluster_sim_result {
     uint64_t differences, ttl_reads;        /* of a tablet */
     uint64_t expired_reads, stale_points;   /* refused by a coordinator; by the read epoch */
     uint64_t leased_points, leased_reads;   /* taken from a point cache; then used to read rows */
-    uint64_t shared_points;  /* of the latest version, from a request that served several reads */
-    uint64_t pinned_reads;   /* of a tablet, that succeeded after their version had expired */
-    uint64_t released_reads; /* requests that a replica refused as expired */
+    uint64_t shared_points;    /* of the latest version, from a request that served several reads */
+    uint64_t pinned_reads;     /* of a tablet, that succeeded after their version had expired */
+    uint64_t released_reads;   /* requests that a replica refused as expired */
+    uint64_t run_change_reads; /* of changes below a trim mark */
     uint64_t kept_reads,
         trimmed_reads;   /* requests below a replica's horizon; to a trimmed replica */
     uint64_t pack_reads; /* requests for packed changes */

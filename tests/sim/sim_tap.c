@@ -123,6 +123,8 @@ static void count_read(struct sim_participant *participant, const struct msg_rea
     }
     const struct retention *retention = &state.manifest->retention;
     if (message->mode == READ_TABLET_CHANGES) {
+        result->run_change_reads +=
+            message->after >= retention->horizon && message->after < state.manifest->trim_mark;
         result->pack_reads += message->after >= changelog_start(&state) &&
                               message->after < state.map.checkpoint.version;
     } else if (retention_keeps(retention, message->version)) {

@@ -66,6 +66,7 @@ static void test_with_faults(void **state)
         sum.resumes += result.resumes;
         sum.pinned_reads += result.pinned_reads;
         sum.released_reads += result.released_reads;
+        sum.run_change_reads += result.run_change_reads;
         sum.kept_reads += result.kept_reads;
         sum.trimmed_reads += result.trimmed_reads;
         sum.pack_reads += result.pack_reads;
@@ -87,6 +88,7 @@ static void test_with_faults(void **state)
     assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
+    assert_true(sum.run_change_reads > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);

@@ -75,7 +75,7 @@ static void test_heartbeat_reports_dead_transactions(void **state)
     message.live_count = 3;
     message.tablets = (tablet_id[]){tablet, 99999};
     message.tablet_count = 2;
-    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, 0, &reply), 0);
     /* Staged data below the low-water mark is garbage. An id that was never assigned (99999) is
      * unknown and must be kept. */
     assert_int_equal(reply.dead_count, 2);
@@ -93,7 +93,7 @@ static void test_heartbeat_reports_dead_transactions(void **state)
 
     assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, running), 0);
     assert_int_equal(state_builder_name(&b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
-    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, 0, &reply), 0);
     assert_int_equal(reply.dropped_count, 1);
     assert_int_equal(reply.dropped[0], tablet);
     msg_heartbeat_reply_close(&reply);
@@ -122,10 +122,10 @@ static void test_moved_tablet_dropped_only_after_barrier(void **state)
     message.tablets = (tablet_id[]){table->tablets[0]->id, table->tablets[1]->id};
     message.tablet_count = 2;
     assert_true(health_has_retired(&b.state, &message));
-    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, 0, &reply), 0);
     assert_int_equal(reply.dropped_count, 0);
     msg_heartbeat_reply_close(&reply);
-    assert_int_equal(health_build_response(&b.state, &message, true, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, true, 0, &reply), 0);
     assert_int_equal(reply.dropped_count, 1);
     assert_int_equal(reply.dropped[0], table->tablets[away]->id);
     msg_heartbeat_reply_close(&reply);

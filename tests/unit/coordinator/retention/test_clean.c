@@ -40,6 +40,7 @@ struct fixture {
     struct daemon *daemon;
     struct participant nodes[NODES];
     uint64_t loads;
+    uint64_t trim_us;
     uint64_t key; /* of the next queries */
     bool responded;
     int err;
@@ -69,6 +70,7 @@ static void carry_out(struct fixture *f, struct participant *node,
     report->retention_seq = order->retention.seq;
     node->required_version = order->required_version;
     report->clustered = order->clustered;
+    report->trim_mark = order->trim_mark != 0 ? order->trim_mark : report->trim_mark;
     report->clean.bytes_in = node->deleted[bucket] * VERSION_BYTES;
     report->compact_action =
         order->compact_action != 0 ? order->compact_action : report->compact_action;
@@ -98,7 +100,7 @@ static void heartbeat(struct fixture *f, node_id id)
         message.reports[i].clustering_limit = node->reports[i].clustered + 4;
         message.reports[i].spans = copy_of(&span, sizeof span);
     }
-    assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(f->state, &message, false, f->trim_us, &reply), 0);
     assert_int_equal(health_record_heartbeat(&f->health, &message, now_ms(f)), 0);
     replica_reports_record(&f->health.reports, f->state, &message, now_ms(f));
     if (!node->deaf) {
@@ -321,6 +323,33 @@ static void test_pass_over_many_tablets_takes_several_rounds(void **state)
     assert_int_equal(f->table->retention.horizon, 0);
     run_for(f, TICK_MS);
     assert_int_equal(f->table->retention.horizon, 3);
+}
+
+static version_t trim_mark(struct fixture *f)
+{
+    run_for(f, TICK_MS);
+    return f->nodes[0].reports[0].trim_mark;
+}
+
+static void test_trim_mark(void **state)
+{
+    struct fixture *f = *state;
+    struct state *replicated = fake_consensus_state(f->scene.fake);
+    struct tablet *tablet = f->table->tablets[1];
+    uint32_t level = replicated->feature_level;
+
+    assert_int_equal(f->table->schema.key_model, KEY_DUPLICATE);
+    f->trim_us = table_version_time(f->table, 4);
+    replicated->feature_level = 1;
+    assert_int_equal(trim_mark(f), 0);
+    replicated->feature_level = 2;
+    tablet->disputed = true;
+    assert_int_equal(trim_mark(f), 0);
+    tablet->disputed = false;
+    assert_int_equal(trim_mark(f), 4);
+    OK(f, QUERY_COMPACT, "");
+    assert_int_equal(trim_mark(f), 10);
+    replicated->feature_level = level;
 }
 
 static void test_invalid_requests(void **state)
@@ -746,6 +775,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_properties, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pass_over_many_tablets_takes_several_rounds, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_trim_mark, setup, teardown),
         cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
         cmocka_unit_test_setup_teardown(test_either_property_keeps_a_version, setup, teardown),
         cmocka_unit_test_setup_teardown(test_age_is_elapsed_time_since_superseded, setup, teardown),

@@ -16,6 +16,7 @@
 #include "common/base/endian.h"
 #include "common/base/random.h"
 #include "participant/compact/compaction.h"
+#include "participant/compact/trim_mark.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
@@ -54,6 +55,8 @@ static struct world {
     version_t version;
     struct retention retention; /* the newest record */
     version_t clustered;        /* the mark of reads */
+    bool trims;                 /* see use_trim_marks */
+    struct memory_budget memory;
     version_t kept[8];
     version_t truncated[1000]; /* by version: the latest TRUNCATE or restore up to it */
     version_t parent[1000];    /* by version: the one that it restores, or 0 */
@@ -82,6 +85,7 @@ static inline void restart(struct replica *r)
     store_options_init(&options);
     options.meta_map_bytes = options.blocks_map_bytes = 128 << 20;
     options.disk_reserve_bytes = 0;
+    options.memory = world.trims ? &world.memory : NULL;
     assert_int_equal(store_open(r->dir.path, &options, &r->options.store, NULL), 0);
     assert_int_equal(tablet_set_open(r->options.store, &r->options.tablets), 0);
     tablet_set_note_visible(r->options.tablets, TABLET, world.version);
@@ -117,6 +121,15 @@ static inline int close_world(void **state)
     }
     schema_close(&world.schema);
     return 0;
+}
+
+/* Makes random maintenance raise the trim marks of a DUPLICATE world. A window has about 50 rows. */
+static inline void use_trim_marks(void)
+{
+    world.trims = true;
+    world.memory.limit = 100000;
+    for (int i = 0; i < REPLICAS; i++)
+        restart(&world.replicas[i]);
 }
 
 /* ---- loading ---- */
@@ -321,6 +334,29 @@ static inline void adopt_mark(struct replica *r)
     tablet_state_close(&work.state);
 }
 
+/* Packs, and raises the trim mark as far as `allowed` and the flushed versions permit. */
+static inline int raise_trim_mark(struct replica *r, version_t allowed)
+{
+    struct compaction work = begin_work(r);
+    int err = changelog_pack(r->options.tablets, &work.state, &(struct pack_stats){0});
+
+    for (version_t mark = 1; err == 0 && mark != 0;) {
+        tablet_state_close(&work.state);
+        work = begin_work(r);
+        if ((mark = trim_mark_next(&work.state, allowed)) != 0)
+            err = trim_mark_raise(&work, mark);
+    }
+    tablet_state_close(&work.state);
+    return err;
+}
+
+static inline void trim_to(struct replica *r, version_t allowed)
+{
+    assert_int_equal(flush(r), 0);
+    assert_int_equal(raise_trim_mark(r, allowed), 0);
+    assert_int_equal(changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0}), 0);
+}
+
 /* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
 static inline struct merge_plan merge_by(struct replica *r, struct merge_policy policy,
                                          bool overlap)
@@ -446,11 +482,14 @@ static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t
                                      struct row *rows)
 {
     bool changes = read->mode == READ_TABLET_CHANGES;
+    bool added = read->only_added && world.truncated[read->written_until] <= read->written_after;
     uint32_t count = 0, kept = 0;
 
     for (uint32_t i = 0; i < world.row_count; i++) {
         struct row row = world.rows[i];
 
+        if (added && row.version <= read->written_after)
+            continue;
         row.bulk = row.bulk && !read->in_key_order && row.version > world.clustered;
         if ((changes ? row.version > read->after : sees(read->version, row.version)) &&
             row.version <= read->version && row.k >= from && row.k < to)
@@ -548,6 +587,21 @@ static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t
     buf_close(&read.position);
 }
 
+/* The changes of a DUPLICATE world, and both sides of its difference. */
+static inline void check_changes(version_t after, version_t until, int32_t from, int32_t to)
+{
+    struct msg_read_tablet side = {
+        .in_key_order = true, .written_after = after, .written_until = until, .only_added = true};
+
+    check_read(
+        (struct msg_read_tablet){.mode = READ_TABLET_CHANGES, .after = after, .version = until},
+        from, to, true);
+    for (int i = 0; i < 2 && after > 0 && after < until; i++) {
+        side.version = side.after = i == 0 ? after : until;
+        check_read(side, from, to, true);
+    }
+}
+
 static inline void check_all_modes(version_t version)
 {
     version_t horizon = world.retention.horizon;
@@ -561,6 +615,9 @@ static inline void check_all_modes(version_t version)
         check_read(read, k, k + 1, true);
         check_read(read, k, k + (int32_t)below(KEYS), true);
     }
+    if (version >= horizon && world.trims)
+        check_changes(horizon + below(version - horizon + 1), version, k,
+                      k + 1 + (int32_t)below(KEYS));
     if (version >= horizon)
         check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
                                             .after = horizon + below(version - horizon + 1),
@@ -618,6 +675,8 @@ static inline void maintain_at_random(struct replica *r)
                              0);
         tablet_state_close(&work.state);
     }
+    if (world.trims && below(3) == 0)
+        assert_int_equal(raise_trim_mark(r, below(world.version + 1)), 0);
     if (below(3) == 0 && tablet_set_last(r->options.tablets, TABLET) > 0)
         assert_int_equal(changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0}), 0);
     if (below(40) == 0)

@@ -260,8 +260,10 @@ static void test_random_histories(void **state)
 {
     unsigned snapshots = 0, rebuilds = 0;
 
-    for (unsigned seed = 0; seed < 13; seed++) {
-        open_world(seed % 3 != 0 || seed == 6, seed % 2 == 1, seed);
+    for (unsigned seed = 0; seed < 16; seed++) {
+        open_world(seed < 13 && (seed % 3 != 0 || seed == 6), seed % 2 == 1, seed);
+        if (seed >= 13)
+            use_trim_marks();
         if (seed >= 6 && seed < 9)
             use_rules(seed > 6);
         for (int phase = 0; phase < 6; phase++) {
@@ -554,6 +556,38 @@ static void test_runs_heal_before_the_horizon_is_flushed(void **state)
         check_first();
         close_world(state);
     }
+}
+
+/* No version has expired, and the peer has trimmed further. */
+static void test_runs_heal_below_different_trim_marks(void **state)
+{
+    open_world(false, false, 1);
+    second->options.block_rows = 4;
+    for (int i = 0; i < 3; i++)
+        load_keys(20);
+    trim_to(first, 2);
+    trim_to(second, 3);
+    rot_run(first, 0, 0);
+    rot_run(second, 0, 10);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    assert_true(cloning.damage.has_keys && cloning.damage.changes == 2);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_int_equal(manifest()->trim_mark, 2);
+    check_first();
+    close_world(state);
+}
+
+static void test_corrupt_run_stops_the_trim_mark(void **state)
+{
+    open_world(false, false, 1);
+    load_keys(20);
+    assert_int_equal(flush(first), 0);
+    rot_run(first, 0, 3);
+    assert_int_equal(raise_trim_mark(first, 1), TG_CORRUPT);
+    trim_to(first, 1);
+    assert_int_equal(manifest()->trim_mark, 1);
+    check_first();
+    close_world(state);
 }
 
 static void test_lost_keys_are_reported_and_omitted(void **state)
@@ -940,6 +974,8 @@ int main(void)
         cmocka_unit_test(test_corrupt_runs_heal_each_other),
         cmocka_unit_test(test_clustered_peer_heals_an_unclustered_run),
         cmocka_unit_test(test_runs_heal_before_the_horizon_is_flushed),
+        cmocka_unit_test(test_runs_heal_below_different_trim_marks),
+        cmocka_unit_test(test_corrupt_run_stops_the_trim_mark),
         TEST(test_lost_keys_are_reported_and_omitted),
         cmocka_unit_test(test_versions_are_cut_inside_a_run),
         TEST(test_peer_with_other_versions_is_not_used),
