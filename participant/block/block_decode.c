@@ -581,22 +581,32 @@ static int select_plain(struct block_decoder *decoder, struct slice stored, bool
 {
     const uint32_t *lengths = decoder->small;
     uint32_t *offsets = decoder->run_lengths;
-    uint32_t wanted = 0, row = 0, offset = 0;
-    for (uint32_t i = 0; i < window.count; i++) {
-        offsets[i] = offset += sum_of(lengths + row, window.selected[i] - row);
-        row = window.selected[i];
-        wanted += lengths[row];
+    const uint32_t last = window.selected[window.count - 1];
+    uint32_t wanted = 0, end = 0;
+    /* One pass over all rows, because a loop for each gap would mispredict its end. */
+    for (uint32_t row = 0; row <= last; row++) {
+        offsets[row] = end;
+        end += lengths[row];
     }
+    for (uint32_t i = 0; i < window.count; i++)
+        wanted += lengths[window.selected[i]];
     int err = vector_reserve(out, window.count, wanted);
     if (err == 0 && is_lz4)
-        err = unpack_prefix(decoder, &stored, sum, offset + lengths[row], cursor);
+        err = unpack_prefix(decoder, &stored, sum, end, cursor);
     if (err != 0 || cursor->err != 0)
         return err;
+    uint8_t *to = out->bytes + out->bytes_len;
     for (uint32_t i = 0; i < window.count; i++) {
-        memcpy(out->bytes + out->bytes_len, stored.data + offsets[i], lengths[window.selected[i]]);
-        out->bytes_len += lengths[window.selected[i]];
-        out->ends[out->rows + i] = (uint32_t)out->bytes_len;
+        const uint32_t offset = offsets[window.selected[i]], len = lengths[window.selected[i]];
+
+        if (len <= COPY_BYTES && end - offset >= COPY_BYTES)
+            memcpy(to, stored.data + offset, COPY_BYTES);
+        else
+            memcpy(to, stored.data + offset, len);
+        to += len;
+        out->ends[out->rows + i] = (uint32_t)(to - out->bytes);
     }
+    out->bytes_len += wanted;
     return 0;
 }
 

@@ -14,9 +14,16 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/endian.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 #include "participant/rowset/merge_internal.h"
+
+enum {
+    PICKS_MAX = 256,
+    SHORT_SPAN_ROWS = 16,
+    SHORT_STRING_BYTES = 16 /* a copy of this size may overrun; see struct vector */
+};
 
 /* ---- building a batch ---- */
 
@@ -114,25 +121,105 @@ static int save_position(struct merge_cursor *c)
     return c->last_key.err;
 }
 
-/* Copies the `rows` selected rows of a column. Interleaved runs yield mostly single rows. */
-static int gather_column(struct merge_cursor *c, uint32_t column, uint32_t rows, struct vector *out)
+/* Single rows of the runs. */
+struct picks {
+    uint32_t count;
+    const struct run_cursor *runs[PICKS_MAX];
+    uint32_t rows[PICKS_MAX];
+};
+
+static inline void copy_fixed(uint8_t *to, const struct vector *const *from, const uint32_t *rows,
+                              uint32_t count, size_t width)
 {
-    int err = vector_reserve(out, rows, 0);
+    for (uint32_t i = 0; i < count; i++)
+        memcpy(to + i * width, from[i]->fixed + rows[i] * width, width);
+}
 
-    for (uint32_t i = 0; i < c->span_count && err == 0; i++) {
-        const struct merge_span *s = &c->spans[i];
-        const struct run_cursor *run = &c->runs[s->run];
-        const struct vector *from = &run->vectors[column];
-        uint32_t row = run_cursor_at(run, column, s->row);
+static void copy_strings(struct vector *out, const struct vector *const *from, const uint32_t *rows,
+                         uint32_t count)
+{
+    uint8_t *const bytes = out->bytes;
+    uint32_t *const ends = out->ends + out->rows;
+    size_t len = out->bytes_len;
 
-        if (s->count > 1)
-            err = run_cursor_copy(run, column, s->row, s->count, out);
-        else if (from->width > 0 && !vector_is_null(from, row))
-            vector_push_fixed(out, vector_fixed(from, row));
+    for (uint32_t i = 0; i < count; i++) {
+        struct slice value = vector_bytes(from[i], rows[i]);
+
+        if (value.len <= SHORT_STRING_BYTES)
+            memcpy(bytes + len, value.data, SHORT_STRING_BYTES);
         else
-            err = vector_append_row(out, from, row);
+            memcpy(bytes + len, value.data, value.len);
+        len += value.len;
+        ends[i] = (uint32_t)len;
     }
+    out->bytes_len = len;
+}
+
+static int copy_picks(const struct picks *picks, uint32_t column, struct vector *out)
+{
+    const struct vector *from[PICKS_MAX];
+    uint32_t rows[PICKS_MAX];
+    const uint32_t count = picks->count;
+    size_t bytes = 0;
+    bool has_nulls = false;
+
+    for (uint32_t i = 0; i < count; i++) {
+        from[i] = &picks->runs[i]->vectors[column];
+        rows[i] = run_cursor_at(picks->runs[i], column, picks->rows[i]);
+        has_nulls |= from[i]->has_nulls;
+    }
+    for (uint32_t i = 0; out->width == 0 && i < count; i++)
+        bytes += vector_bytes(from[i], rows[i]).len;
+    int err = vector_reserve(out, count, bytes);
+    if (err != 0 || (has_nulls && (err = vector_use_nulls(out)) != 0))
+        return err;
+    if (out->width == 0)
+        copy_strings(out, from, rows, count);
+    else if (out->width == 8) /* with a constant width, each copy is one move */
+        copy_fixed(out->fixed + (size_t)out->rows * 8, from, rows, count, 8);
+    else if (out->width == 4)
+        copy_fixed(out->fixed + (size_t)out->rows * 4, from, rows, count, 4);
+    else if (out->width == 1)
+        copy_fixed(out->fixed + out->rows, from, rows, count, 1);
+    else
+        copy_fixed(out->fixed + (size_t)out->rows * out->width, from, rows, count, out->width);
+    for (uint32_t i = 0; out->has_nulls && i < count; i++)
+        out->nulls[out->rows + i] = vector_is_null(from[i], rows[i]);
+    out->rows += count;
+    return 0;
+}
+
+static int flush_picks(const struct merge_cursor *c, struct picks *picks, struct vector *out)
+{
+    int err = 0;
+
+    for (uint32_t i = 0; i < c->options.column_count && picks->count > 0 && err == 0; i++)
+        err = copy_picks(picks, c->wanted[i], &out[i]);
+    picks->count = 0;
     return err;
+}
+
+/* Interleaved runs yield mostly short spans. Those are copied together, as single rows. */
+static int gather_columns(const struct merge_cursor *c, struct vector *out)
+{
+    struct picks picks;
+    int err = 0;
+
+    picks.count = 0;
+    for (const struct merge_span *s = c->spans; s < c->spans + c->span_count && err == 0; s++) {
+        const struct run_cursor *run = &c->runs[s->run];
+        bool is_long = s->count > SHORT_SPAN_ROWS;
+
+        if (is_long || picks.count + s->count > PICKS_MAX)
+            err = flush_picks(c, &picks, out);
+        for (uint32_t i = 0; is_long && i < c->options.column_count && err == 0; i++)
+            err = run_cursor_copy(run, c->wanted[i], s->row, s->count, &out[i]);
+        for (uint32_t i = 0; !is_long && i < s->count; i++) {
+            picks.runs[picks.count] = run;
+            picks.rows[picks.count++] = s->row + i;
+        }
+    }
+    return err != 0 ? err : flush_picks(c, &picks, out);
 }
 
 static int gather_hidden(struct merge_cursor *c, enum run_hidden column, uint32_t rows,
@@ -163,8 +250,8 @@ static int gather(struct merge_cursor *c, struct vector *out, struct vector *ver
     for (uint32_t i = 0; i < c->span_count; i++)
         rows += c->spans[i].count;
     int err = save_position(c);
-    for (uint32_t i = 0; i < c->options.column_count && err == 0; i++)
-        err = gather_column(c, c->wanted[i], rows, &out[i]);
+    if (err == 0)
+        err = gather_columns(c, out);
     if (err == 0 && versions != NULL)
         err = gather_hidden(c, RUN_VERSIONS, rows, versions);
     if (err == 0 && c->options.ordinals != NULL)
@@ -183,15 +270,22 @@ static const struct vector *const *keys_of(const struct merge_cursor *c, uint32_
     return keys;
 }
 
-static key_prefix prefix_at(const struct merge_cursor *c, uint32_t run, uint32_t row)
+static key_prefix encoded_prefix_at(const struct merge_cursor *c, uint32_t run, uint32_t row)
 {
-    const struct vector *first = &c->runs[run].vectors[0];
-    key_prefix prefix =
-        (key_prefix)row_key_prefix(keys_of(c, run, c->a_keys), c->plan.key_count, row) << 64;
+    return (key_prefix)row_key_prefix(keys_of(c, run, c->a_keys), c->plan.key_count, row) << 64;
+}
 
-    if (first->width == sizeof(uint64_t) && !vector_is_null(first, row))
-        prefix |= *(const uint8_t *)vector_fixed(first, row);
-    return prefix;
+static inline key_prefix prefix_at(const struct merge_cursor *c, uint32_t run, uint32_t row)
+{
+    /* An integer is encoded as 01 and its big-endian bytes, with the sign bit flipped. */
+    const key_prefix zero = (key_prefix)0x0180 << 112;
+    const struct vector *first = &c->runs[run].vectors[0];
+
+    if (c->integer_prefix_bytes == 0 || vector_is_null(first, row))
+        return encoded_prefix_at(c, run, row);
+    return c->integer_prefix_bytes == 8
+               ? zero ^ (key_prefix)load_u64le(first->fixed + (size_t)row * 8) << 56
+               : zero ^ (key_prefix)load_u32le(first->fixed + (size_t)row * 4) << 88;
 }
 
 /* Both runs must be loaded. */

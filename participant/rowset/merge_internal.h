@@ -50,8 +50,9 @@ struct merge_cursor {
     struct rowset_reader *readers;
     uint32_t run_count;
     struct run_cursor *runs;
-    bool exact_prefixes;  /* equal prefixes imply equal keys */
-    key_prefix *prefixes; /* per run: key prefix of the current row, or a lower bound */
+    bool exact_prefixes;           /* equal prefixes imply equal keys */
+    uint32_t integer_prefix_bytes; /* 4 or 8 if the prefix is just the first column; else 0 */
+    key_prefix *prefixes;          /* per run: key prefix of the current row, or a lower bound */
     uint32_t heap_count;
     uint32_t *heap; /* run indexes */
     bool primed;

@@ -39,6 +39,14 @@ static bool prefixes_are_exact(const struct run_plan *plan)
     return bytes <= sizeof(uint64_t) + (plan->key_count == 1);
 }
 
+/* Fixed-width keys are stored as signed integers; see type_can_be_key. */
+static uint32_t integer_prefix_bytes(const struct run_plan *plan)
+{
+    uint32_t width = plan->key_count > 0 ? type_width(plan->columns[0].type) : 0;
+
+    return width == 8 || (width == 4 && plan->key_count == 1) ? width : 0;
+}
+
 /* Runs hold sums that their column's type may not. The merge must not lose their digits. */
 static int plan_sum(struct merge_cursor *c, uint32_t output, const struct schema_column *column)
 {
@@ -105,6 +113,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     c->plan.part_failed = c->options.part_failed;
     c->plan.filter = c->options.filter;
     c->exact_prefixes = prefixes_are_exact(&c->plan);
+    c->integer_prefix_bytes = integer_prefix_bytes(&c->plan);
     return 0;
 }
 

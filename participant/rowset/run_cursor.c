@@ -516,6 +516,20 @@ static uint32_t select_visible(const struct run_cursor *run, uint32_t *restrict 
     return count;
 }
 
+/* Whether the block's directory shows that run->version sees none of its images. */
+static bool is_invisible(const struct run_cursor *run)
+{
+    int versions = block_find(&run->bytes, COLUMN_ID_VERSION);
+    int superseded = block_find(&run->bytes, COLUMN_ID_SUPERSEDED);
+    union type_value min, max;
+
+    if (versions >= 0 && block_column_range(&run->bytes, (uint32_t)versions, &min, &max) &&
+        (version_t)min.i64 > run->version)
+        return true;
+    return superseded >= 0 && block_column_range(&run->bytes, (uint32_t)superseded, &min, &max) &&
+           (version_t)max.i64 <= run->version;
+}
+
 /* Removes the images that run->version does not see. A UNIQUE key is left with at most one. */
 static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
                         struct tg_errmsg *msg)
@@ -569,6 +583,11 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     if (err == 0 && run->bytes.rows != meta->blocks[run->block].rows)
         err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
                       run->bytes.rows, meta->blocks[run->block].rows);
+    if (err == 0 && run->is_part && run->version != 0 && is_invisible(run)) {
+        run->loaded = true;
+        run->row = run->rows = 0;
+        return 0;
+    }
     if (err == 0)
         err = decode(run, true, (struct row_set){.count = run->bytes.rows}, decoder, msg);
     if (err == 0)
