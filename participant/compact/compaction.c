@@ -13,6 +13,7 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
+    FLUSH_KEY_SHARE = 4, /* see keyed_flush_rows */
     /* One step of clustering. The merge, and every scan meanwhile, holds a block of each segment. */
     CLUSTERING_ROWSETS_MAX = 256,
     CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
@@ -202,12 +203,27 @@ static struct run start_run(const struct tablet_state *state, version_t first)
     return (struct run){.first = first, .last = first, .era = last->era};
 }
 
+/* Merges end a base only between runs, so a keyed run must start out small compared with the tablet. */
+static uint64_t keyed_flush_rows(const struct compaction *work)
+{
+    const struct manifest *manifest = work->state.manifest;
+    uint64_t keys = 0;
+
+    for (uint32_t i = manifest->run_count; i-- > 0;) {
+        keys = MAX(keys, manifest->runs[i].newest.rows);
+        if (manifest->runs[i].base)
+            break;
+    }
+    return MAX(work->flush_rows, keys / FLUSH_KEY_SHARE);
+}
+
 /* Makes each version of `rowsets` an input or a bulk span. If one flush cannot take them all, lowers
  * edit->flushed to the last one taken. */
 static int take_versions(struct compaction *work, struct version_view rowsets, uint32_t rowsets_max,
                          struct manifest_edit *edit, struct inputs *inputs, struct buf *spans)
 {
     version_t after = MAX(work->state.manifest->flushed + 1, edit->run.era) - 1;
+    uint64_t keyed_rows_max = keyed_flush_rows(work);
     uint32_t at = 0;
 
     while (at < rowsets.count && at < rowsets_max && !edit->run.bulk) {
@@ -219,6 +235,8 @@ static int take_versions(struct compaction *work, struct version_view rowsets, u
 
         if (err != 0)
             return err;
+        if (at > 0 && edit->keyed && inputs->cost.rows + cost.rows > keyed_rows_max)
+            break;
         if (at > 0 && (edit->keyed || !bulk) &&
             !fits(add_cost(inputs->cost, cost), work->flush_memory))
             break;
@@ -397,6 +415,32 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
         tablet_set_discard_runs(work->options->tablets, &work->state);
     buf_close(&inputs.list);
     return err;
+}
+
+/* Merges a base with a version that may replace it. Row counts cannot tell updates from inserts, after
+ * which freezing would store the whole base twice, so the keys are compared first. */
+static int merge_or_freeze(struct compaction *work, struct merge_plan plan)
+{
+    const struct run *base = work->state.manifest->runs + plan.first;
+    const struct merge_input parts[] = {{0, base[0].newest.id}, {0, base[1].newest.id}};
+    struct run_build build = describe_build(work, &(struct inputs){0}, UINT64_MAX);
+    uint64_t survivors = 0, survivors_max = base->newest.rows / SURVIVOR_SHARE;
+
+    TG_CHECK(plan.count == 2 && base->base && base[1].first == base[1].last);
+    build.inputs = parts;
+    build.input_count = 2;
+    int err = run_count_survivors(&build, base[1].first, survivors_max, &survivors, &work->msg);
+    if (rowset_error_is_corruption(err))
+        tablet_set_discard_runs(work->options->tablets, &work->state);
+    if (err != 0)
+        return err;
+    plan.frozen = survivors <= survivors_max;
+    if (survivors > 0)
+        return merge_runs(work, plan);
+    /* The run hides every image of the base, even its tombstones, so it is a base as it stands. */
+    struct manifest_edit edit = {.run = base[1], .merged = base[1].last};
+    edit.run.base = true;
+    return tablet_set_commit(work->options->tablets, &work->state, &edit);
 }
 
 /* ---- retention ---- */
@@ -586,5 +630,7 @@ static int cluster(struct compaction *work)
 
 int compaction_merge(struct compaction *work, struct merge_plan plan)
 {
+    if (plan.may_freeze)
+        return merge_or_freeze(work, plan);
     return plan.clusters ? cluster(work) : merge_runs(work, plan);
 }

@@ -22,6 +22,7 @@ struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
     uint64_t flush_memory;  /* limit on the estimated bytes of a flush's input blocks */
+    uint64_t flush_rows;    /* limit on a keyed flush, unless the tablet has many more keys */
     uint32_t feature_level; /* that the cluster has reached, or a lower one */
     struct tablet_state state;
     /* Results. */

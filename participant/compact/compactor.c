@@ -46,6 +46,9 @@ enum {
     POLL_MS = 50,     /* also batches the flushes of a very busy tablet */
     FORGET_MS = 5000, /* between searches for dropped tablets */
     FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
+    FLUSH_ROWS = 64 * 1024,
+    KEYED_IDLE_BYTES = 256 * 1024, /* see tail_replaces_many */
+    KEYED_BUSY_BYTES = 1024 * 1024,
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 30000,
     READER_WAIT_MS =
@@ -233,6 +236,23 @@ static bool tail_is_long(const struct compactor *c, const struct tablet_state *s
                                                   state->visible) >= EARLY_FLUSH_BYTES);
 }
 
+/* Reads of a keyed tablet also pay for the rows that its tail replaces, however few rowsets it has. */
+static bool tail_replaces_many(const struct tablet_work *tablet, const struct tablet_state *state,
+                               bool idle)
+{
+    const struct manifest *manifest = state->manifest;
+
+    if (!(tablet->keyed || manifest->keyed) || compaction_tail(state).count == 0)
+        return false;
+    uint64_t bytes = version_map_bytes(&state->map, manifest->flushed, state->visible);
+    if (idle)
+        return bytes >= KEYED_IDLE_BYTES;
+    if (bytes < KEYED_BUSY_BYTES || manifest->run_count == 0)
+        return bytes >= KEYED_BUSY_BYTES;
+    uint32_t base = manifest_group(manifest, manifest->run_count - 1).begin;
+    return bytes >= manifest->runs[base].newest.bytes;
+}
+
 /* Returns true if the flush could not take the whole tail. */
 static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
 {
@@ -246,6 +266,7 @@ static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, stru
         due =
             due || tail_is_long(c, &work->state, idle) ||
             compaction_next_restore(&work->state) != UINT64_MAX ||
+            tail_replaces_many(tablet, &work->state, idle) ||
             (changelog_tail_is_packed(&work->state) && compaction_tail_has(&work->state, visible));
     tablet->flushed = idle && !due;
     if (!due || in_backoff(c, tablet, WORK_FLUSH))
@@ -578,6 +599,7 @@ static uint64_t run_round(struct compactor *c, enum worker worker)
         struct compaction work = {.options = &c->options,
                                   .stop = &c->stop,
                                   .flush_memory = FLUSH_MEMORY_BYTES,
+                                  .flush_rows = FLUSH_ROWS,
                                   .feature_level = atomic_load(&c->feature_level)};
         struct visit visit = {.pending = true};
 

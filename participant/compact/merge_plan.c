@@ -2,6 +2,8 @@
 /* The merge policy. */
 #include "participant/compact/merge_plan.h"
 
+#include <sys/param.h>
+
 #include "participant/compact/garbage.h"
 
 enum {
@@ -35,6 +37,54 @@ static bool should_freeze(const struct run *run, const struct merge_policy *poli
            run->history.rows >= FREEZE_RATIO * run->newest.rows;
 }
 
+/* ---- time splits ----
+ *
+ * A read of a past version scans all of the base that contains it, so the history of a base is limited by
+ * the choice of its inputs. The next base repeats the images that outlive this one, so the limit is
+ * a trade of read time for space, except at a version that leaves few such images. */
+
+/* Whether a base that takes this many rows is expected to be frozen afterwards. */
+static bool fills_base(const struct run *base, bool frozen, uint64_t later_rows,
+                       const struct merge_policy *policy)
+{
+    uint64_t own_rows = add_run((struct size){0}, base, frozen).rows;
+    uint64_t history = own_rows - base->newest.rows + later_rows;
+
+    /* Some slack for new keys. If all keys are new, the last condition limits the rewriting. */
+    return history >= policy->history_rows &&
+           history >= FREEZE_RATIO * base->newest.rows + base->newest.rows / 4 &&
+           later_rows * IDLE_RATIO >= own_rows;
+}
+
+static bool may_replace(const struct run *base, const struct run *run,
+                        const struct merge_policy *policy)
+{
+    return run->first == run->last && base->newest.rows >= policy->history_rows &&
+           run->newest.rows >= base->newest.rows - base->newest.rows / SURVIVOR_SHARE;
+}
+
+/* Shortens the merge of a keyed base to the runs that belong in it. Returns whether it found such an end. */
+static bool end_at_time_split(const struct manifest *manifest, const struct merge_policy *policy,
+                              struct merge_plan *plan)
+{
+    const struct run *runs = manifest->runs + plan->first;
+    struct size later = {0};
+
+    for (uint32_t i = 1; manifest->keyed && runs->base && i < plan->count; i++) {
+        later = add_run(later, &runs[i], false);
+        if (may_replace(runs, &runs[i], policy)) {
+            plan->count = MAX(i, 2);
+            plan->may_freeze = i == 1 && !plan->frozen;
+            return true;
+        }
+        if (fills_base(runs, plan->frozen, later.rows, policy)) {
+            plan->count = i + 1;
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- tiered merges ---- */
 
 /* Plans a merge of run `first` with its successors before `end`, if they are large enough to justify
@@ -49,7 +99,7 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
     struct size all = own;
     uint64_t later_keys = 0;
 
-    /* Taking much more than is due would give a base a long history, and slow its old versions. */
+    /* Taking much more than is due would slow the reads of the first run's versions. */
     while (plan.count < plan.backlog && plan.count < MERGE_INPUT_RUNS_MAX &&
            all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows) {
         struct size more = add_run(all, &runs[plan.count], false);
@@ -66,6 +116,7 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
         due = due || later_rows * IDLE_REWRITE_MAX >= own.rows;
     if (policy->idle && manifest->merge_on_write)
         due = due || own.rows <= EAGER_ROWS || later_rows * EAGER_RATIO >= own.rows;
+    due = end_at_time_split(manifest, policy, &plan) || due;
     return due && plan.count > 1 ? plan : (struct merge_plan){0};
 }
 
@@ -140,6 +191,7 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
         struct merge_plan plan = plan_all(manifest, policy, first, group.end, policy->compact);
 
         plan.frozen = plan.count > 1 && should_freeze(&manifest->runs[first], policy);
+        (void)end_at_time_split(manifest, policy, &plan);
         if (plan.count > (manifest->runs[first].bulk ? 0 : 1))
             return plan;
     }

@@ -9,7 +9,8 @@ enum {
     /* Limits on the input of an ordinary merge, and so on its duration and temporary disk space. */
     WORK_ROWS_MAX = 16 * 1024 * 1024,
     WORK_BYTES_MAX = 1024 * 1024 * 1024,
-    MERGE_INPUT_RUNS_MAX = 32 /* bounds memory, since a run's blocks are small */
+    MERGE_INPUT_RUNS_MAX = 32, /* bounds memory, since a run's blocks are small */
+    SURVIVOR_SHARE = 4 /* a version replaces a base if it leaves at most a quarter of its images */
 };
 
 struct merge_policy {
@@ -23,11 +24,12 @@ struct merge_policy {
 };
 
 struct merge_plan {
-    uint32_t first, count;  /* the runs to merge; count is 0 if no merge is due */
-    bool frozen;            /* the first run stays in the manifest, and its history is not read */
-    bool large;             /* exceeds the limits of an ordinary merge */
-    bool clusters;          /* copies bulk DUPLICATE versions, and chooses its own runs */
-    bool cleans;            /* its purpose is to free space... */
+    uint32_t first, count; /* the runs to merge; count is 0 if no merge is due */
+    bool frozen;           /* the first run stays in the manifest, and its history is not read */
+    bool may_freeze; /* it is to be frozen if the second run, which is one version, replaces it */
+    bool large;      /* exceeds the limits of an ordinary merge */
+    bool clusters;   /* copies bulk DUPLICATE versions, and chooses its own runs */
+    bool cleans;     /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
     uint32_t backlog;       /* runs from the first onward, if current reads use them */
 };

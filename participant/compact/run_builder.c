@@ -420,3 +420,35 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     memory_account_close(account);
     return err;
 }
+
+int run_count_survivors(const struct run_build *build, version_t version, uint64_t max,
+                        uint64_t *count, struct tg_errmsg *msg)
+{
+    struct schema schema = {0};
+    const struct merge_options options = {
+        .schema = &schema, .merge = true, .newest_wins = true, .include_deleted = true};
+    struct merge_cursor *cursor = NULL;
+    struct vector versions;
+    int err = input_schema(build->store, build->tablet, build->inputs, build->input_count,
+                           build->retention, &schema, msg);
+
+    if (err == 0 && schema.column_count == 0)
+        err = TG_CORRUPT;
+    if (err == 0)
+        err = merge_cursor_open(build->store, build->tablet, build->inputs, build->input_count,
+                                &options, slice_of(NULL, 0), &cursor, msg);
+    vector_init(&versions, (struct column_type){.kind = TYPE_BIGINT});
+    *count = 0;
+    for (uint32_t rows = 1; err == 0 && rows > 0 && *count <= max;) {
+        vector_clear(&versions);
+        err = atomic_load(build->stop)
+                  ? TG_CANCELED
+                  : merge_cursor_next(cursor, BATCH_ROWS, NULL, &versions, &rows, msg);
+        for (uint32_t row = 0; row < versions.rows; row++)
+            *count += load_u64le(vector_fixed(&versions, row)) < version;
+    }
+    vector_close(&versions);
+    merge_cursor_close(cursor);
+    schema_close(&schema);
+    return err;
+}

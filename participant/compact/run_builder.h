@@ -36,4 +36,9 @@ struct run_build {
  * after an error. An error that means corruption (rowset_reader.h) refers to the inputs. */
 int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg);
 
+/* Writes nothing. Counts the keys of keyed inputs whose newest image, or tombstone, precedes `version`.
+ * May stop once they are more than `max`. Fails as run_build does. */
+int run_count_survivors(const struct run_build *build, version_t version, uint64_t max,
+                        uint64_t *count, struct tg_errmsg *msg);
+
 #endif

@@ -44,7 +44,7 @@ struct row {
 struct replica {
     struct test_dir dir;
     bool down; /* misses loads */
-    uint64_t flush_memory;
+    uint64_t flush_memory, flush_rows;
     struct compactor_options options;
 };
 
@@ -105,7 +105,7 @@ static inline void open_world(bool unique, bool text_keys, uint64_t seed)
                                                                .block_rows = i == 0 ? 3 : 600,
                                                                .history_rows = 8,
                                                                .idle_ms = 20};
-        world.replicas[i].flush_memory = UINT64_MAX;
+        world.replicas[i].flush_memory = world.replicas[i].flush_rows = UINT64_MAX;
         test_dir_make(&world.replicas[i].dir);
         restart(&world.replicas[i]);
     }
@@ -281,8 +281,10 @@ static inline void load_random(bool bulk)
 
 static inline struct compaction begin_work(struct replica *r)
 {
-    struct compaction work = {
-        .options = &r->options, .stop = &stop, .flush_memory = r->flush_memory};
+    struct compaction work = {.options = &r->options,
+                              .stop = &stop,
+                              .flush_memory = r->flush_memory,
+                              .flush_rows = r->flush_rows};
 
     tablet_set_state(r->options.tablets, TABLET, &work.state);
     if (changelog_tail_is_packed(&work.state))
@@ -654,9 +656,18 @@ static inline void expire_at_random(void)
     expire(horizon, below(2) == 0 ? old + below(horizon - old) : 0);
 }
 
+/* Both limits split flushes. Little memory also leaves some UNIQUE versions uncopied. */
+static inline void limit_flushes_at_random(struct replica *r)
+{
+    uint32_t choice = below(4);
+
+    r->flush_memory = choice == 0 ? 1500 : UINT64_MAX;
+    r->flush_rows = choice == 1 ? KEYS : UINT64_MAX;
+}
+
 static inline void maintain_at_random(struct replica *r)
 {
-    r->flush_memory = below(4) == 0 ? 1500 : UINT64_MAX;
+    limit_flushes_at_random(r);
     if (below(3) == 0)
         assert_int_equal(adopt(r, &world.retention), 0);
     if (below(r == first ? 2 : 5) == 0)

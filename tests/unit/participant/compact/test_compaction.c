@@ -8,9 +8,22 @@
 
 /* ---- tests ---- */
 
+/* Sometimes adds a version that rewrites most keys of a UNIQUE world, and so may start a base. */
+static void reload_at_random(void)
+{
+    if (world.schema.key_model == KEY_DUPLICATE || below(5) != 0)
+        return;
+    uint32_t count = KEYS - below(2) * below(KEYS / 3);
+
+    for (uint32_t k = KEYS - count; k < KEYS; k++)
+        add_row((int32_t)k, below(8) == 0);
+    stage(count, count);
+    publish(false, true);
+}
+
 static void test_random_histories(void **state)
 {
-    unsigned frozen = 0;
+    unsigned frozen = 0, replaced = 0;
 
     for (unsigned seed = 0; seed < 6; seed++) {
         bool unique = seed % 2 == 0;
@@ -20,13 +33,17 @@ static void test_random_histories(void **state)
             world.schema.columns[0].type.kind = TYPE_BIGINT;
         for (int step = 0; step < 80; step++) {
             load_random(!unique && (step == 68 || step == 73 || step == 74));
+            reload_at_random();
             for (struct replica *r = first; r < first + REPLICAS; r++) {
-                /* Little memory splits flushes and leaves some UNIQUE versions uncopied. */
-                r->flush_memory = below(4) == 0 ? 1500 : UINT64_MAX;
+                limit_flushes_at_random(r);
                 if (below(r == first ? 2 : 7) == 0)
                     assert_int_equal(flush(r), 0);
-                if (below(3) == 0)
-                    frozen += merge(r, below(3) == 0, below(3) == 0).frozen;
+                if (below(3) == 0) {
+                    struct merge_plan plan = merge(r, below(3) == 0, below(3) == 0);
+
+                    frozen += plan.frozen;
+                    replaced += plan.may_freeze;
+                }
                 if (below(25) == 0)
                     restart(r);
             }
@@ -46,7 +63,7 @@ static void test_random_histories(void **state)
             check_all_modes(v);
         close_world(state);
     }
-    assert_true(frozen > 0);
+    assert_true(frozen > 0 && replaced > 0);
 }
 
 /* A run with blocks of several windows, a bulk version, another run, and a tail with key filters. */
@@ -147,6 +164,115 @@ static void test_every_version_needs_few_rows_and_runs(void **state)
         runs = (run->base ? 0 : runs) + 1;
         assert_true(rows + run->history.rows <= 6 * 40 && runs <= 4);
     }
+}
+
+static uint64_t blocks_of_scan(version_t version)
+{
+    const struct msg_read_tablet read = {
+        .tablet = TABLET, .version = version, .schema = world.schema};
+    struct block_filter filter = {0};
+    struct tablet_cursor *cursor;
+
+    assert_int_equal(tablet_cursor_open_filtered(local->store, local->tablets, &read, &filter,
+                                                 false, &cursor, NULL),
+                     0);
+    for (uint32_t rows = 1; rows > 0;)
+        assert_int_equal(tablet_cursor_next(cursor, 100, NULL, NULL, &rows, NULL), 0);
+    tablet_cursor_close(cursor);
+    return filter.read;
+}
+
+/* Flushes the whole tail before it merges, as after a burst. Returns the rows that the runs then have. */
+static uint64_t settle(struct merge_policy policy)
+{
+    uint64_t rows = 0;
+
+    while (manifest()->flushed < world.version)
+        assert_int_equal(flush(first), 0);
+    while (merge_by(first, policy, false).count > 0)
+        continue;
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        rows += manifest()->runs[i].newest.rows + manifest()->runs[i].history.rows;
+    return rows;
+}
+
+static void test_past_versions_read_few_blocks(void **state)
+{
+    enum { TABLE_KEYS = 400, BLOCKS = 40, VERSIONS = 20 };
+    static const struct {
+        uint32_t rows, burst; /* of a version; versions between compactions */
+        bool idle, requested;
+        uint32_t read_percent, stored_percent; /* of the table's blocks; of the loaded rows */
+    } cases[] = {{400, VERSIONS, false, false, 100, 100}, {400, 1, false, false, 100, 100},
+                 {320, VERSIONS, false, true, 100, 125},  {200, VERSIONS, false, false, 350, 140},
+                 {80, VERSIONS, false, true, 350, 140},   {80, 1, false, false, 350, 140},
+                 {80, 1, true, false, 350, 140}};
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        uint64_t stored = 0;
+
+        open_world(true, false, i);
+        world.replicas[1].down = true;
+        local->merge_runs = 4;
+        local->block_rows = TABLE_KEYS / BLOCKS;
+        first->flush_rows = local->history_rows;
+        load_keys(TABLE_KEYS);
+        for (uint32_t step = 1; step <= VERSIONS; step++) {
+            for (uint32_t k = 0, left = cases[i].rows; left > 0; k++)
+                if (below(TABLE_KEYS - k) < left && left-- > 0)
+                    add_row((int32_t)k, false);
+            stage(cases[i].rows, cases[i].rows);
+            publish(false, true);
+            if (step % cases[i].burst == 0)
+                stored = settle((struct merge_policy){
+                    .idle = cases[i].idle, .compact = cases[i].requested ? world.version : 0});
+        }
+        for (version_t v = 1; v <= world.version; v++)
+            assert_in_range(blocks_of_scan(v), BLOCKS, BLOCKS * cases[i].read_percent / 100);
+        assert_in_range(stored, world.row_count, world.row_count * cases[i].stored_percent / 100);
+        close_world(state);
+    }
+}
+
+static void test_only_a_complete_reload_is_not_copied(void **state)
+{
+    enum { ALL, BUT_A_ROW, BUT_A_TOMBSTONE };
+
+    for (int kind = ALL; kind <= BUT_A_TOMBSTONE; kind++) {
+        open_world(true, false, 1);
+        for (int32_t k = 0; k < KEYS; k++)
+            add_row(k, k == KEYS - 1 && kind != BUT_A_ROW);
+        stage(KEYS, KEYS);
+        publish(false, true);
+        assert_int_equal(flush(first), 0);
+        load_keys(kind == ALL ? KEYS : KEYS - 1);
+        assert_int_equal(flush(first), 0);
+        rowset_id flushed = manifest()->runs[1].newest.id;
+        assert_true(merge(first, false, false).may_freeze);
+        assert_true(manifest()->run_count == 2 && manifest()->runs[1].base);
+        assert_int_equal(manifest()->runs[1].newest.id == flushed, kind == ALL);
+        assert_no_garbage();
+        restart(first);
+        for (version_t v = 1; v <= 2; v++)
+            check_read((struct msg_read_tablet){.version = v, .include_deleted = true}, 0,
+                       INT32_MAX, false);
+        close_world(state);
+    }
+}
+
+static void test_inserts_are_stored_once(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int32_t k = 0, count = 50; count <= 400; count *= 2) {
+        for (int32_t end = k + count; k < end; k++)
+            add_row(k, false);
+        stage((uint32_t)count, (uint32_t)count);
+        publish(false, true);
+        assert_int_equal(settle((struct merge_policy){0}), world.row_count);
+    }
+    assert_int_equal(manifest()->run_count, 1);
+    check_local_scans();
 }
 
 static void test_plan_skips_failed_merge(void **state)
@@ -417,7 +543,7 @@ static void test_tail_is_flushed_when_long_read_or_large(void **state)
     struct tablet_backlog backlog;
 
     (void)state;
-    open_world(true, true, 1);
+    open_world(false, true, 1); /* a large keyed tail has a rule of its own */
     local->flush_rowsets = 40;
     local->block_rows = 1024;
     local->idle_ms = UINT32_MAX;
@@ -470,6 +596,24 @@ static void test_small_run_and_manifest_take_one_commit(void **state)
     assert_no_garbage();
 }
 
+static void test_keyed_tablet_flushes_one_large_load(void **state)
+{
+    for (int idle = 0; idle < 2; idle++) {
+        open_world(true, true, 1);
+        local->block_rows = 1000;
+        local->idle_ms = idle ? 1 : UINT32_MAX;
+        load_keys(1);
+        assert_int_equal(flush(first), 0);
+        load_keys(idle ? 50000 : 190000);
+        struct compactor *compactor = compactor_open(local);
+        for (struct compactor_stats stats = {0}; stats.flushes == 0; usleep(1000))
+            compactor_stats(compactor, &stats);
+        compactor_close(compactor);
+        assert_int_equal(manifest()->flushed, 2);
+        close_world(state);
+    }
+}
+
 static void test_failing_flush_is_not_backlog(void **state)
 {
     struct compactor *compactor;
@@ -499,6 +643,7 @@ static void test_random_histories_with_rules(void **state)
         use_rules(seed % 2 == 1);
         for (int step = 0; step < 70; step++) {
             load_random(false);
+            reload_at_random();
             if (step > 15 && below(5) == 0)
                 expire_at_random();
             for (struct replica *r = first; r < first + REPLICAS; r++)
@@ -540,6 +685,7 @@ static void test_random_histories_with_cleaning(void **state)
         open_world(unique, seed % 2 == 1, seed);
         for (int step = 0; step < 70; step++) {
             load_random(!unique && step > 55 && below(4) == 0);
+            reload_at_random();
             if (below(unique ? 30 : 10) == 0)
                 publish(true, true);
             if (below(5) == 0)
@@ -843,6 +989,9 @@ int main(void)
         cmocka_unit_test_teardown(test_only_visible_versions_are_flushed, close_world),
         cmocka_unit_test_teardown(test_bulk_versions_are_not_copied, close_world),
         cmocka_unit_test_teardown(test_every_version_needs_few_rows_and_runs, close_world),
+        cmocka_unit_test(test_past_versions_read_few_blocks),
+        cmocka_unit_test(test_only_a_complete_reload_is_not_copied),
+        cmocka_unit_test_teardown(test_inserts_are_stored_once, close_world),
         cmocka_unit_test_teardown(test_plan_skips_failed_merge, close_world),
         cmocka_unit_test_teardown(test_reader_keeps_replaced_runs, close_world),
         cmocka_unit_test_teardown(test_unfinished_output_is_deleted_after_restart, close_world),
@@ -857,6 +1006,7 @@ int main(void)
         cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
         cmocka_unit_test_teardown(test_tail_is_flushed_when_long_read_or_large, close_world),
         cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
+        cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),
         cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
         cmocka_unit_test(test_random_histories_with_cleaning),
         cmocka_unit_test(test_random_histories_with_rules),
