@@ -338,6 +338,13 @@ static bool source_is_ahead(struct load_source *source)
     return body_queue_has_chunk(&upload->queue);
 }
 
+static bool peek_body(void *data, struct slice *body)
+{
+    struct upload *upload = data;
+
+    return body_queue_peek(&upload->queue, body);
+}
+
 static void interrupt_source(void *data)
 {
     struct upload *upload = data;
@@ -449,10 +456,12 @@ static void start_upload(struct api_load *api, struct http_exchange *exchange,
         finish_upload(upload, &result);
         return;
     }
-    /* 100 Continue is withheld until the worker has validated the column mapping. */
-    if (has_length && http->content_length <= PREFETCH_BYTES_MAX && !http->expect_continue)
+    if (has_length && http->content_length <= PREFETCH_BYTES_MAX) {
         request.prefetch = receive_body;
-    else
+        request.peek = peek_body;
+    }
+    /* 100 Continue is withheld until the load has validated the column mapping. */
+    if (request.prefetch == NULL || http->expect_continue)
         upload->source.accept = post_accept;
     upload->load = load_start(api->context, &request);
     http_exchange_on_close(exchange, on_upload_close, upload);

@@ -166,6 +166,18 @@ int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t
     return err;
 }
 
+bool body_queue_peek(struct body_queue *queue, struct slice *body)
+{
+    struct body_queue *q = queue;
+
+    pthread_mutex_lock(&q->lock);
+    const bool whole = q->ended && q->err == 0 && q->count == 1 && q->at == 0;
+    if (whole)
+        *body = slice_of(q->chunks[q->first], q->lens[q->first]);
+    pthread_mutex_unlock(&q->lock);
+    return whole;
+}
+
 bool body_queue_has_chunk(struct body_queue *queue)
 {
     struct body_queue *q = queue;

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/base/err.h"
 
@@ -54,6 +55,9 @@ void body_queue_stop(struct body_queue *queue);
 /* Consumer side; same contract as load_source.read. */
 int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t deadline_ms,
                     size_t *n, struct tg_errmsg *msg);
+/* Gets the whole input without consuming it. Returns false unless it has ended without an error, is
+ * unread and fits one chunk. */
+bool body_queue_peek(struct body_queue *queue, struct slice *body);
 /* Whether reading a whole chunk would not block. */
 bool body_queue_has_chunk(struct body_queue *queue);
 

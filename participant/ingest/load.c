@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The load state machine.
  *
- * A load waits for exactly one event at a time: a response from the leader, its worker or its timer.
- * Each event ends in enter(), which starts the action of the next state. Requests to the leader are
+ * A load waits for exactly one event at a time: a response from the leader, its worker, its replicas, its
+ * timer or its turn on the loop. Each event ends in enter(), which starts the action of the next state. Requests to the leader are
  * idempotent, so retrying one means entering the same state again. */
 #include "participant/ingest/load.h"
 
@@ -20,6 +20,7 @@
 #include "common/proto/msg_archive.h"
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/load_pipeline.h"
+#include "participant/ingest/small_load.h"
 
 /* Doris's prefix for errors that come from its frontend. */
 #define FROM_LEADER "TStatus: errCode = 2, detailMessage = "
@@ -36,9 +37,12 @@ _Static_assert(CALL_MS >= 2 * TXN_BEGIN_DELAY_MS_MAX, "a delayed begin must not 
 
 enum load_phase {
     BEGINNING,
+    VALIDATING,
     PREFETCHING,
+    WRITING_ON_LOOP,
     WRITING,
     EXTENDING,
+    SEALING,
     REPORTING,
     PUBLISHING,
     ABORTING,
@@ -58,14 +62,17 @@ struct load {
     struct load_request request;
     struct load_result result;
     uint64_t started_ms;
+    uint64_t writing_ms;        /* when the row pipeline began */
     uint64_t written_ms;        /* 0 until the rowsets are sealed */
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
     bool report_may_have_applied;
+    bool is_small; /* it may be written on the loop */
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
     struct thread_pool_item job;
     struct loop_call post;
+    struct loop_waiter turn;
     struct loop_timer *timer; /* created on first use */
     struct process process;
     char kill_reason[2 * NAME_BYTES]; /* "" unless it was killed */
@@ -100,7 +107,10 @@ static void on_timer(void *data)
 {
     struct load *load = data;
 
-    enter(load, load->state == PREFETCHING ? WRITING : load->state);
+    if (load->state == SEALING)
+        replicator_wake(load->pipeline.replicator);
+    else
+        enter(load, load->state == PREFETCHING ? WRITING : load->state);
 }
 
 static void start_timer(struct load *load, uint64_t ms)
@@ -310,7 +320,13 @@ static void accept_plan(struct load *load)
         start_abort(load);
         return;
     }
-    enter(load, load->request.prefetch != NULL ? PREFETCHING : WRITING);
+    load->is_small =
+        load->request.peek != NULL &&
+        small_load_qualifies(pipeline->options, &pipeline->plan, load->request.size_hint);
+    if (pipeline->source->accept != NULL)
+        enter(load, load->is_small ? VALIDATING : WRITING);
+    else
+        enter(load, load->request.prefetch != NULL ? PREFETCHING : WRITING);
 }
 
 static void on_begin_reply(void *data, const struct rpc_reply *reply)
@@ -368,13 +384,15 @@ static void on_fetch_posted(struct loop_call *post)
     enter(post->data, EXTENDING);
 }
 
-/* Runs on the worker. An error message is in pipeline.msg. */
+/* Called by the row pipeline. An error message is in pipeline.msg. */
 static int fetch_plan(void *data, const struct partition_map *create,
                       struct msg_txn_begin_reply *plan)
 {
     struct load *load = data;
     struct plan_fetch fetch = {.create = create, .plan = plan, .done = COMPLETION_INIT};
 
+    if (load->pipeline.on_loop)
+        return TG_BUSY;
     load->fetch = &fetch;
     load->fetch_post = (struct loop_call){.run = on_fetch_posted, .data = load};
     loop_post(load->pipeline.context->loop, &load->fetch_post);
@@ -409,7 +427,31 @@ static void send_begin(struct load *load)
                 load->state == EXTENDING ? on_extend_reply : on_begin_reply);
 }
 
-/* ---- PREFETCHING and WRITING: turn the input into sealed rowsets ---- */
+/* ---- VALIDATING to WRITING: turn the input into rowsets and send them ---- */
+
+static void on_turn(void *data)
+{
+    struct load *load = data;
+
+    enter(load, load->state);
+}
+
+/* Shares the slice of users' requests. After false, the state is entered again in a later turn. */
+static bool take_turn(struct load *load)
+{
+    return loop_admit(load->pipeline.context->loop, LOOP_USERS, &load->turn);
+}
+
+static void validate(struct load *load)
+{
+    if (!take_turn(load))
+        return;
+    const bool valid = load_body_validate(&load->pipeline);
+
+    if (valid)
+        load->pipeline.source->accept = NULL; /* prefetch asks for the input instead */
+    enter(load, valid ? PREFETCHING : WRITING);
+}
 
 static void prefetch(struct load *load)
 {
@@ -418,32 +460,56 @@ static void prefetch(struct load *load)
         start_timer(load, PREFETCH_MS);
 }
 
+static void write_on_loop(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+    struct slice body;
+
+    if (!take_turn(load))
+        return;
+    load->writing_ms = now_ms(load);
+    const bool written = load->request.peek(load->request.data, &body) &&
+                         small_load_fits(pipeline->options, &pipeline->plan, body) &&
+                         load_body_try(pipeline, body);
+    enter(load, written ? SEALING : WRITING);
+}
+
 static void run_worker(void *data)
 {
     struct load *load = data;
-    uint64_t start = now_ms(load);
 
+    load->writing_ms = now_ms(load);
     load->worker_err = load_body_run(&load->pipeline);
-    load->result.write_ms = now_ms(load) - start - load->result.read_ms;
     loop_post(load->pipeline.context->loop, &load->post);
+}
+
+/* The rowsets are sealed, unless `err` is set. */
+static void end_writing(struct load *load, int err)
+{
+    load_body_close(&load->pipeline);
+    load->result.write_ms = now_ms(load) - load->writing_ms - load->result.read_ms;
+    if (err == 0 && load->request.attach != NULL)
+        err = load->request.attach(load->request.data, &load->result, &load->pipeline.report.batch,
+                                   &load->pipeline.msg);
+    load->result.input_err = err;
+    if (load->result.err == 0)
+        load->result.err = err;
+    if (err != 0) {
+        start_abort(load);
+        return;
+    }
+    load->written_ms = now_ms(load);
+    enter(load, REPORTING);
 }
 
 static void on_worker_done(struct loop_call *post)
 {
     struct load *load = post->data;
 
-    if (load->worker_err == 0 && load->request.attach != NULL)
-        load->worker_err = load->request.attach(load->request.data, &load->result,
-                                                &load->pipeline.report.batch, &load->pipeline.msg);
-    load->result.input_err = load->worker_err;
-    if (load->result.err == 0)
-        load->result.err = load->worker_err;
-    if (load->worker_err != 0) {
-        start_abort(load);
-        return;
-    }
-    load->written_ms = now_ms(load);
-    enter(load, REPORTING);
+    if (load->worker_err != 0)
+        end_writing(load, load->worker_err);
+    else
+        enter(load, SEALING);
 }
 
 static void start_worker(struct load *load)
@@ -457,6 +523,41 @@ static void start_worker(struct load *load)
                     tg_strerror(err));
         start_abort(load);
     }
+}
+
+/* ---- SEALING: wait until the rowsets are durable ---- */
+
+static void on_wake_posted(struct loop_call *post)
+{
+    enter(post->data, SEALING);
+}
+
+/* Any thread. */
+static void on_wake(void *data)
+{
+    struct load *load = data;
+    struct loop *loop = load->pipeline.context->loop;
+
+    if (loop_is_current_thread(loop)) {
+        enter(load, SEALING);
+        return;
+    }
+    load->post = (struct loop_call){.run = on_wake_posted, .data = load};
+    loop_post(loop, &load->post);
+}
+
+static void poll_seals(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+    int err;
+
+    if (!replicator_poll(pipeline->replicator, on_wake, load, &err, &pipeline->msg)) {
+        start_timer(load, REPLICATOR_POLL_MS);
+        return;
+    }
+    for (uint32_t i = 0; i < pipeline->report.tablet_count; i++)
+        pipeline->report.tablets[i].sealed = replicator_sealed(pipeline->replicator, i);
+    end_writing(load, err);
 }
 
 /* ---- REPORTING and PUBLISHING: report the rowsets, which also commits or precommits ---- */
@@ -566,11 +667,14 @@ static const struct {
     void (*action)(struct load *load);
     unsigned successors; /* bit set of states */
 } states[] = {
-    [BEGINNING] = {send_begin,
-                   1 << BEGINNING | 1 << PREFETCHING | 1 << WRITING | 1 << ABORTING | 1 << DONE},
-    [PREFETCHING] = {prefetch, 1 << WRITING},
-    [WRITING] = {start_worker, 1 << EXTENDING | 1 << REPORTING | 1 << ABORTING},
+    [BEGINNING] = {send_begin, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING |
+                                   1 << ABORTING | 1 << DONE},
+    [VALIDATING] = {validate, 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING},
+    [PREFETCHING] = {prefetch, 1 << WRITING_ON_LOOP | 1 << WRITING},
+    [WRITING_ON_LOOP] = {write_on_loop, 1 << WRITING_ON_LOOP | 1 << WRITING | 1 << SEALING},
+    [WRITING] = {start_worker, 1 << EXTENDING | 1 << SEALING | 1 << ABORTING},
     [EXTENDING] = {send_begin, 1 << EXTENDING},
+    [SEALING] = {poll_seals, 1 << SEALING | 1 << REPORTING | 1 << ABORTING},
     [REPORTING] = {send_report, 1 << REPORTING | 1 << PUBLISHING | 1 << ABORTING | 1 << DONE},
     [PUBLISHING] = {send_report, 1 << PUBLISHING | 1 << DONE},
     [ABORTING] = {send_abort, 1 << ABORTING | 1 << DONE},
@@ -597,10 +701,17 @@ static void on_stop(struct live_request *live)
 
 static void describe(const struct process *process, struct process_row *row)
 {
-    static const char *const names[] = {[BEGINNING] = "beginning",  [PREFETCHING] = "writing",
-                                        [WRITING] = "writing",      [EXTENDING] = "writing",
-                                        [REPORTING] = "committing", [PUBLISHING] = "publishing",
-                                        [ABORTING] = "aborting",    [DONE] = "done"};
+    static const char *const names[] = {[BEGINNING] = "beginning",
+                                        [VALIDATING] = "writing",
+                                        [PREFETCHING] = "writing",
+                                        [WRITING_ON_LOOP] = "writing",
+                                        [WRITING] = "writing",
+                                        [EXTENDING] = "writing",
+                                        [SEALING] = "writing",
+                                        [REPORTING] = "committing",
+                                        [PUBLISHING] = "publishing",
+                                        [ABORTING] = "aborting",
+                                        [DONE] = "done"};
     const struct load *load = process->data;
     const struct load_request *request = &load->request;
     struct tg_errmsg info;
@@ -687,6 +798,7 @@ struct load *load_start(struct load_context *context, const struct load_request 
     struct load *load = tg_must_calloc(1, sizeof *load);
 
     load->request = *request;
+    load->turn = (struct loop_waiter){.run = on_turn, .data = load};
     load->started_ms = clock_monotonic_ms(context->clock);
     load->state_deadline_ms = load->started_ms + request->options->timeout_ms;
     load->pipeline = (struct load_pipeline){.context = context,
@@ -723,7 +835,7 @@ struct load *load_start(struct load_context *context, const struct load_request 
 void load_input_ready(struct load *load)
 {
     if (load->state == PREFETCHING)
-        enter(load, WRITING);
+        enter(load, load->is_small ? WRITING_ON_LOOP : WRITING);
 }
 
 void load_cancel(struct load *load)

@@ -3,11 +3,14 @@
  *
  * A load is a state machine on the event loop. Only WRITING runs on a worker thread.
  *
- *   BEGINNING -> [PREFETCHING] -> WRITING -> REPORTING -> [PUBLISHING] -> DONE
- *       |                            |           |                         ^
- *       +----------------------------+-----------+------> ABORTING --------+
+ *   BEGINNING -> [[VALIDATING] -> PREFETCHING -> [WRITING_ON_LOOP]] -> [WRITING]
+ *             -> SEALING -> REPORTING -> [PUBLISHING] -> DONE
  *
- * WRITING pauses for EXTENDING when a row needs a partition that the plan does not list.
+ * BEGINNING, WRITING, SEALING and REPORTING can fail, which leads through ABORTING to DONE. WRITING
+ * pauses for EXTENDING when a row needs a partition that the plan does not list.
+ *
+ * VALIDATING and WRITING_ON_LOOP try to spare a small load (small_load.h) its worker. They never fail
+ * it: if anything is in the way, they discard their work and WRITING starts from the first byte.
  *
  * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
  * status is LOAD_UNKNOWN (rule 11 in docs/internals/transactions.md). */
@@ -100,6 +103,7 @@ struct load_result {
     char message[TG_ERRMSG_MAX];
     char first_error[256];
     char error_file[ERROR_LOG_NAME_BYTES]; /* "" if there is no error log */
+    bool on_loop;                          /* its rows were written without a worker */
     uint64_t total_rows;
     uint64_t loaded_rows;
     uint64_t filtered_rows;
@@ -135,8 +139,12 @@ struct load_request {
     int (*copy)(void *data, const struct schema *schema, load_add_rows *add, void *load,
                 struct tg_errmsg *msg);
     /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
-     * load_input_ready(), which saves a small load the cost of a worker blocking for it. */
+     * load_input_ready(), which saves a small load the cost of a worker blocking for it. If the
+     * source has `accept`, only one of the two is called, and only once the options are found valid. */
     void (*prefetch)(void *data);
+    /* Optional, with prefetch; called on the loop. Gets the whole input, size_hint bytes, if it has
+     * arrived. Does not consume it: the worker may still read it from the source. */
+    bool (*peek)(void *data, struct slice *body);
     /* Optional; called on any thread. Must make source->read fail instead of block. */
     void (*interrupt)(void *data);
     /* Optional; called on the loop once the rows are written. Fills in the progress of a job that is

@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The worker side of a load: parses, converts, routes, replicates and seals the input. */
+/* The row pipeline of a load: parses, converts, routes and replicates the input.
+ *
+ * It runs on a worker, or as an attempt on the loop. An attempt fails wherever a worker would block, and
+ * nothing leaves it before its last step, the seal, which cannot fail. A worker can therefore repeat a
+ * failed attempt, and only workers report errors and write error logs. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -96,7 +101,7 @@ static bool is_short_of_memory(const struct load_pipeline *pipeline, unsigned qu
 /* Helpers cost memory, so they are used only while the node has plenty. */
 static struct thread_pool *available_helpers(const struct load_pipeline *pipeline)
 {
-    return is_short_of_memory(pipeline, 2) ? NULL : pipeline->context->helpers;
+    return pipeline->on_loop || is_short_of_memory(pipeline, 2) ? NULL : pipeline->context->helpers;
 }
 
 /* Works in smaller pieces while memory is short, before an allocation has to be refused. */
@@ -233,6 +238,8 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
 
     if (err == 0)
         err = route(pipeline, rows, batch);
+    if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
+        return TG_BUSY;
     if (err == 0 && rows->broken)
         return tg_fail(&pipeline->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
@@ -354,16 +361,13 @@ static int seal(struct load_pipeline *pipeline)
 
     if (err != 0)
         return pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
-    if (router->touched_count == 0)
-        return 0;
     const struct rowset_meta **metas =
-        tg_must_calloc(router->touched_count, sizeof(struct rowset_meta *));
+        tg_must_calloc((size_t)router->touched_count + 1, sizeof(struct rowset_meta *));
     for (uint32_t i = 0; i < router->touched_count; i++)
         metas[i] = tablet_router_meta(router, router->touched[i]);
-    err = replicator_seal(pipeline->replicator, router->touched, metas, router->touched_count,
-                          &pipeline->msg);
+    replicator_seal(pipeline->replicator, router->touched, metas, router->touched_count);
     free(metas);
-    return err;
+    return 0;
 }
 
 static int open_output(struct load_pipeline *pipeline)
@@ -373,6 +377,7 @@ static int open_output(struct load_pipeline *pipeline)
                                          .plan = &pipeline->plan,
                                          .node = pipeline->node,
                                          .epoch = pipeline->epoch,
+                                         .holds_pieces = pipeline->on_loop,
                                          .stopped = must_stop,
                                          .ctx = pipeline};
     tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
@@ -516,56 +521,160 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
     message->tablets = tg_must_calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
     auto_values_report(&pipeline->tally.auto_values, &message->auto_report);
     for (uint32_t i = 0; i < router->touched_count; i++) {
-        uint32_t bucket = router->touched[i];
-        const struct rowset_meta *meta = tablet_router_meta(router, bucket);
+        const struct rowset_meta *meta = tablet_router_meta(router, router->touched[i]);
         message->tablets[message->tablet_count++] =
             (struct load_report_tablet){.tablet = meta->tablet,
-                                        .sealed = replicator_sealed(pipeline->replicator, bucket),
                                         .rows = meta->rows,
                                         .bytes = meta->bytes,
                                         .digest = meta->digest};
     }
 }
 
-int load_body_run(struct load_pipeline *pipeline)
+/* The loop cannot wait for memory. It runs one attempt at a time, and only while there is plenty. */
+static struct memory_account *open_account(struct load_pipeline *pipeline)
 {
-    struct load_result *result = pipeline->result;
+    return memory_account_open(&(struct memory_account_options){
+        .budget = pipeline->context->memory,
+        .user = fair_share_user(pipeline->request->user),
+        .small_bytes = LOAD_SMALL_BYTES,
+        .guaranteed_bytes = pipeline->on_loop ? SIZE_MAX : LOAD_MEMORY_GUARANTEED,
+        .wait_ms = LOAD_MEMORY_WAIT_MS,
+        .stop = {&pipeline->canceled, &pipeline->live.stopped}});
+}
 
-    TG_CHECK(!loop_is_current_thread(pipeline->context->loop));
+static int run_stages(struct load_pipeline *pipeline)
+{
     error_log_init(&pipeline->log, pipeline->context->errors);
-    pipeline->tally = (struct row_tally){.log = &pipeline->log, .report = &result->conversions};
+    pipeline->tally =
+        (struct row_tally){.log = &pipeline->log, .report = &pipeline->result->conversions};
     auto_values_init(&pipeline->tally.auto_values, &pipeline->plan.schema,
                      pipeline->plan.auto_first, pipeline->plan.auto_end);
-    struct memory_account *account = memory_account_open(
-        &(struct memory_account_options){.budget = pipeline->context->memory,
-                                         .user = fair_share_user(pipeline->request->user),
-                                         .small_bytes = LOAD_SMALL_BYTES,
-                                         .guaranteed_bytes = LOAD_MEMORY_GUARANTEED,
-                                         .wait_ms = LOAD_MEMORY_WAIT_MS,
-                                         .stop = {&pipeline->canceled, &pipeline->live.stopped}});
-    memory_account_enter(account);
+    pipeline->account = open_account(pipeline);
+    struct memory_account *outer = memory_account_enter(pipeline->account);
     int err = pipeline->request->copy != NULL ? copy_rows(pipeline) : write_rows(pipeline);
-    memory_account_enter(NULL);
-    if (memory_account_explain(account, err, &pipeline->msg))
-        load_pipeline_no_memory(pipeline);
+    memory_account_enter(outer);
     if (err == 0)
         make_report(pipeline, &pipeline->report);
+    return err;
+}
 
+static void set_result(struct load_pipeline *pipeline)
+{
+    struct load_result *result = pipeline->result;
     const char *file = error_log_finish(&pipeline->log);
+
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", pipeline->log.first);
+    result->on_loop = pipeline->on_loop;
     result->total_rows = pipeline->tally.total;
     result->unselected_rows = pipeline->tally.unselected;
     result->filtered_rows = pipeline->tally.filtered;
     result->bytes = pipeline->source->received;
+}
 
+static void close_stages(struct load_pipeline *pipeline)
+{
     (void)memory_charge_set(&pipeline->queue_memory, 0);
-    replicator_close(pipeline->replicator);
     partitioner_close(&pipeline->partitioner);
     tablet_router_close(&pipeline->router);
     row_mapping_close(&pipeline->mapping);
     schema_close(&pipeline->table_schema);
     error_log_close(&pipeline->log);
-    memory_account_close(account);
+}
+
+int load_body_run(struct load_pipeline *pipeline)
+{
+    TG_CHECK(!loop_is_current_thread(pipeline->context->loop));
+    int err = run_stages(pipeline);
+
+    if (memory_account_explain(pipeline->account, err, &pipeline->msg))
+        load_pipeline_no_memory(pipeline);
+    set_result(pipeline);
+    close_stages(pipeline);
     return err;
+}
+
+void load_body_close(struct load_pipeline *pipeline)
+{
+    replicator_close(pipeline->replicator);
+    pipeline->replicator = NULL;
+    memory_account_close(pipeline->account);
+    pipeline->account = NULL;
+}
+
+/* ---- Attempts on the loop ---- */
+
+struct held_body {
+    struct load_source source; /* must be first */
+    const struct slice *body;  /* NULL if it has not arrived */
+    bool accepted;
+};
+
+static int read_held(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                     size_t *n, struct tg_errmsg *msg)
+{
+    const struct slice *body = ((struct held_body *)source)->body;
+
+    (void)deadline_ms;
+    if (body == NULL)
+        return tg_fail(msg, TG_BUSY, "the body has not arrived");
+    *n = MIN(cap, body->len - (size_t)source->received);
+    memcpy(out, body->data + source->received, *n);
+    source->received += *n;
+    return 0;
+}
+
+static void accept_held(struct load_source *source)
+{
+    ((struct held_body *)source)->accepted = true;
+}
+
+/* Restores all that the stages have changed. */
+static void discard_attempt(struct load_pipeline *pipeline)
+{
+    if (pipeline->table_schema.column_count > 0) {
+        const struct schema changed = pipeline->plan.schema;
+
+        pipeline->plan.schema = pipeline->table_schema;
+        pipeline->table_schema = changed;
+    }
+    close_stages(pipeline);
+    load_body_close(pipeline);
+    pipeline->result->conversions = (struct conversion_report){0};
+    pipeline->result->read_ms = 0;
+    pipeline->report.schema_id = 0;
+    pipeline->msg.text[0] = 0;
+}
+
+static bool attempt(struct load_pipeline *pipeline, struct held_body *held)
+{
+    if (is_short_of_memory(pipeline, 2))
+        return false;
+    held->source = (struct load_source){.read = read_held, .accept = accept_held};
+    pipeline->source = &held->source;
+    pipeline->on_loop = true;
+    const bool succeeded = run_stages(pipeline) == 0;
+    if (succeeded) {
+        TG_CHECK(pipeline->log.rows == 0);
+        set_result(pipeline);
+        close_stages(pipeline);
+    } else {
+        discard_attempt(pipeline);
+    }
+    pipeline->on_loop = false;
+    pipeline->source = pipeline->request->source;
+    return succeeded;
+}
+
+bool load_body_try(struct load_pipeline *pipeline, struct slice body)
+{
+    return attempt(pipeline, &(struct held_body){.body = &body});
+}
+
+bool load_body_validate(struct load_pipeline *pipeline)
+{
+    struct held_body held = {0};
+
+    (void)attempt(pipeline, &held);
+    return held.accepted;
 }

@@ -15,10 +15,10 @@ struct load_calls {
     /* See leader_client_call(). Called on the loop; must not call done before returning. */
     void (*leader)(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
                    rpc_done *done, void *data);
-    /* Writes to the local replica; see rowset_store_replicate(). Called on the worker. */
+    /* Writes to the local replica; see rowset_store_replicate(). Any thread. */
     void (*store)(void *ctx, const struct msg_replicate *message, struct slice payload,
                   void (*done)(void *data, int err), void *data);
-    /* Writes to a remote replica; see peer_call_start(). Called on the worker. */
+    /* Writes to a remote replica; see peer_call_start(). Any thread. */
     void (*peer)(void *ctx, struct peer_call *call);
 };
 

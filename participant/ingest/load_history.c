@@ -20,8 +20,16 @@ static void count_loads(enum load_status status, uint64_t loads, uint64_t rows, 
     metric_add(metric_counter("tidegate_load_bytes_total", "input bytes of loads", NULL, 0), bytes);
 }
 
+static void count_on_loop(uint64_t loads)
+{
+    metric_add(metric_counter("tidegate_loads_on_loop_total",
+                              "small loads that were parsed without a worker thread", NULL, 0),
+               loads);
+}
+
 void load_metrics_init(void)
 {
+    count_on_loop(0);
     for (enum load_status status = LOAD_SUCCESS; status <= LOAD_UNKNOWN; status++)
         count_loads(status, 0, 0, 0);
 }
@@ -29,6 +37,7 @@ void load_metrics_init(void)
 void load_metrics_add(const struct load_result *result)
 {
     count_loads(result->status, 1, result->loaded_rows, result->bytes);
+    count_on_loop(result->on_loop ? 1 : 0);
 }
 
 static void add_error(struct load_history *history, node_id node, uint64_t now_us,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Private interface between the load state machine (load.c) and its worker (load_body.c). */
+/* Private interface between the load state machine (load.c) and its row pipeline (load_body.c). */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_PIPELINE_H
 #define TG_PARTICIPANT_INGEST_LOAD_PIPELINE_H
 
@@ -37,7 +37,9 @@ struct load_pipeline {
     struct partitioner partitioner;
     struct tablet_router router;
     struct replicator *replicator;
+    struct memory_account *account; /* also holds the messages in flight */
     struct memory_charge queue_memory;
+    bool on_loop;         /* the pipeline must fail instead of block */
     struct tg_errmsg msg; /* error message for the client */
 };
 
@@ -47,8 +49,16 @@ int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg);
 /* Counts a rejection by the memory limit, whose reason is in pipeline->msg, and returns TG_NOMEM. */
 int load_pipeline_no_memory(struct load_pipeline *pipeline);
 
-/* Reads all input, then writes and seals the rowsets on a quorum of replicas. Blocks. On success
- * fills in the rows, bytes and tablets of pipeline->report; on failure sets pipeline->msg. */
+/* Reads all input, sends the rowsets to their replicas and asks those to seal them. Blocks. On success
+ * fills in pipeline->report, except for what is sealed, and leaves pipeline->replicator to be polled;
+ * on failure sets pipeline->msg. load_body_close() must follow in either case. */
 int load_body_run(struct load_pipeline *pipeline);
+/* For a load that qualifies (small_load.h): does the same with `body` on the loop and returns true, if
+ * that succeeds without blocking and filters no row. Otherwise it has had no effect. */
+bool load_body_try(struct load_pipeline *pipeline, struct slice body);
+/* For such a load: whether load_body_run() would get as far as to accept the input. Has no effect. */
+bool load_body_validate(struct load_pipeline *pipeline);
+/* Closes the replicator and releases the load's memory. */
+void load_body_close(struct load_pipeline *pipeline);
 
 #endif

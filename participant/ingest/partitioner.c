@@ -40,6 +40,7 @@ void partitioner_close(struct partitioner *p)
     free(p->named);
     partition_index_close(&p->index);
     buf_close(&p->key);
+    *p = (struct partitioner){.plan = p->plan, .log = p->log, .fetch = p->fetch, .ctx = p->ctx};
 }
 
 static uint32_t row_at(const struct row_batch *batch, uint32_t i)

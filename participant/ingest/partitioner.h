@@ -30,6 +30,7 @@ struct partitioner {
 /* `names` is the partitions header, or NULL; with it the plan must be complete. Returns 0, TG_NOMEM,
  * or TG_INVALID for an unknown name. Close the partitioner in either case. */
 int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg *msg);
+/* It can then be opened again. */
 void partitioner_close(struct partitioner *p);
 /* Sets p->partitions. Rows without a partition are logged, with their `lines`, and removed from the
  * batch's selection. Returns 0, TG_NOMEM, the error of a fetch, or TG_REFUSED with msg. */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/cond.h"
@@ -16,7 +17,6 @@
 
 enum {
     PIECES_FIRST = 16,                 /* initial capacity of a message's piece list */
-    POLL_MS = 100,                     /* default for replicator_options.poll_ms */
     SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* approximate limit on rowset metadata per message */
     BLOCK_REF_BYTES = 160,             /* estimated encoded metadata per block */
     NO_LINK = UINT8_MAX                /* marks a vacant replica slot */
@@ -26,7 +26,7 @@ struct link {
     node_id node;
     char address[ADDRESS_BYTES];
     bool local;
-    /* The message being assembled. Worker only. */
+    /* The message being assembled. Not shared. */
     struct replicate_piece *pieces;
     uint32_t piece_count;
     uint32_t piece_capacity;
@@ -38,12 +38,17 @@ struct link {
     bool error_logged;
 };
 
+struct waker {
+    void (*wake)(void *data); /* NULL if nobody waits */
+    void *data;
+};
+
 struct shared {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     uint32_t refcount;
     uint32_t in_flight; /* messages, over all links */
-    bool sealing;       /* the worker is waiting in replicator_seal() */
+    struct waker waker; /* left by replicator_poll() */
     uint32_t link_count;
     struct link *links;
     uint8_t *sealed; /* per bucket: bit per replica */
@@ -57,6 +62,10 @@ struct replicator {
     uint8_t *link_of;
     bool *touched;
     uint32_t tablet_count; /* of the plan, when the arrays were last sized */
+    /* Set by replicator_seal(). */
+    uint32_t *seal_buckets;
+    uint32_t seal_count;
+    uint64_t seal_deadline_ms;
 };
 
 /* A message in flight. */
@@ -103,9 +112,21 @@ static struct shared *shared_open(void)
 /* Requires the lock. */
 static void wait_for_change(struct replicator *r)
 {
-    struct timespec until = cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : POLL_MS);
+    struct timespec until =
+        cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : REPLICATOR_POLL_MS);
 
     pthread_cond_timedwait(&r->shared->changed, &r->shared->lock, &until);
+}
+
+/* Unlocks first, because the waker may poll. */
+static void unlock_and_wake(struct shared *shared)
+{
+    const struct waker waker = shared->waker;
+
+    shared->waker.wake = NULL;
+    pthread_mutex_unlock(&shared->lock);
+    if (waker.wake != NULL)
+        waker.wake(waker.data);
 }
 
 static void complete_request(struct request *request, int err)
@@ -121,12 +142,13 @@ static void complete_request(struct request *request, int err)
         link->err = err;
     for (uint32_t i = 0; err == 0 && i < request->seal_count; i++)
         shared->sealed[request->buckets[i]] |= request->bits[i];
-    /* While sealing, a wakeup per response is too costly. The worker polls for a quorum. */
-    bool wake = !shared->sealing || shared->in_flight == 0 || err != 0;
-    pthread_mutex_unlock(&shared->lock);
+    /* While sealing, a wakeup per response is too costly. A quorum is found by polling. */
+    if (shared->in_flight == 0 || err != 0)
+        unlock_and_wake(shared);
+    else
+        pthread_mutex_unlock(&shared->lock);
     /* Signal after unlocking so that the worker does not block again. We still hold a reference. */
-    if (wake)
-        pthread_cond_signal(&shared->changed);
+    pthread_cond_signal(&shared->changed);
     shared_release(shared);
     free(request->buckets);
     free(request->bits);
@@ -236,6 +258,7 @@ void replicator_close(struct replicator *replicator)
         shared_release(replicator->shared);
     free(replicator->link_of);
     free(replicator->touched);
+    free(replicator->seal_buckets);
     free(replicator);
 }
 
@@ -475,6 +498,8 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     if (link->payload.len < REPLICATOR_MESSAGE_BYTES && link->piece_count < REPLICATE_PIECES_MAX)
         return 0;
+    if (r->options.holds_pieces)
+        return tg_fail(msg, TG_BUSY, "[INTERNAL_ERROR]the rows need more than one message");
     send_message(r, link_index, NULL, NULL, 0);
     return 0;
 }
@@ -536,71 +561,89 @@ static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t
     free(seals);
 }
 
-enum seal_progress { SEAL_PENDING, SEAL_QUORUM /* stragglers remain */, SEAL_COMPLETE };
-
-/* Requires the lock. */
-static enum seal_progress seal_progress(const struct replicator *r, const uint32_t *buckets,
-                                        uint32_t count)
-{
-    bool waiting = false;
-
-    for (uint32_t i = 0; i < count; i++)
-        if (count_healthy(r, buckets[i], true) < quorum_of(r, buckets[i]))
-            return SEAL_PENDING;
-    for (uint32_t i = 0; i < r->shared->link_count; i++)
-        waiting |= r->shared->links[i].in_flight > 0 && r->shared->links[i].err == 0;
-    return waiting ? SEAL_QUORUM : SEAL_COMPLETE;
-}
-
-int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
-                    const struct rowset_meta *const *metas, uint32_t count, struct tg_errmsg *msg)
+void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
+                     const struct rowset_meta *const *metas, uint32_t count)
 {
     struct replicator *r = replicator;
-    struct shared *shared = r->shared;
-    int err = 0;
 
-    for (uint32_t i = 0; i < shared->link_count; i++)
+    TG_CHECK(r->seal_buckets == NULL);
+    r->seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *r->seal_buckets);
+    for (; r->seal_count < count; r->seal_count++)
+        r->seal_buckets[r->seal_count] = buckets[r->seal_count];
+    for (uint32_t i = 0; i < r->shared->link_count; i++) {
         if (link_is_healthy(r, i))
             send_seals(r, i, buckets, metas, count);
-    uint64_t began = clock_monotonic_ms(r->options.clock);
-    uint64_t deadline = began + REPLICATOR_SEAL_MS;
-    bool quorum = false;
-    pthread_mutex_lock(&shared->lock);
-    shared->sealing = true;
-    /* Fail at once if too many replicas are lagging. */
-    for (uint32_t i = 0; i < count && err == 0; i++)
-        if (count_healthy(r, buckets[i], false) < quorum_of(r, buckets[i]))
-            err = no_quorum(r, buckets[i], false, msg);
-    while (err == 0) {
-        enum seal_progress progress = seal_progress(r, buckets, count);
-        uint64_t now = clock_monotonic_ms(r->options.clock);
-        if (progress == SEAL_QUORUM && !quorum) {
-            quorum = true;
-            if (now + REPLICATOR_GRACE_MS < deadline)
-                deadline = now + REPLICATOR_GRACE_MS;
-        }
-        err = check_quorums(r, msg);
-        if (progress == SEAL_COMPLETE || err != 0 || now >= deadline)
-            break;
-        wait_for_change(r);
-        if (r->options.stopped(r->options.ctx, msg)) {
-            err = TG_CANCELED;
-            break;
-        }
+        buf_close(&r->shared->links[i].payload);
     }
-    for (uint32_t i = 0; i < count && err == 0; i++)
-        if (count_healthy(r, buckets[i], true) < quorum_of(r, buckets[i]))
-            err = no_quorum(r, buckets[i], true, msg);
-    pthread_mutex_unlock(&shared->lock);
-    return err;
+    r->seal_deadline_ms = clock_monotonic_ms(r->options.clock) + REPLICATOR_SEAL_MS;
 }
 
-uint8_t replicator_sealed(const struct replicator *replicator, uint32_t bucket)
+/* Returns the first bucket whose count_healthy() is below its quorum, or NULL. Requires the lock. */
+static const uint32_t *find_below_quorum(const struct replicator *r, bool sealed_only)
+{
+    for (const uint32_t *b = r->seal_buckets; b < r->seal_buckets + r->seal_count; b++)
+        if (count_healthy(r, *b, sealed_only) < quorum_of(r, *b))
+            return b;
+    return NULL;
+}
+
+/* Requires the lock. */
+static bool awaits_responses(const struct shared *shared)
+{
+    for (uint32_t i = 0; i < shared->link_count; i++)
+        if (shared->links[i].in_flight > 0 && shared->links[i].err == 0)
+            return true;
+    return false;
+}
+
+/* As replicator_poll(). Requires the lock. */
+static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
+{
+    const uint64_t now = clock_monotonic_ms(r->options.clock);
+    const uint32_t *hopeless = find_below_quorum(r, false);
+    const uint32_t *unsealed = find_below_quorum(r, true);
+
+    *err = r->options.stopped(r->options.ctx, msg) ? TG_CANCELED : check_quorums(r, msg);
+    if (*err == 0 && hopeless != NULL) /* too many replicas are lagging */
+        *err = no_quorum(r, *hopeless, false, msg);
+    if (*err != 0)
+        return true;
+    if (unsealed == NULL)
+        r->seal_deadline_ms = MIN(r->seal_deadline_ms, now + REPLICATOR_GRACE_MS);
+    if (awaits_responses(r->shared) && now < r->seal_deadline_ms)
+        return false;
+    if (unsealed != NULL)
+        *err = no_quorum(r, *unsealed, true, msg);
+    return true;
+}
+
+bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), void *data, int *err,
+                     struct tg_errmsg *msg)
 {
     struct shared *shared = replicator->shared;
 
     pthread_mutex_lock(&shared->lock);
-    uint8_t sealed = shared->sealed[bucket];
+    TG_CHECK(replicator->seal_buckets != NULL && shared->waker.wake == NULL);
+    const bool decided = decide_seals(replicator, err, msg);
+    if (!decided)
+        shared->waker = (struct waker){wake, data};
+    pthread_mutex_unlock(&shared->lock);
+    return decided;
+}
+
+void replicator_wake(struct replicator *replicator)
+{
+    pthread_mutex_lock(&replicator->shared->lock);
+    unlock_and_wake(replicator->shared);
+}
+
+uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i)
+{
+    struct shared *shared = replicator->shared;
+
+    TG_CHECK(i < replicator->seal_count);
+    pthread_mutex_lock(&shared->lock);
+    uint8_t sealed = shared->sealed[replicator->seal_buckets[i]];
     pthread_mutex_unlock(&shared->lock);
     return sealed;
 }

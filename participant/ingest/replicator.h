@@ -3,7 +3,7 @@
  *
  * A replica that fails or stalls is dropped from the load and lags once the load commits. The
  * load continues as long as every tablet has a quorum (rule 20 in docs/internals/transactions.md). A
- * replicator is used by one thread. A bucket, of whichever partition, is an index into the plan's tablets. */
+ * replicator is used by one thread at a time. A bucket, of whichever partition, is an index into the plan's tablets. */
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H
 
@@ -21,7 +21,8 @@ enum {
     REPLICATOR_SLOW_MS = 10000, /* a node whose full backlog stalls this long is dropped */
     REPLICATOR_CALL_MS = 60000, /* timeout of one request to a peer */
     REPLICATOR_SEAL_MS = 30000, /* total wait for seal acknowledgments */
-    REPLICATOR_GRACE_MS = 3000  /* wait for stragglers once every tablet has a quorum */
+    REPLICATOR_GRACE_MS = 3000, /* wait for stragglers once every tablet has a quorum */
+    REPLICATOR_POLL_MS = 100    /* how often a wait checks the clock and whether to stop */
 };
 
 struct replicator_options {
@@ -31,7 +32,10 @@ struct replicator_options {
     node_id node; /* the local node */
     uint64_t epoch;
     uint64_t backlog_bytes; /* 0: REPLICATOR_BACKLOG_BYTES */
-    uint64_t poll_ms;       /* how often a wait checks the clock and stopped; 0: default */
+    uint64_t poll_ms;       /* 0: REPLICATOR_POLL_MS */
+    /* Sends nothing before replicator_seal(), so that it never blocks and can be closed without a
+     * trace. A piece that would fill a message fails with TG_BUSY. */
+    bool holds_pieces;
     bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* true cancels a wait; sets msg */
     void *ctx;
 };
@@ -53,12 +57,23 @@ void replicator_close(struct replicator *replicator);
 int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t offset,
                      struct slice content, struct tg_errmsg *msg);
 
-/* Seals the complete rowset of each buckets[i] with metas[i] and waits for the replicas. Returns 0
- * if every rowset is durable on a quorum; otherwise as replicator_piece(). */
-int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
-                    const struct rowset_meta *const *metas, uint32_t count, struct tg_errmsg *msg);
+/* Asks the replicas to seal the complete rowset of each buckets[i] with metas[i]. Does not wait.
+ * Only the functions below and replicator_close() may follow. */
+void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
+                     const struct rowset_meta *const *metas, uint32_t count);
 
-/* Bit i: replica i of the plan acknowledged the bucket's seal. */
-uint8_t replicator_sealed(const struct replicator *replicator, uint32_t bucket);
+/* Returns true once the seals have an outcome: *err is 0 if every rowset is durable on a quorum,
+ * otherwise TG_QUORUM or TG_CANCELED. Does not wait.
+ *
+ * After false, wake(data) is called exactly once, on any thread: when responses may have decided
+ * the outcome, or by replicator_wake(). Until then the replicator must be neither polled nor closed. */
+bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), void *data, int *err,
+                     struct tg_errmsg *msg);
+/* Calls the last poll's wake, unless a response has done so. Call it every REPLICATOR_POLL_MS, since
+ * only a poll notices stragglers, timeouts and stop requests. */
+void replicator_wake(struct replicator *replicator);
+
+/* Bit r: replica r of the plan acknowledged the seal of buckets[i]. */
+uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i);
 
 #endif

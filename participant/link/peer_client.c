@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/memory_account.h"
 #include "common/rpc/rpc_pool.h"
 #include "common/rpc/rpc_wait.h"
 
@@ -82,7 +83,13 @@ void peer_call_start(struct peer_clients *peers, struct peer_call *call)
     call->peers = peers;
     call->post.run = send_on_loop;
     call->post.data = call;
-    loop_post(peers->loop, &call->post);
+    if (!loop_is_current_thread(peers->loop)) {
+        loop_post(peers->loop, &call->post);
+        return;
+    }
+    struct memory_account *account = memory_account_enter(NULL); /* the connection outlives it */
+    send_on_loop(&call->post);
+    memory_account_enter(account);
 }
 
 /* ---- Blocking calls ---- */

@@ -33,7 +33,8 @@ struct peer_call {
     rpc_done *done; /* on the loop */
     void *data;
 };
-/* Sends without retrying. Calls to the same node are sent in order. Any thread. */
+/* Sends without retrying. One thread's calls to the same node are sent in order. Any thread; on the
+ * loop, done may be called before it returns. */
 void peer_call_start(struct peer_clients *peers, struct peer_call *call);
 
 enum {

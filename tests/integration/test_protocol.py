@@ -46,6 +46,30 @@ def c():
         yield c
 
 
+def test_small_load_needs_no_worker(c):
+    node = c.participants[0]
+    c.create_table("small", "k INT")
+
+    def on_loop(body, headers):
+        before = node.metric("tidegate_loads_on_loop_total")
+        with tide.connect(node.http) as sock:
+            headers = {"Content-Length": len(body), "max_filter_ratio": 1, **headers}
+            sock.sendall(tide.request_header("PUT", "/api/d/small/_stream_load", headers))
+            if "Expect" in headers:
+                assert sock.recv(12, socket.MSG_PEEK | socket.MSG_WAITALL) == b"HTTP/1.1 100"
+            sock.sendall(body)
+            response = tide.read_response(sock).json()
+        assert (response["NumberLoadedRows"], response["LoadBytes"]) == (1, len(body)), response
+        assert ("ErrorURL" in response) == (b"bad" in body)
+        return node.metric("tidegate_loads_on_loop_total") > before
+
+    for headers in {}, EXPECT:
+        # A body that arrives late gets a worker.
+        tide.wait_until("the loop parses a load", lambda h=headers: on_loop(b"1\n", h))
+        assert not on_loop(b"1\nbad\trow\n", headers)
+        assert not on_loop(b"1" + b"\n" * 16384, headers)
+
+
 def test_redirect(c):
     def location(path, headers):
         with tide.send(c.address(), "PUT", path, headers) as sock:

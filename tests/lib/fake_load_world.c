@@ -47,6 +47,8 @@ void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_
         plan->nodes[i].node = i + 1;
         snprintf(plan->nodes[i].rpc, sizeof plan->nodes[i].rpc, "127.0.0.1:%u", 8060 + i);
     }
+    if (w->edit_plan != NULL)
+        w->edit_plan(plan);
 }
 
 static int on_begin(struct fake_load_world *w, struct buf *head, struct buf *out)
@@ -304,15 +306,21 @@ void fake_load_world_reset(struct fake_load_world *world)
     world->begins = world->done_calls = world->fails = 0;
 }
 
-void fake_load_world_close(struct fake_load_world *world)
+void fake_load_world_respond(struct fake_load_world *world, int err)
 {
     for (unsigned i = 0; i < world->held_count; i++) {
-        struct rpc_reply reply = {.err = TG_CANCELED, .message = ""};
+        struct rpc_reply reply = {.err = err, .message = ""};
         if (world->held[i].done != NULL)
-            world->held[i].done(world->held[i].data, TG_CANCELED);
+            world->held[i].done(world->held[i].data, err);
         else
             world->held[i].peer_done(world->held[i].data, &reply);
     }
+    world->held_count = 0;
+}
+
+void fake_load_world_close(struct fake_load_world *world)
+{
+    fake_load_world_respond(world, TG_CANCELED);
     for (uint32_t n = 0; n <= FAKE_NODES_MAX; n++) {
         for (uint32_t b = 0; b < FAKE_BUCKETS_MAX; b++) {
             buf_close(&world->tablets[n][b].content);

@@ -26,6 +26,7 @@ struct fake_load_world {
     uint32_t buckets;
     uint32_t replicas; /* nodes 1 … replicas; the load runs on node 1 */
     bool write_all;
+    void (*edit_plan)(struct msg_txn_begin_reply *plan); /* optional */
     /* Injected faults. */
     int begin_err;
     int done_err;        /* result of the first report */
@@ -62,6 +63,8 @@ void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint
 void fake_load_world_close(struct fake_load_world *world);
 /* Fills an initialized plan as a successful begin would. */
 void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_reply *plan);
+/* Lets the silent nodes respond to what they have received. */
+void fake_load_world_respond(struct fake_load_world *world, int err);
 /* Clears data and observations but keeps the injected faults. */
 void fake_load_world_reset(struct fake_load_world *world);
 /* Returns the rows of a node's sealed rowsets as sorted lines such as "1|abc|\N". UNIQUE tables

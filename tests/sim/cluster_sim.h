@@ -72,6 +72,7 @@ struct cluster_sim_result {
     uint64_t operations;
     uint64_t loads, committed, aborted, refused, unknown; /* as seen by clients */
     uint64_t abandoned;                                   /* precommitted, never finished */
+    uint64_t loop_writes, worker_writes;                  /* where the row pipeline of a load ran */
     uint64_t visible, versions;                           /* at the end of the run */
     uint64_t leaders, crashes, restarts; /* elections; coordinator and participant crashes */
     uint64_t exits;                      /* restarts caused by the process exiting */

@@ -19,6 +19,7 @@ enum {
     SIM_THINK_US_MAX = 500 * 1000,
     SIM_DISCONNECT_PERMILLE = 100, /* SIM_FAILS before it writes */
     SIM_SLOW_PERMILLE = 30,        /* bodies that arrive late */
+    SIM_PREFETCH_PERMILLE = 500,   /* loads that may run on the loop */
     SIM_REPEAT_PERMILLE = 350,     /* another load into the same table */
     SIM_OVERWRITE_PERMILLE = 40,
     SIM_CONDITION_PERMILLE = 100,
@@ -45,6 +46,8 @@ struct sim_load {
     char table_name[NAME_BYTES];
     struct load_options options;
     struct load_source body;
+    struct load *handle;
+    bool planned; /* the checker has its plan */
 };
 
 struct sim_clients {
@@ -137,15 +140,21 @@ static void on_planned(void *data, const struct msg_txn_begin_reply *plan)
 {
     struct sim_load *load = data;
     load->history->txn = plan->txn;
-    sim_check_load(load->clients->check, plan, &load->intent, load->copied);
+    if (!load->planned) /* a worker repeats what the loop gave up */
+        sim_check_load(load->clients->check, plan, &load->intent, load->copied);
+    load->planned = true;
 }
 
 /* The router ignores the row (sim_router.h). It makes the load depend on its schema, so that the leader
  * may have it check an altered one. t0 gets none, because it may have no partition for it. */
+static struct slice body_of(const struct sim_load *load)
+{
+    return slice_str(load->table == 0 ? "" : "0\t0\n");
+}
+
 static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
                      size_t *n, struct tg_errmsg *msg)
 {
-    static const char row[] = "0\t0\n";
     const struct sim_load *load = source->ctx;
     struct sim_world *world = &load->clients->net->world;
     (void)deadline_ms;
@@ -153,10 +162,28 @@ static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint6
         fiber_sleep(sim_world_below(world, SIM_THINK_US_MAX));
     if (load->history->kind == SIM_FAILS && sim_world_chance(world, SIM_DISCONNECT_PERMILLE))
         return tg_fail(msg, TG_CLOSED, "simulated disconnect");
-    *n = load->table == 0 ? 0 : MIN(cap, strlen(row) - source->received);
-    memcpy(out, row + source->received, *n);
+    *n = MIN(cap, body_of(load).len - source->received);
+    memcpy(out, body_of(load).data + source->received, *n);
     source->received += *n;
     return 0;
+}
+
+static void accept_body(struct load_source *source)
+{
+    (void)source;
+}
+
+static void prefetch_body(void *data)
+{
+    struct sim_load *load = data;
+    if (!sim_world_chance(&load->clients->net->world, SIM_SLOW_PERMILLE))
+        load_input_ready(load->handle);
+}
+
+static bool peek_body(void *data, struct slice *body)
+{
+    *body = body_of(data);
+    return true;
 }
 
 /* The rowsets are sealed, and the load is about to report them. */
@@ -214,6 +241,8 @@ static void on_loaded(void *data, const struct load_result *result)
     struct sim_load *load = data;
     sim_world_trace(&load->clients->net->world, "loaded label=%s status=%s err=%d",
                     load->history->label, load_status_name(result->status), result->err);
+    load->clients->net->result->loop_writes += result->on_loop;
+    load->clients->net->result->worker_writes += load->planned && !result->on_loop;
     load->running = false;
     load_options_close(&load->options);
     if (result->txn != 0)
@@ -250,16 +279,24 @@ static void start_load(struct loop_call *call)
                  load->renamed ? "_twin" : "");
     snprintf(load->table_name, sizeof load->table_name, "t%u", load->table);
     load->body = (struct load_source){.read = read_body, .ctx = load};
-    load_start(&load->clients->participants[load->ingest].core.loads,
-               &(struct load_request){.db = "db",
-                                      .table = load->table_name,
-                                      .user = "root",
-                                      .options = options,
-                                      .source = &load->body,
-                                      .size_hint = 1, /* small, which keeps its buffers small */
-                                      .attach = on_written,
-                                      .done = on_loaded,
-                                      .data = load});
+    load->planned = false;
+    struct sim_world *world = &load->clients->net->world;
+    const bool prefetches = sim_world_chance(world, SIM_PREFETCH_PERMILLE);
+    if (sim_world_below(world, 2) == 0) /* as with Expect: 100-continue */
+        load->body.accept = accept_body;
+    load->handle =
+        load_start(&load->clients->participants[load->ingest].core.loads,
+                   &(struct load_request){.db = "db",
+                                          .table = load->table_name,
+                                          .user = "root",
+                                          .options = options,
+                                          .source = &load->body,
+                                          .size_hint = 1, /* small, which keeps its buffers small */
+                                          .prefetch = prefetches ? prefetch_body : NULL,
+                                          .peek = prefetches ? peek_body : NULL,
+                                          .attach = on_written,
+                                          .done = on_loaded,
+                                          .data = load});
 }
 
 /* ---- starting a load ---- */

@@ -15,6 +15,7 @@ struct loop {
     struct fiber *fiber;
     struct loop_call *calls, **calls_end;
     struct loop_turn_hook *armed;
+    const struct loop_waiter *admitted;
 };
 
 int loop_open(struct loop **loop, struct tg_errmsg *msg)
@@ -69,6 +70,37 @@ void loop_post(struct loop *loop, struct loop_call *call)
     *loop->calls_end = call;
     loop->calls_end = &call->next;
     fiber_wake_if_waiting(loop->fiber, loop);
+}
+
+/* ---- requests that take turns ---- */
+
+struct turn {
+    struct loop_call call;
+    struct loop_waiter *waiter;
+};
+
+static void on_turn(struct loop_call *call)
+{
+    struct loop *loop = call->data;
+    struct loop_waiter *waiter = ((struct turn *)call)->waiter;
+    free(call);
+    loop->admitted = waiter;
+    waiter->run(waiter->data);
+    loop->admitted = NULL;
+}
+
+/* The slice is used up whenever calls are waiting. */
+bool loop_admit(struct loop *loop, enum loop_queue queue, struct loop_waiter *waiter)
+{
+    (void)queue;
+    if (loop->admitted == waiter || loop->calls == NULL) {
+        loop->admitted = NULL;
+        return true;
+    }
+    struct turn *turn = tg_must_malloc(sizeof *turn);
+    *turn = (struct turn){{.run = on_turn, .data = loop}, waiter};
+    loop_post(loop, &turn->call);
+    return false;
 }
 
 /* ---- hooks ---- */
@@ -220,5 +252,4 @@ NEVER_CALLED(uint8_t *loop_scratch(struct loop *loop))
 NEVER_CALLED(struct tls *loop_tls(const struct loop *loop))
 NEVER_CALLED(void loop_set_tls(struct loop *loop, struct tls *tls))
 NEVER_CALLED(void loop_on_reload_signal(struct loop *loop, void (*reload)(void *data), void *data))
-NEVER_CALLED(bool loop_admit(struct loop *loop, enum loop_queue queue, struct loop_waiter *waiter))
 NEVER_CALLED(void loop_waiter_remove(struct loop *loop, struct loop_waiter *waiter))

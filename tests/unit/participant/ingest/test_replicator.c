@@ -24,6 +24,8 @@ struct fixture {
     struct replicator *replicator;
     unsigned polls;
     unsigned stop_after;
+    unsigned waits; /* polls that found no outcome */
+    unsigned wakes;
 };
 
 /* A clock that advances 100 ms whenever it is read. */
@@ -44,7 +46,7 @@ static bool stopped(void *ctx, struct tg_errmsg *msg)
     return true;
 }
 
-static void setup(struct fixture *f, bool write_all)
+static void setup_with(struct fixture *f, bool write_all, bool holds_pieces)
 {
     memset(f, 0, sizeof *f);
     fake_load_world_init(&f->world, KEY_DUPLICATE, 1, "k INT", BUCKETS);
@@ -59,6 +61,7 @@ static void setup(struct fixture *f, bool write_all)
                                          .epoch = 1,
                                          .backlog_bytes = 3 * REPLICATOR_MESSAGE_BYTES,
                                          .poll_ms = 1,
+                                         .holds_pieces = holds_pieces,
                                          .stopped = stopped,
                                          .ctx = f};
     assert_int_equal(replicator_open(&options, &f->replicator), 0);
@@ -70,6 +73,11 @@ static void setup(struct fixture *f, bool write_all)
         f->metas[b].table = f->plan.table;
         f->digests[b] = digest_stream_open();
     }
+}
+
+static void setup(struct fixture *f, bool write_all)
+{
+    setup_with(f, write_all, false);
 }
 
 static void teardown(struct fixture *f)
@@ -98,6 +106,11 @@ static int put(struct fixture *f, uint32_t bucket, size_t len, struct tg_errmsg 
     return err;
 }
 
+static void on_wake(void *data)
+{
+    ((struct fixture *)data)->wakes++;
+}
+
 static int seal(struct fixture *f, struct tg_errmsg *msg)
 {
     static const uint32_t ALL[BUCKETS] = {0, 1, 2, 3};
@@ -106,7 +119,15 @@ static int seal(struct fixture *f, struct tg_errmsg *msg)
         f->metas[b].digest = digest_stream_value(f->digests[b]);
         metas[b] = &f->metas[b];
     }
-    return replicator_seal(f->replicator, ALL, metas, BUCKETS, msg);
+    replicator_seal(f->replicator, ALL, metas, BUCKETS);
+    int err;
+    while (!replicator_poll(f->replicator, on_wake, f, &err, msg)) {
+        assert_int_equal(f->wakes, f->waits++);
+        replicator_wake(f->replicator);
+        replicator_wake(f->replicator);
+        assert_int_equal(f->wakes, f->waits);
+    }
+    return err;
 }
 
 static void check_sealed(struct fixture *f, uint8_t bits)
@@ -146,6 +167,19 @@ static void test_large_content_is_split(void **state)
     assert_int_equal(seal(&f, &msg), 0);
     check_sealed(&f, 7);
     assert_true(f.world.messages[2] >= 8);
+    teardown(&f);
+}
+
+static void test_held_pieces_are_never_sent(void **state)
+{
+    struct fixture f;
+    struct tg_errmsg msg = {{0}};
+    (void)state;
+    setup_with(&f, false, true);
+    assert_int_equal(put(&f, 0, PIECE, &msg), 0);
+    assert_int_equal(put(&f, 1, REPLICATOR_MESSAGE_BYTES, &msg), TG_BUSY);
+    for (uint32_t n = 1; n <= 3; n++)
+        assert_int_equal(f.world.messages[n], 0);
     teardown(&f);
 }
 
@@ -222,8 +256,8 @@ static void test_lagging_replica_is_skipped(void **state)
     f.world.silent[2] = true;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
-    f.stop_after = 1; /* any wait would cancel the seal */
     assert_int_equal(seal(&f, &msg), 0);
+    assert_int_equal(f.waits, 0);
     assert_int_equal(f.world.tablets[2][0].content.len, 0);
     teardown(&f);
 
@@ -293,6 +327,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_replicas_get_identical_bytes),
         cmocka_unit_test(test_large_content_is_split),
+        cmocka_unit_test(test_held_pieces_are_never_sent),
         cmocka_unit_test(test_stalled_replica_is_dropped),
         cmocka_unit_test(test_straggler_wait_is_bounded),
         cmocka_unit_test(test_lost_quorum_names_tablet),

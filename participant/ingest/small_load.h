@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a load is cheap enough to be parsed and encoded on the event loop. The limits keep
+ * the most expensive one to a few milliseconds. Pure. */
+#ifndef TG_PARTICIPANT_INGEST_SMALL_LOAD_H
+#define TG_PARTICIPANT_INGEST_SMALL_LOAD_H
+
+#include "common/format/load_options.h"
+#include "common/proto/msg_txn.h"
+
+enum {
+    SMALL_LOAD_BODY_BYTES = 16 * 1024,
+    SMALL_LOAD_COLUMNS = 256,           /* of the table, and of the header `columns` */
+    SMALL_LOAD_PLAN_ENTRIES = 1024,     /* tablets and partition ranges */
+    SMALL_LOAD_ROWS = 2048,             /* including bad ones */
+    SMALL_LOAD_ROWS_BYTES = 256 * 1024, /* that widths and defaults can add to the body */
+    SMALL_LOAD_BLOCK_COLUMNS = 1024     /* tablets that get rows, times columns */
+};
+
+/* What can be told before the body arrives. `bytes` is its length, or 0 if that is unknown. */
+bool small_load_qualifies(const struct load_options *options,
+                          const struct msg_txn_begin_reply *plan, uint64_t bytes);
+/* The limits that depend on the number of rows, for a load that qualifies. */
+bool small_load_fits(const struct load_options *options, const struct msg_txn_begin_reply *plan,
+                     struct slice body);
+
+#endif
