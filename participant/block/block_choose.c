@@ -99,23 +99,25 @@ static inline void add_stats(struct stats *stats, const int32_t *values)
 /* Computes the ranges and the run count. Two accumulators shorten the dependency chain. */
 static void measure_narrow(struct block_numbers *numbers, int32_t *values)
 {
-    enum { LANES = 4, STRIDE = 2 * LANES };
+    enum { STRIDE = BLOCK_NUMBERS_STRIDE, LANES = STRIDE / 2 };
     uint32_t count = numbers->count;
     values[-1] = values[0];
-    for (uint32_t i = count; i % BITPACK_GROUP != 0; i++)
-        values[i] = values[count - 1]; /* pad the last group without affecting the statistics */
+    for (uint32_t i = count; i % STRIDE != 0; i++)
+        values[i] = values[count - 1]; /* pad the last stride without affecting the statistics */
 
     uint32_t groups = block_bitpack_groups(count);
-    uint32_t changes = groups * BITPACK_GROUP;
+    uint32_t filled = (count + STRIDE - 1) / STRIDE * STRIDE;
+    uint32_t changes = filled;
     int32_t min = values[0];
     int32_t max = values[0];
     for (uint32_t group = 0; group < groups; group++) {
         const int32_t *from = values + (size_t)group * BITPACK_GROUP;
+        const size_t end = MIN(filled - group * BITPACK_GROUP, BITPACK_GROUP);
         i32x4 first = *(const i32x4_unaligned *)from;
         struct stats a = {first, first, {0}};
         struct stats b = a;
 #pragma GCC unroll 4
-        for (size_t at = 0; at < BITPACK_GROUP; at += STRIDE) {
+        for (size_t at = 0; at < end; at += STRIDE) {
             add_stats(&a, from + at);
             add_stats(&b, from + at + LANES);
         }

@@ -10,13 +10,15 @@
 #include "participant/block/block_format.h"
 #include "participant/block/rowset_block.h"
 
+enum { BLOCK_NUMBERS_STRIDE = 8 /* values that vectorized loops take at once */ };
+
 /* Integers and their statistics. If all are within 32 signed bits of `origin`, `narrow` holds the
  * differences, which halves the memory and vectorizes well. */
 struct block_numbers {
     uint32_t count;
     bool is_narrow;
     bool is_codes;         /* dictionary codes; DELTA is not tried */
-    const int32_t *narrow; /* value - origin; valid from index -1 to the end of the last group */
+    const int32_t *narrow; /* value - origin; valid from index -1 to the end of the last stride */
     int64_t origin;
     const any_i64 *wide; /* the values, unless is_narrow */
     int64_t min;
@@ -27,7 +29,7 @@ struct block_numbers {
 };
 
 /* Loads `count` integers of `width` bytes (1, 2, 4 or 8) and computes their statistics. `scratch`
- * must be writable from index -1 to `count` rounded up to a whole group. */
+ * must be writable from index -1 to `count` rounded up to a whole stride. */
 void block_numbers_load(struct block_numbers *numbers, const void *values, unsigned width,
                         uint32_t count, int32_t *scratch);
 /* The same for dictionary codes that are already in `scratch`. */

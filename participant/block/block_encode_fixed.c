@@ -54,17 +54,23 @@ static void fill_nulls(const void *values, const uint8_t *nulls, unsigned width,
     }
 }
 
-/* Constant trip counts let the compiler vectorize these loops. */
-static void subtract_group(const int32_t *restrict values, uint32_t min, uint32_t *restrict rest)
+/* Constant trip counts let the compiler vectorize the inner loops. */
+static void subtract_group(const int32_t *restrict values, uint32_t count, uint32_t min,
+                           uint32_t *restrict rest)
 {
-    for (int i = 0; i < BITPACK_GROUP; i++)
-        rest[i] = (uint32_t)values[i] - min;
+    for (size_t at = 0; at < count; at += BLOCK_NUMBERS_STRIDE)
+        for (size_t i = 0; i < BLOCK_NUMBERS_STRIDE; i++)
+            rest[at + i] = (uint32_t)values[at + i] - min;
 }
 
-static void delta_group(const int32_t *restrict values, uint32_t min_delta, uint32_t *restrict rest)
+static void delta_group(const int32_t *restrict values, uint32_t count, uint32_t min_delta,
+                        uint32_t *restrict rest)
 {
-    for (int i = 0; i < BITPACK_GROUP; i++)
-        rest[i] = (uint32_t)values[i] - (uint32_t)values[i - 1] - min_delta;
+    const int32_t *before = values - 1;
+
+    for (size_t at = 0; at < count; at += BLOCK_NUMBERS_STRIDE)
+        for (size_t i = 0; i < BLOCK_NUMBERS_STRIDE; i++)
+            rest[at + i] = (uint32_t)values[at + i] - (uint32_t)before[at + i] - min_delta;
 }
 
 /* Frame of reference: subtracts the minimum and packs each group. */
@@ -75,7 +81,7 @@ static void write_for(const struct block_numbers *numbers, unsigned bits, uint8_
     for (uint32_t at = 0; at < numbers->count; at += BITPACK_GROUP) {
         uint32_t left = numbers->count - at;
         if (numbers->is_narrow) {
-            subtract_group(numbers->narrow + at, narrow_min, rest);
+            subtract_group(numbers->narrow + at, MIN(left, BITPACK_GROUP), narrow_min, rest);
         } else {
             const any_i64 *restrict from = numbers->wide + at;
             for (uint32_t i = 0; i < BITPACK_GROUP && i < left; i++)
@@ -127,7 +133,7 @@ static int append_groups(const struct block_numbers *numbers, unsigned bits, str
         uint8_t *to = buf_extend(out, block_bitpack_size(n, widths[group]));
         if (to == NULL)
             return TG_NOMEM;
-        subtract_group(numbers->narrow + at, (uint32_t)numbers->group_min[group], rest);
+        subtract_group(numbers->narrow + at, n, (uint32_t)numbers->group_min[group], rest);
         block_bitpack_encode(rest, n, widths[group], to);
     }
     block_bitpack_encode(offsets, groups, bits, out->data + header);
@@ -174,7 +180,7 @@ static int append_deltas(const struct block_numbers *numbers, const struct block
         uint32_t left = numbers->count - at;
         uint32_t n = left < BITPACK_GROUP ? left : BITPACK_GROUP;
         if (numbers->is_narrow) { /* the origin cancels out */
-            delta_group(numbers->narrow + at, (uint32_t)choice->delta_min, rest);
+            delta_group(numbers->narrow + at, n, (uint32_t)choice->delta_min, rest);
         } else {
             for (uint32_t i = at == 0; i < n; i++)
                 rest[i] = (uint32_t)((uint64_t)numbers->wide[at + i] -

@@ -11,6 +11,9 @@
 
 enum {
     SEGMENT_BYTES_MIN = 2 * 1024 * 1024,
+    /* A first batch that is held back fits a memtable and cannot exceed LOAD_TABLETS_MAX. */
+    FIRST_ROWS_MAX = 4096,
+    FIRST_BYTES_MAX = 256 * 1024,
     HELPER_BYTES_MIN = 256 * 1024, /* a smaller memtable is not worth a change of threads */
     /* A flush holds a memtable and a sorted copy. All of them together stay within the limit. */
     HELPER_LIMIT_DIVISOR = 2 * ROUTER_FLUSHES_MAX
@@ -22,6 +25,7 @@ void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin
     struct tablet_router *r = router;
 
     *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
+    memtable_init(&r->first, &plan->schema);
     r->distribution = tg_must_calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
 }
 
@@ -48,6 +52,7 @@ void tablet_router_close(struct tablet_router *router)
 
     close_helper_flushes(r);
     close_flush(&r->own);
+    memtable_close(&r->first);
     for (uint32_t i = 0; i < r->touched_count; i++) {
         struct tablet_output *output = r->outputs[r->touched[i]];
         memtable_close(&output->memtable);
@@ -291,6 +296,66 @@ static void sort_by_bucket(struct tablet_router *r, const struct row_batch *batc
     r->starts[0] = 0;
 }
 
+static int append_sorted(struct tablet_router *r, uint32_t bucket, const struct vector *columns)
+{
+    return append(r, bucket, columns, r->order + r->starts[bucket],
+                  r->starts[bucket + 1] - r->starts[bucket]);
+}
+
+static int distribute(struct tablet_router *r, const struct vector *columns)
+{
+    int err = 0;
+
+    for (uint32_t b = 0; b < r->bucket_count && err == 0; b++)
+        err = append_sorted(r, b, columns);
+    return err;
+}
+
+static bool is_small_first(const struct tablet_router *r, const struct row_batch *batch)
+{
+    size_t bytes = 0;
+
+    if (r->rows > 0 || batch->rows > FIRST_ROWS_MAX)
+        return false;
+    for (uint32_t i = 0; i < r->first.column_count; i++)
+        bytes += vector_memory(&batch->columns[i]);
+    return bytes <= FIRST_BYTES_MAX;
+}
+
+static int distribute_first(struct tablet_router *r)
+{
+    int err = r->first.rows > 0 ? distribute(r, r->first.columns) : 0;
+
+    memtable_close(&r->first);
+    return err;
+}
+
+/* Encodes the first batch as the only one, passing one memtable from tablet to tablet. */
+static int flush_first(struct tablet_router *r)
+{
+    struct memtable shared;
+    int err = 0;
+
+    memtable_init(&shared, r->first.schema);
+    for (uint32_t b = 0; r->first.rows > 0 && b < r->bucket_count && err == 0; b++) {
+        if (r->starts[b] == r->starts[b + 1] || (err = open_output(r, b)) != 0)
+            continue;
+        struct memtable *memtable = &r->outputs[b]->memtable;
+
+        *memtable = shared;
+        r->memory += shared.memory;
+        err = append_sorted(r, b, r->first.columns);
+        if (err == 0)
+            err = flush(r, b);
+        shared = *memtable;
+        r->memory -= shared.memory;
+        memtable_init(memtable, shared.schema);
+    }
+    memtable_close(&shared);
+    memtable_close(&r->first);
+    return err;
+}
+
 /* Flushes the largest memtables until none exceeds `each` bytes, and together they do not exceed `all`. */
 static int shrink(struct tablet_router *r, size_t each, size_t all)
 {
@@ -312,8 +377,10 @@ static int shrink(struct tablet_router *r, size_t each, size_t all)
 
 int tablet_router_release(struct tablet_router *router, size_t memory_limit)
 {
-    int err = shrink(router, memory_limit, memory_limit);
+    int err = distribute_first(router);
 
+    if (err == 0)
+        err = shrink(router, memory_limit, memory_limit);
     close_flush(&router->own);
     return err;
 }
@@ -322,22 +389,23 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
                       const uint32_t *partitions, size_t memory_limit)
 {
     struct tablet_router *r = router;
-    int err = reserve(r, batch->rows);
+    int err = batch->rows > 0 ? distribute_first(r) : 0;
 
+    if (err == 0)
+        err = reserve(r, batch->rows);
     r->memory_limit = memory_limit;
     while (err == 0 && r->flush_count > 0 && load_task_is_done(&r->flushes[r->first_flush].task))
         err = complete_oldest(r);
-    if (err == 0)
-        follow_plan(r);
     if (err != 0 || batch->count == 0)
         return err;
+    follow_plan(r);
     if (r->plan->tablet_count == 1) {
         err = append(r, 0, batch->columns, batch->selected, batch->count);
     } else {
         sort_by_bucket(r, batch, partitions);
-        for (uint32_t b = 0; b < r->plan->tablet_count && err == 0; b++)
-            err = append(r, b, batch->columns, r->order + r->starts[b],
-                         r->starts[b + 1] - r->starts[b]);
+        err = is_small_first(r, batch)
+                  ? memtable_append(&r->first, batch->columns, NULL, batch->rows)
+                  : distribute(r, batch->columns);
     }
     r->rows += batch->count;
     /* A flush needs twice the memory of its memtable again. */
@@ -347,7 +415,7 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
 int tablet_router_finish(struct tablet_router *router)
 {
     struct tablet_router *r = router;
-    int err = 0;
+    int err = flush_first(r);
 
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++) {
         uint32_t b = r->touched[i];

@@ -62,6 +62,9 @@ struct tablet_router {
     uint32_t *buckets;
     uint32_t *starts; /* bucket_count + 1 */
     const struct vector **distribution;
+    /* A small first batch, with its order and starts above. If no other follows, the tablets get
+     * their rows one after the other and can share one memtable. */
+    struct memtable first;
 };
 
 void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,

@@ -2,8 +2,8 @@
 /* Collects and sorts the rows of a segment.
  *
  * Sorted input is the fast path. Otherwise a stable LSD radix sort orders rows by the first eight
- * bytes of their encoded key, skipping digits that are equal in all rows. A merge sort on whole
- * keys breaks ties. */
+ * bytes of their encoded key, skipping digits that are equal in all rows; a few rows get an insertion
+ * sort instead. A merge sort on whole keys breaks ties. */
 #include "participant/rowset/memtable.h"
 
 #include <stdlib.h>
@@ -15,6 +15,7 @@
 #include "participant/rowset/key_order.h"
 
 enum { DIGIT_BITS = 11, DIGIT_VALUES = 1 << DIGIT_BITS, DIGITS = 6 };
+enum { INSERTION_ROWS_MAX = 128 /* cheaper to sort than the histograms are to clear and sum */ };
 
 struct item {
     uint64_t prefix;
@@ -151,6 +152,8 @@ static uint32_t digit_of(uint64_t prefix, unsigned digit)
 static void radix_sort(struct memtable_scratch *s, uint32_t rows)
 {
     TG_CHECK(rows > 0 && rows <= s->capacity);
+    if (s->counts == NULL)
+        s->counts = tg_must_malloc(DIGITS * sizeof *s->counts);
     memset(s->counts, 0, DIGITS * sizeof *s->counts);
     for (uint32_t i = 0; i < rows; i++)
         for (unsigned d = 0; d < DIGITS; d++)
@@ -170,6 +173,17 @@ static void radix_sort(struct memtable_scratch *s, uint32_t rows)
         struct item *swap = s->items;
         s->items = s->other;
         s->other = swap;
+    }
+}
+
+static void insertion_sort(struct item *items, uint32_t rows)
+{
+    for (uint32_t i = 1; i < rows; i++) {
+        const struct item item = items[i];
+        uint32_t at = i;
+        for (; at > 0 && items[at - 1].prefix > item.prefix; at--)
+            items[at] = items[at - 1];
+        items[at] = item;
     }
 }
 
@@ -200,7 +214,10 @@ static void sort_rows(struct memtable_scratch *s, const struct vector *const *ke
                       uint32_t key_count, uint32_t rows)
 {
     make_items(s, keys, key_count, rows);
-    radix_sort(s, rows);
+    if (rows <= INSERTION_ROWS_MAX)
+        insertion_sort(s->items, rows);
+    else
+        radix_sort(s, rows);
     for (uint32_t i = 0; i < rows; i++)
         s->order[i] = s->items[i].row;
     for (uint32_t begin = 0; begin < rows;) {
@@ -272,8 +289,6 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     const struct vector *const *keys = (const struct vector *const *)scratch->pointers;
     struct key_order order = key_order_check(keys, key_count, count, scratch->ties);
     if (!order.sorted) {
-        if (scratch->counts == NULL)
-            scratch->counts = tg_must_malloc(DIGITS * sizeof *scratch->counts);
         sort_rows(scratch, keys, key_count, count);
     } else if (unique && order.duplicates) {
         for (uint32_t i = 0; i < count; i++)

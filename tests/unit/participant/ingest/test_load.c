@@ -880,6 +880,27 @@ static struct buf thousand_pairs(void)
     return body;
 }
 
+/* The router holds back a first batch until it knows whether another follows. */
+static void test_batches_do_not_change_the_rowsets(void **state)
+{
+    struct buf body = thousand_pairs();
+    struct buf whole = BUF_INIT;
+    struct buf split = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_UNIQUE, 1, "k INT, v VARCHAR(8)", 5);
+    buf_append_str(&body, "bad\n7\t\\N\n3\tlast\n");
+    describe_load(&f, ANY_RATIO, buf_cstr(&body), &whole);
+    check_counts(&f, 1003, 1002, 1);
+    f.context.chunk_bytes = 1000;
+    describe_load(&f, ANY_RATIO, buf_cstr(&body), &split);
+    assert_string_equal(buf_cstr(&whole), buf_cstr(&split));
+    buf_close(&split);
+    buf_close(&whole);
+    buf_close(&body);
+    teardown(&f);
+}
+
 static void test_helpers_with_changed_rules(void **state)
 {
     struct buf body = thousand_pairs();
@@ -1280,6 +1301,7 @@ int main(void)
         cmocka_unit_test(test_prefetch_timeout_and_cancel),
         cmocka_unit_test(test_helpers_encode_the_same_segments),
         cmocka_unit_test(test_helpers_parse_the_same_rows),
+        cmocka_unit_test(test_batches_do_not_change_the_rowsets),
         cmocka_unit_test(test_helpers_with_changed_rules),
         cmocka_unit_test(test_helpers_are_optional),
         cmocka_unit_test(test_timeout_with_helpers),
