@@ -98,15 +98,15 @@ const struct config_option coordinator_option_table[] = {
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
     NUMBER(publish_wait_s, 1, 86400, "300",
-           "Seconds after which one healthy replica per tablet is enough to make a committed "
-           "transaction visible.",
+           "Seconds after which one healthy replica per tablet is enough to publish a committed "
+           "transaction.",
            NULL),
     NUMBER(max_running_txn_num_per_db, 1, UINT32_MAX, "10000",
            "Maximum unfinished transactions per database. The leader's value applies.", NULL),
-    NUMBER(
-        max_unpublished_per_table, 1, UINT32_MAX, "1000",
-        "Maximum committed but not yet visible transactions per table. The leader's value applies.",
-        NULL),
+    NUMBER(max_unpublished_per_table, 1, UINT32_MAX, "1000",
+           "Maximum committed but not yet published transactions per table. The leader's value "
+           "applies.",
+           NULL),
     NUMBER(max_tablets, 1024, 1048576, "131072",
            "Maximum tablets in the cluster; tables are limited to an eighth of it. The leader's "
            "value applies.",

@@ -55,7 +55,8 @@ struct call {
     /* First phase of leader_client_call_any(). */
     int peers_left;      /* including the current target */
     uint64_t timeout_ms; /* starts when this phase ends */
-    int follower_err;    /* reported if no other coordinator knows better */
+    bool was_busy; /* a coordinator asked for a retry, so a follower does not have the last word */
+    int follower_err; /* reported if no other coordinator knows better */
     struct tg_errmsg follower_msg;
 };
 
@@ -355,9 +356,10 @@ static void handle_any_reply(struct call *call, const struct rpc_reply *reply)
         complete(call, reply);
         return;
     }
+    call->was_busy |= reply->err == TG_BUSY;
     if (--call->peers_left > 0) {
         send_to_any(call, (call->target + 1) % c->peer_count);
-    } else if (call->follower_err != 0) {
+    } else if (call->follower_err != 0 && !call->was_busy) {
         fail(call, call->follower_err, call->follower_msg.text);
     } else {
         start_deadline(call);

@@ -54,7 +54,7 @@ RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
     F(UINT(node_id), source) /* the receiver itself to verify without copying */              \
     F(BOOL, trusted)         /* the source is healthy, so it wins any conflict */             \
     F(UINT(version_t), last) /* the tablet's last version in the log */                       \
-    F(UINT(version_t), next) /* first version not yet visible, or 0 */                        \
+    F(UINT(version_t), next) /* first unpublished version, or 0 */                            \
     F(UINT(version_t), prev) /* predecessor of next; anything in between was declared lost */ \
     /* The next four fields apply only to a replica that is catching up. */                   \
     F(BOOL, catching_up)                                                                      \

@@ -29,7 +29,7 @@ RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
     F(BOOL, replace) /* TRUNCATE: hides all earlier versions */                                    \
     /* In ascending id order, so the newest load is last. */                                       \
     F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets)                      \
-    /* The table's latest visible version when the bind was sent; 0 if unknown. Not stored. */     \
+    /* The table's published version when the bind was sent; 0 if unknown. Not stored. */          \
     F(ADDED(UINT(version_t)), visible)                                                             \
     /* Of the rowsets' content. Set by the participant when it binds them. */                      \
     F(ADDED(UINT(uint64_t)), bytes)                                                                \

@@ -46,6 +46,7 @@ RECORD_DEFINE(imported_label, IMPORTED_LABEL_FIELDS, );
 RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
 RECORD_DEFINE(retention_change, RETENTION_CHANGE_FIELDS, );
+RECORD_DEFINE(reachability, REACHABILITY_FIELDS, );
 RECORD_DEFINE(visible_txn, VISIBLE_TXN_FIELDS, );
 
 #define DEFINE_BODY(body, FIELDS, ...) RECORD_DEFINE(command_##body, FIELDS, __VA_ARGS__);
@@ -166,6 +167,12 @@ uint32_t command_timestamps(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
         return command->visible.count + 1;
+    if (command->type == COMMAND_TXN_VISIBLE_SEALED)
+        return COMMAND_SEALED_TXNS_MAX;
+    if (command->type == COMMAND_LOAD_DONE)
+        return command->load_done.reachability.known ? 2 : 1;
+    if (command->type == COMMAND_TXN_COMMIT)
+        return command->finish.reachability.known ? 2 : 1;
     if (command->type == COMMAND_LOAD_JOB_CONTROL)
         return command->job_control.count + 1;
     if (command->type == COMMAND_LABELS_IMPORT)
@@ -197,6 +204,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_TXN_ABORT:
     case COMMAND_TXN_VISIBLE:
     case COMMAND_TXN_CONFIRM:
+    case COMMAND_TXN_VISIBLE_SEALED:
     case COMMAND_TXN_EVICT:
     case COMMAND_TIMELINE_EVICT:
     case COMMAND_TIMELINE_SUMMARIZE:

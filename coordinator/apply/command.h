@@ -245,12 +245,20 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(CHARS(NAME_BYTES), table)      \
     F(ADDED(RECORD(load_intent)), intent)
 
+/* The participants that the leader expects not to respond. Unless it is `known`, a transaction becomes
+ * visible only when it is published. */
+#define REACHABILITY_FIELDS(F) \
+    F(BOOL, known)             \
+    F(ARRAY(UINT(node_id), unreachable_count, NODES_MAX), unreachable)
+RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
+
 /* LOAD_DONE records a load's seals, and precommits or commits a single-load transaction. */
 #define COMMAND_LOAD_DONE_FIELDS(F)                                                          \
     F(INLINE_AS(msg_load_done, logged_load_done), message)                                   \
     F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */ \
     F(ADDED(RECORD(job_batch)), batch)  /* likewise */                                       \
-    F(SINCE(2, RECORD(auto_report)), auto_report) /* likewise */
+    F(SINCE(2, RECORD(auto_report)), auto_report)   /* likewise */                           \
+    F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */
 
 #define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
     F(INLINE(request_key), key)                                                       \
@@ -266,17 +274,24 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
     F(INLINE(request_key), key) /* zero unless a client asked */                    \
     F(RANGE(enum txn_state, TXN_UNKNOWN, TXN_PRECOMMITTED), expect_state)           \
     F(UINT(uint64_t), expect_seq)                                                   \
-    F(CHARS(COMMAND_REASON_BYTES), reason)        /* TXN_ABORT */                   \
-    F(ADDED(RECORD(commit_condition)), condition) /* TXN_COMMIT */
+    F(CHARS(COMMAND_REASON_BYTES), reason)          /* TXN_ABORT */                 \
+    F(ADDED(RECORD(commit_condition)), condition)   /* TXN_COMMIT */                \
+    F(SINCE(2, RECORD(reachability)), reachability) /* likewise */
 
-/* TXN_VISIBLE makes transactions visible, in version order. TXN_CONFIRM records replicas that bound
- * them later. `confirmed` has a slot mask for each of the transaction's publish tablets. */
+/* TXN_VISIBLE records the replicas that have bound transactions, and publishes those that are not
+ * published yet, in version order. That makes them visible, unless they already are. TXN_CONFIRM only
+ * records; it is in the logs of 0.1.0. `confirmed` has a slot mask for each of the publish tablets. */
 #define VISIBLE_TXN_FIELDS(F)                                                          \
     F(UINT(txn_id), txn)                                                               \
     F(BOOL, one_is_enough) /* publish_wait has passed: one healthy replica suffices */ \
     F(BYTES(tablet_count, BATCH_BYTES_MAX), confirmed)
 RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
+
+/* TXN_VISIBLE_SEALED makes visible the COMMITTED transactions that only waited for a predecessor.
+ * Without it, concurrent commits would keep each other waiting for their binds indefinitely. */
+#define COMMAND_SEALED_FIELDS(F) F(RECORD(reachability), reachability)
+enum { COMMAND_SEALED_TXNS_MAX = 256 }; /* replaying the log depends on it */
 
 /* Takes labels, as if a transaction without rows had committed under each. */
 #define IMPORTED_LABEL_FIELDS(F) \
@@ -489,6 +504,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
+    BODY(sealed, COMMAND_SEALED_FIELDS, )                                                          \
+        X(TXN_VISIBLE_SEALED, 33, sealed, apply_txn_visible_sealed, 2)                             \
     BODY(labels, COMMAND_LABELS_FIELDS, )                                                        \
     X(LABELS_IMPORT, 146, labels, apply_labels_import, 1, NEW_WORK)                              \
     BODY(evict, COMMAND_EVICT_FIELDS, )                                                            \

@@ -179,7 +179,8 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
         version_t prev = end > 0 ? tablet->touched[end - 1] : kept;
         struct txn *txn = table_publishing_txn(state, tablet->table, version);
         struct txn_publish_tablet *publish = publish_of(txn, tablet->id);
-        if (publish != NULL && version > overwrite && txn_can_be_bound(txn, tablet->id)) {
+        if (publish != NULL && version > overwrite &&
+            txn_can_be_bound(txn, &state->catalog, tablet->id)) {
             publish->prev = prev;
             tablet->touched[end++] = version;
             txn_chain_add(txn, publish, tablet);
@@ -222,7 +223,7 @@ static int check_lost(const struct state *state, const struct tablet *tablet,
                        command->kept, tablet->id, truncation);
     if (command->salvage.survivor != 0 &&
         (tablet_slot(tablet, command->salvage.survivor) < 0 ||
-         command->salvage.damage.changes > tablet->table->visible))
+         command->salvage.damage.changes > table_published(tablet->table)))
         return tg_fail(msg, TG_STALE,
                        "the report of participant %u on tablet %" PRIu64 " is outdated; retry",
                        command->salvage.survivor, tablet->id);

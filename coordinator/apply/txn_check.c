@@ -130,12 +130,12 @@ int txn_check_epoch(const struct state *state, const struct request_key *key, st
 int txn_check_unpublished(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg)
 {
-    version_t waiting = table->committed - table->visible;
+    version_t waiting = table->committed - table_published(table);
     if (waiting == 0 || waiting < state->limits.unpublished_per_table_max)
         return 0;
-    const struct txn *oldest = table_publishing_txn(state, table, table->visible + 1);
+    const struct txn *oldest = table_publishing_txn(state, table, table_published(table) + 1);
     return tg_fail(msg, TG_LIMIT,
-                   "table %s has %" PRIu64 " committed transactions that are not visible yet "
+                   "table %s has %" PRIu64 " committed transactions that are not published yet "
                    "(limit %u); they are waiting for transaction [%" PRIu64 "]",
                    table->name, waiting, state->limits.unpublished_per_table_max,
                    oldest != NULL ? oldest->id : 0);

@@ -178,6 +178,7 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
     if (err != 0)
         return err;
     txn_set_committed(state, txn, &command->key);
+    txn_set_visible_if_sealed(state, txn, &command->reachability);
     txn_report(txn, result);
     result->time_us = txn->commit_us;
     return 0;

@@ -247,6 +247,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     }
     auto_increment_add_report(state, table, txn, load, command->auto_used, &command->auto_report);
     auto_increment_return(table, message->rowset, command->auto_used);
+    txn_set_visible_if_sealed(state, txn, &command->reachability);
     txn_report(txn, result);
     result->time_us = state->timestamp_us;
     return 0;

@@ -246,7 +246,6 @@ static void record_visible_write(const struct txn *txn, const struct txn_publish
     partition->written = version;
     if (publish->replace)
         partition->emptied = partition->written;
-    tablet_forget_touches(tablet);
 }
 
 static void count_visible_rows(const struct catalog *catalog, const struct txn_load *load)
@@ -256,7 +255,7 @@ static void count_visible_rows(const struct catalog *catalog, const struct txn_l
             load->tablets[i].rows;
 }
 
-void txn_set_visible(struct state *state, struct txn *txn)
+static void set_visible(struct state *state, struct txn *txn)
 {
     TG_CHECK(txn->state == TXN_COMMITTED);
     txn->state = TXN_VISIBLE;
@@ -272,6 +271,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
         TG_CHECK(table->times_dropped + table->times.count == table->visible);
         time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
+        table->unpublished++;
         if (ref->truncate)
             record_replacement(table, ref);
         for (uint32_t j = 0; j < txn->load_count; j++)
@@ -287,6 +287,62 @@ void txn_set_visible(struct state *state, struct txn *txn)
     TG_CHECK(database == NULL || database->running_txns > 0);
     if (database != NULL)
         database->running_txns--;
+}
+
+static uint8_t reachable_slots(const struct tablet *tablet, const struct reachability *reachability)
+{
+    unsigned slots = tablet_all(tablet);
+    for (uint32_t i = 0; i < reachability->unreachable_count; i++) {
+        int slot = tablet_slot(tablet, reachability->unreachable[i]);
+        if (slot >= 0)
+            slots &= ~(1u << slot);
+    }
+    return (uint8_t)slots;
+}
+
+/* Beyond half the limit of rule 16, commits wait for their publish. So a client that waits for each
+ * response is slowed down, and never rejected. */
+static bool may_precede_publish(const struct state *state, const struct txn_table_ref *ref)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
+    return !ref->dropped && ref->version == table->visible + 1 &&
+           table->unpublished < state->limits.unpublished_per_table_max / 2;
+}
+
+bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
+                               const struct reachability *reachability)
+{
+    /* Eviction follows a visible load of the archive, and lookups must not wait for its bind. */
+    if (!reachability->known || txn->state != TXN_COMMITTED || txn->db == SYSTEM_DB_ID ||
+        !txn_only_adds_rows(txn))
+        return false;
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        if (!may_precede_publish(state, &txn->tables[i]))
+            return false;
+    }
+    /* A healthy replica has sealed or bound every committed version (rule 3). */
+    for (uint32_t i = 0; i < txn->publish_count; i++) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
+        if (!tablet_published(tablet, reachable_slots(tablet, reachability), false))
+            return false;
+    }
+    set_visible(state, txn);
+    return true;
+}
+
+void txn_set_published(struct state *state, struct txn *txn)
+{
+    if (txn->state == TXN_COMMITTED)
+        set_visible(state, txn);
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        if (txn->tables[i].dropped)
+            continue;
+        struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        TG_CHECK(table->unpublished > 0 && txn->tables[i].version == table_published(table) + 1);
+        table->unpublished--;
+    }
+    for (uint32_t i = 0; i < txn->publish_count; i++)
+        tablet_forget_touches(catalog_tablet(&state->catalog, txn->publish[i].tablet));
 }
 
 /* Moves a transaction that is on no list to the finished list, and frees its publishing data. */
@@ -338,10 +394,11 @@ void txn_set_aborted(struct state *state, struct txn *txn, const struct request_
     set_finished(state, txn);
 }
 
-/* True if the transaction is visible and every awaited replica has bound it. */
+/* True if the transaction is published and every awaited replica has bound it. Lagging replicas are
+ * not awaited, so being visible is not enough: it could finish before any replica has bound it. */
 static bool is_complete(const struct state *state, const struct txn *txn)
 {
-    if (txn->state != TXN_VISIBLE)
+    if (!txn_is_published(txn, &state->catalog))
         return false;
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];

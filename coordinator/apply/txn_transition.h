@@ -7,6 +7,7 @@
 #ifndef TG_COORDINATOR_APPLY_TXN_TRANSITION_H
 #define TG_COORDINATOR_APPLY_TXN_TRANSITION_H
 
+#include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
 
 /* Creates a transaction in PREPARE with the next id. */
@@ -25,11 +26,15 @@ struct txn *txn_commit_drop(struct state *state, struct table *table, const bool
 /* Likewise for a restore, which the caller then applies to the catalog. It is published to each
  * partition of version `parent` that has been written since. */
 struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent);
-void txn_set_visible(struct state *state, struct txn *txn);
+/* Makes a COMMITTED transaction visible before it is published, and returns true, if rule 23 allows. */
+bool txn_set_visible_if_sealed(struct state *state, struct txn *txn,
+                               const struct reachability *reachability);
+/* A quorum has bound the transaction, which is next in all its tables. It becomes visible too. */
+void txn_set_published(struct state *state, struct txn *txn);
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason);
 
-/* Finishes a publishing transaction, and returns true, if every awaited replica has bound it. */
+/* Finishes a publishing transaction, and returns true, if it is published and every awaited replica has bound it. */
 bool txn_finish_if_complete(struct state *state, struct txn *txn);
 /* The same for all publishing transactions. Call it whenever a replica stops being awaited. */
 void txn_finish_all_complete(struct state *state);

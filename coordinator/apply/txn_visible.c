@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that record which replicas have bound a version, and make it visible. */
+/* Commands that record which replicas have bound a version, and publish it or make it visible. */
 #include <inttypes.h>
 
 #include "common/base/log.h"
@@ -35,25 +35,37 @@ static int confirm(struct state *state, const struct visible_txn *entry, struct 
     return 0;
 }
 
-static int make_visible(struct state *state, const struct visible_txn *entry, struct tg_errmsg *msg)
+static bool is_next(const struct state *state, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct txn_table_ref *ref = &txn->tables[i];
+        if (!ref->dropped &&
+            ref->version != table_published(catalog_table_by_id(&state->catalog, ref->table)) + 1)
+            return false;
+    }
+    return true;
+}
+
+static int make_published(struct state *state, const struct visible_txn *entry,
+                          struct tg_errmsg *msg)
 {
     struct txn *txn = txn_table_find(&state->txns, entry->txn);
-    if (txn == NULL || txn->state != TXN_COMMITTED)
+    if (txn == NULL || (txn->state != TXN_COMMITTED && txn->state != TXN_VISIBLE) ||
+        txn_is_published(txn, &state->catalog))
         return confirm(state, entry, msg);
     if (entry->tablet_count != txn->publish_count)
         return tg_fail(msg, TG_INVALID, "transaction [%" PRIu64 "] publishes %u tablets", txn->id,
                        txn->publish_count);
-    int err = txn_may_become_visible(state, txn, entry->confirmed, entry->one_is_enough);
-    if (err == TG_STALE)
-        return tg_fail(msg, err,
-                       "an older version of a table of transaction [%" PRIu64 "] is not visible",
+    if (!is_next(state, txn))
+        return tg_fail(msg, TG_STALE,
+                       "an older version of a table of transaction [%" PRIu64 "] is not published",
                        txn->id);
-    if (err != 0)
-        return tg_fail(msg, err,
+    if (!txn_has_publish_quorum(state, txn, entry->confirmed, entry->one_is_enough))
+        return tg_fail(msg, TG_QUORUM,
                        "too few healthy replicas have bound a tablet of transaction [%" PRIu64 "]",
                        txn->id);
     merge_confirmed(state, txn, entry->confirmed);
-    txn_set_visible(state, txn);
+    txn_set_published(state, txn);
     txn_finish_if_complete(state, txn);
     return 0;
 }
@@ -81,11 +93,28 @@ static int for_each(struct state *state, const struct command_visible *command,
 int apply_txn_visible(struct state *state, const struct command_visible *command,
                       struct apply_result *result)
 {
-    return for_each(state, command, make_visible, result);
+    return for_each(state, command, make_published, result);
 }
 
 int apply_txn_confirm(struct state *state, const struct command_visible *command,
                       struct apply_result *result)
 {
     return for_each(state, command, confirm, result);
+}
+
+int apply_txn_visible_sealed(struct state *state, const struct command_sealed *command,
+                             struct apply_result *result)
+{
+    uint32_t count = 0;
+    uint64_t tablets = 0; /* bounds the work of this turn of the loop */
+    for (struct txn *txn = state->txns.publishing.first;
+         txn != NULL && count < COMMAND_SEALED_TXNS_MAX && tablets < TXN_TABLETS_MAX;
+         txn = txn->next) {
+        if (txn_set_visible_if_sealed(state, txn, &command->reachability)) {
+            count++;
+            tablets += txn->publish_count;
+        }
+    }
+    result->time_us = state->timestamp_us;
+    return 0;
 }

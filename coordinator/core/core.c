@@ -24,7 +24,7 @@
 static const struct daemon_type *const daemon_types[] = {
     &cluster_init_daemon,  /* first: its command starts the log of a new cluster */
     &limits_daemon,        /* replicates the leader's limits */
-    &publish_daemon,       /* makes commits visible */
+    &publish_daemon,       /* has replicas bind commits */
     &members_daemon,       /* changes the Raft configuration */
     &txn_archiver,         /* moves finished transactions out of memory */
     &compare_daemon,       /* compares the rows of replicas */

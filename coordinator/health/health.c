@@ -273,7 +273,8 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
     return false;
 }
 
-/* A visible version stays visible, so even a deposed leader's state is safe to report. */
+/* Replicas may flush what is listed, so it ends with the published version: DECLARE_LOST may still give
+ * later ones another predecessor. It never falls, so even a deposed leader's state is safe to report. */
 static void list_visible(const struct state *state, const struct msg_heartbeat *message,
                          struct msg_heartbeat_reply *reply)
 {
@@ -281,8 +282,8 @@ static void list_visible(const struct state *state, const struct msg_heartbeat *
         const struct tablet *tablet = catalog_tablet(&state->catalog, message->tablets[i]);
 
         if (tablet != NULL)
-            reply->visible[reply->visible_count++] =
-                (struct visible_version){.tablet = tablet->id, .version = tablet->table->visible};
+            reply->visible[reply->visible_count++] = (struct visible_version){
+                .tablet = tablet->id, .version = table_published(tablet->table)};
     }
 }
 

@@ -140,7 +140,7 @@ static void conclude(struct compare_daemon *d, struct comparison *c, const struc
 /* A comparison does not hold back clean; it starts again if its version expires. */
 static void start_reading(struct comparison *c, const struct tablet *tablet)
 {
-    c->version = tablet->table->visible;
+    c->version = table_published(tablet->table);
     c->schema_id = table_schema_at(tablet->table, c->version)->id;
     c->clustered = tablet_partition(tablet)->clustering.mark;
     for (unsigned i = 0; i < REPLICAS_MAX; i++) {

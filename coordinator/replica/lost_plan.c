@@ -15,7 +15,7 @@ static int check_next(const struct state *state, const struct daemon *repairs,
 {
     const struct txn *txn = table_publishing_txn(state, tablet->table, next);
 
-    if (txn == NULL || txn->state != TXN_COMMITTED)
+    if (txn == NULL || txn_is_published(txn, &state->catalog))
         return 0;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         node_id node = tablet->replicas[i].node;
@@ -125,7 +125,7 @@ int lost_plan(const struct state *state, const struct daemon *repairs,
         version_t version = tablet->touched[i - 1];
         const struct txn *txn = table_publishing_txn(state, tablet->table, version);
 
-        if (txn != NULL && txn_can_be_bound(txn, tablet->id))
+        if (txn != NULL && txn_can_be_bound(txn, &state->catalog, tablet->id))
             continue; /* it can still be published */
         next = version;
     }

@@ -66,12 +66,12 @@ static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair
     return repair->round_took_ms <= REPAIR_SHORT_ROUND_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
 }
 
-/* Sets the tablet's first version that is not yet visible, and its predecessor. */
+/* Sets the tablet's first version that is not yet published, and its predecessor. */
 static void set_next_version(const struct tablet *tablet, struct msg_clone *message)
 {
     uint32_t at = tablet->touched_count;
 
-    while (at > 0 && tablet->touched[at - 1] > tablet->table->visible)
+    while (at > 0 && tablet->touched[at - 1] > table_published(tablet->table))
         at--;
     message->next = at < tablet->touched_count ? tablet->touched[at] : 0;
     message->prev = message->next != 0 && at > 0 ? tablet->touched[at - 1] : 0;

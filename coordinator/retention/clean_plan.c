@@ -186,6 +186,12 @@ static bool awaits_repair(const struct plan *plan, const struct table_action *ac
            plan->view->elapsed_ms < action->requested_ms + CLEAN_REPAIR_WAIT_MS;
 }
 
+bool clean_action_may_start(const struct table *table, const struct table_action *action)
+{
+    return table->unpublished == 0 ||
+           table_version_time(table, table_published(table) + 1) > action->id;
+}
+
 static void plan_action(const struct plan *plan, const struct table_action *action,
                         bool record_is_current)
 {
@@ -202,9 +208,10 @@ static void plan_action(const struct plan *plan, const struct table_action *acti
             return;
         if (work != NULL)
             command.action.stats = work->requested[action->kind];
-    } else if (action->kind == ACTION_CLEAN &&
-               (plan_begin(plan, action->horizon, action->id) || awaits_repair(plan, action) ||
-                !record_is_current)) {
+    } else if (!clean_action_may_start(plan->table, action) ||
+               (action->kind == ACTION_CLEAN &&
+                (plan_begin(plan, action->horizon, action->id) || awaits_repair(plan, action) ||
+                 !record_is_current))) {
         return;
     }
     plan->emit(plan->data, &command);

@@ -40,5 +40,8 @@ const struct read_pin *clean_next_pin(const struct clean_view *view, const struc
 
 /* True once no live participant can start a read that was resolved before the epoch. */
 bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch);
+/* True once the versions that were visible when the action was requested are published. Replicas carry
+ * out an action only on published versions. */
+bool clean_action_may_start(const struct table *table, const struct table_action *action);
 
 #endif

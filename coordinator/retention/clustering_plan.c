@@ -184,6 +184,8 @@ void clustering_plan(const struct clean_view *view, const struct table *table, b
 
     if (table->dropped)
         return;
+    if (action != NULL && !clean_action_may_start(table, action))
+        action = NULL;
     if (automatic || action != NULL)
         plan_in_place(&plan, action);
     plan_rebucket(&plan);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes requests, from RPC or from this node's HTTP API, to their handlers. Runs on the event
  * loop.
- * A follower serves MSG_STATUS, reads with consistency=local and reads of immutable history. It
+ * A follower serves MSG_STATUS, reads with consistency=local and reads of published history. It
  * fails everything else with TG_NOT_LEADER. */
 #ifndef TG_COORDINATOR_RPC_DISPATCH_H
 #define TG_COORDINATOR_RPC_DISPATCH_H

@@ -2,16 +2,26 @@
 /* MSG_READ_POINT and MSG_READ_DATABASE: resolve the version that a read sees.
  * Immutable history is served immediately, by any coordinator. A read of the latest version waits
  * for a read barrier, so it sees every commit acknowledged before it arrived. A read as of a time after
- * the closed timestamp waits for a batch that closes that time, which makes it repeatable. */
+ * the closed timestamp waits for a batch that closes that time, which makes it repeatable.
+ *
+ * A version may be visible before any replica has bound it (rule 23). The leader then holds the resolved
+ * point until replicas can serve it. A follower does not know when they can, so it sends the client to
+ * the leader, or resolves a local read of the latest version to the published one. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/rpc/dispatch_request.h"
 #include "coordinator/state/database_point.h"
 
-enum { READ_AHEAD_US_MAX = 500000 };
+enum {
+    READ_AHEAD_US_MAX = 500000,
+    /* Both end before the attempt of the leader client, which then tries again. */
+    HOLD_MS = 4000,
+    HOLD_ANY_MS = 800 /* of a request that it would next send to a follower */
+};
 
 static void fill_nodes(const struct state *state, struct msg_read_point_reply *reply)
 {
@@ -49,38 +59,132 @@ static void grant_lease(struct dispatch_request *request, struct msg_read_point_
                          : request->state->timestamp_us;
 }
 
+/* The points of a response that are not published. */
+struct unpublished {
+    uint32_t count;
+    struct table_version versions[READ_TABLES_MAX];
+    uint64_t first_us; /* when the first of their tables' unpublished versions completed */
+    size_t bytes;      /* of all points, roughly */
+};
+
+static void add_point(const struct state *state, const struct msg_read_point_reply *point,
+                      struct unpublished *found)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, point->table);
+
+    found->bytes += sizeof *point + table->definition_bytes +
+                    point->partitions.count * sizeof *point->partitions.list +
+                    point->tablet_count * sizeof *point->tablets +
+                    state->participants.count * sizeof *point->nodes +
+                    point->version_count * sizeof *point->versions;
+    if (point->version <= table_published(table))
+        return;
+    uint64_t us = table_version_time(table, table_published(table) + 1);
+    found->first_us = found->count == 0 ? us : MIN(found->first_us, us);
+    found->versions[found->count++] = (struct table_version){table->id, point->version};
+}
+
+static void on_bound(void *data, int err)
+{
+    struct dispatch_request *request = data;
+
+    if (err == 0)
+        dispatch_reply(request);
+    else
+        dispatch_fail(request, err,
+                      err == TG_BUSY ? "no replica has bound the version yet; retry later" : "");
+}
+
+static void reply_when_bound(struct dispatch_request *request, const struct unpublished *found)
+{
+    const struct dispatch *dispatch = request->dispatch;
+    const struct msg_read_point *message = request->message;
+    const struct publish_read read = {
+        .versions = found->versions,
+        .count = found->count,
+        .bytes = found->bytes,
+        .timeout_ms = message->local || message->bound.at != READ_LATEST ? HOLD_ANY_MS : HOLD_MS,
+        .done = on_bound,
+        .data = request};
+
+    if (found->count == 0)
+        dispatch_reply(request);
+    else if (dispatch->publisher == NULL || !consensus_is_leader(dispatch->consensus))
+        dispatch_fail(request, TG_NOT_LEADER, "");
+    else
+        publish_daemon_await(dispatch->publisher, &read);
+}
+
+static bool may_be_stale(const struct dispatch_request *request)
+{
+    const struct msg_read_point *message = request->message;
+
+    return message->local && message->bound.at == READ_LATEST &&
+           !consensus_is_leader(request->dispatch->consensus);
+}
+
+/* Replaces the point of the latest version. Fails if the read's changes start after the published one. */
+static int resolve_published(const struct dispatch_request *request, uint64_t now_us)
+{
+    struct msg_read_point message = *(const struct msg_read_point *)request->message;
+    struct msg_read_point_reply *reply = request->reply;
+    uint64_t ttl_us = reply->ttl_us; /* both versions have the same schema */
+
+    message.bound = (struct read_bound){
+        .at = READ_VERSION, .value = table_published(find_table(request->state, &message))};
+    msg_read_point_reply_close(reply);
+    msg_read_point_reply_init(reply);
+    int err = catalog_read_point(request->state, &message, now_us, reply, NULL);
+    reply->ttl_us = ttl_us;
+    return err;
+}
+
 static void resolve(struct dispatch_request *request)
 {
     const struct consensus *consensus = request->dispatch->consensus;
     const struct msg_read_point *message = request->message;
+    const uint64_t now_us = consensus->ops->now_us(consensus);
+    struct unpublished found = {0};
     struct tg_errmsg msg = {{0}};
 
     msg_read_point_reply_init(request->reply);
-    int err = catalog_read_point(request->state, request->message,
-                                 consensus->ops->now_us(consensus), request->reply, &msg);
+    int err = catalog_read_point(request->state, message, now_us, request->reply, &msg);
     if (err != 0) {
         dispatch_fail(request, err, msg.text);
         return;
     }
+    add_point(request->state, request->reply, &found);
+    if (found.count > 0 && may_be_stale(request) && resolve_published(request, now_us) == 0)
+        found.count = 0;
     fill_nodes(request->state, request->reply);
     if (message->wants_lease)
         grant_lease(request, request->reply);
-    dispatch_reply(request);
+    reply_when_bound(request, &found);
 }
 
 static void resolve_database(struct dispatch_request *request)
 {
     struct msg_read_database_reply *reply = request->reply;
+    struct msg_read_point message = *(const struct msg_read_point *)request->message;
+    struct unpublished found = {0};
     struct tg_errmsg msg = {{0}};
-    int err = catalog_database_point(request->state, request->message, reply, &msg);
+    int err = catalog_database_point(request->state, &message, reply, &msg);
 
     if (err != 0) {
         dispatch_fail(request, err, msg.text);
         return;
     }
     for (uint32_t i = 0; i < reply->table_count; i++)
+        add_point(request->state, &reply->tables[i].point, &found);
+    if (found.count > 0 && may_be_stale(request)) {
+        message.bound = (struct read_bound){.at = READ_TIME, .value = found.first_us - 1};
+        msg_read_database_reply_close(reply);
+        if (catalog_database_point(request->state, &message, reply, NULL) == 0)
+            found.count = 0;
+    }
+    for (uint32_t i = 0; i < reply->table_count; i++)
         fill_nodes(request->state, &reply->tables[i].point);
-    dispatch_reply(request);
+    reply_when_bound(request, &found);
 }
 
 /* The latest time that the read refers to, or 0. */

@@ -235,7 +235,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)       \
     F(ADDED(RECORD(schema_history)), history)                                                \
     F(ADDED(RECORD(index_list)), indexes)                                                    \
-    F(ADDED(RECORD(auto_tracking)), auto_tracking)
+    F(ADDED(RECORD(auto_tracking)), auto_tracking)                                           \
+    F(ADDED(UINT(version_t)), unpublished)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

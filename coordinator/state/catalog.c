@@ -407,7 +407,7 @@ void tablet_touch(struct tablet *tablet, version_t version)
 
 void tablet_forget_touches(struct tablet *tablet)
 {
-    version_t needed = tablet->table->visible;
+    version_t needed = table_published(tablet->table);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].catching_up && tablet->replicas[i].last_missing < needed)
             needed = tablet->replicas[i].last_missing;

@@ -154,6 +154,7 @@ struct table {
     struct tablet **tablets; /* by partition and bucket, and so by id; owned */
     version_t committed;     /* latest committed version */
     version_t visible;       /* latest visible version; all earlier ones are visible */
+    version_t unpublished;   /* so many of the last visible versions; see table_published */
     /* The TRUNCATE versions above the horizon and the last one before; ascending; owned. */
     version_t *truncations;
     uint32_t truncation_count;
@@ -240,7 +241,7 @@ uint8_t tablet_joining(const struct tablet *tablet);
  * or fewer replicas. With write_quorum = all, every replica that is not joining, up to
  * replication_num. */
 uint32_t tablet_write_quorum(const struct tablet *tablet);
-/* True if `confirmed` has enough healthy replicas for a version to become visible: a majority of
+/* True if `confirmed` has enough healthy replicas for a version to be published: a majority of
  * replication_num, or one if one_is_enough. */
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough);
 /* Slot of the node, -1 if it has no replica of this tablet. */
@@ -269,6 +270,14 @@ version_t table_last_truncation(const struct table *table, version_t at);
 version_t table_version_at(const struct table *table, uint64_t us);
 /* The completion time of a readable version; for version 0, the table's creation time. */
 uint64_t table_version_time(const struct table *table, version_t version);
+
+/* The latest version that, like all earlier ones, a quorum of each tablet has bound (rule 23). Use it,
+ * not table->visible, wherever replicas are expected to have a version. Later visible versions only
+ * add rowsets, which may still be staged. */
+static inline version_t table_published(const struct table *table)
+{
+    return table->visible - table->unpublished;
+}
 
 static inline version_t tablet_last_touched(const struct tablet *tablet)
 {
@@ -303,7 +312,7 @@ void partition_add_truncation(struct partition *partition, version_t version);
 /* Forgets the truncations that only versions below the horizon need. */
 void table_forget_before(struct table *table, version_t horizon);
 void tablet_touch(struct tablet *tablet, version_t version);
-/* Forgets the touches before the last visible one, except those that a replica that is catching up
+/* Forgets the touches before the last published one, except those that a replica that is catching up
  * is verified against. */
 void tablet_forget_touches(struct tablet *tablet);
 /* Records a loss, merging it with those it overlaps. */

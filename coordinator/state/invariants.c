@@ -46,7 +46,7 @@ static const char *check_tablet(const struct table *table, const struct tablet *
                 tablet->first_touched <= tablet_next_touched(tablet, 0),
             "the versions of a tablet are out of order");
     REQUIRE(tablet_last_touched(tablet) <= table->committed, "a tablet has an uncommitted version");
-    REQUIRE(tablet->changes_lost <= table->visible, "lost changes are not visible");
+    REQUIRE(tablet->changes_lost <= table_published(table), "lost changes are not published");
     return NULL;
 }
 
@@ -55,6 +55,9 @@ const char *table_check(const struct table *table)
     const char *violation = table_retention_check(&table->retention, table->visible);
 
     REQUIRE(table->visible <= table->committed, "a visible version is not committed");
+    REQUIRE(table->unpublished <= table->visible, "a table has too many unpublished versions");
+    REQUIRE(table->unpublished == 0 || table->retention.horizon <= table_published(table),
+            "the horizon is not published");
     REQUIRE(table->times_dropped + table->times.count == table->visible &&
                 (table->times_dropped == 0 || table->times_dropped < table->retention.horizon),
             "a readable version has no time");
@@ -82,11 +85,22 @@ static const char *check_versions(const struct state *state, const struct table 
                 "the times of versions are out of order");
         last_us = time_us;
     }
-    for (version_t v = table->visible + 1; v <= table->committed && !table->dropped; v++) {
+    for (version_t v = table_published(table) + 1; v <= table->committed && !table->dropped; v++) {
         const struct txn *txn = table_publishing_txn(state, table, v);
 
-        REQUIRE(txn != NULL && txn->state == TXN_COMMITTED,
+        REQUIRE(txn != NULL && txn->state == (v <= table->visible ? TXN_VISIBLE : TXN_COMMITTED),
                 "no transaction is publishing a committed version");
+        REQUIRE(!txn_is_published(txn, &state->catalog),
+                "a transaction is published in only some of its tables");
+        REQUIRE(v > table->visible || txn_only_adds_rows(txn),
+                "a version that replaces rows is visible before it is published");
+        for (uint32_t i = 0; i < txn->publish_count; i++) {
+            const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
+
+            REQUIRE(tablet->table != table || txn->publish[i].lost ||
+                        tablet_next_touched(tablet, v - 1) == v,
+                    "a tablet has forgotten an unpublished version");
+        }
     }
     return NULL;
 }

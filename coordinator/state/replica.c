@@ -112,7 +112,7 @@ static version_t tablet_horizon_limit(const struct tablet *tablet, version_t lim
 
 version_t table_horizon_limit(const struct state *state, const struct table *table)
 {
-    version_t limit = table->visible;
+    version_t limit = table_published(table);
     for (uint32_t i = 0; i < table->tablet_count; i++)
         limit = tablet_horizon_limit(table->tablets[i], limit);
     /* An unconfirmed version may be published again. The list is in commit order. */
@@ -141,7 +141,7 @@ version_t tablet_lost_overwrite(const struct state *state, const struct tablet *
         const struct txn_publish_tablet *publish =
             txn_find_publish(txn, tablet->table->id, tablet->id);
         if (publish != NULL && publish->replace && txn->state == TXN_COMMITTED &&
-            !txn_can_be_bound(txn, tablet->id))
+            !txn_can_be_bound(txn, &state->catalog, tablet->id))
             return txn_table_version(txn, tablet->table->id);
     }
     return 0;

@@ -35,7 +35,7 @@ void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct
 bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t sealed, uint8_t planned,
                     version_t version);
 
-/* The highest horizon at which every repair of the table can still finish; at most its visible
+/* The highest horizon at which every repair of the table can still finish; at most its published
  * version. A replica that is merely lagging does not limit it, because it can clone a snapshot.
  * Visits the table's tablets and the transactions being published. */
 version_t table_horizon_limit(const struct state *state, const struct table *table);

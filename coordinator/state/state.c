@@ -127,29 +127,18 @@ bool state_staged_is_garbage(const struct state *state, txn_id id, bool may_be_c
     return !may_be_clone;
 }
 
-int txn_may_become_visible(const struct state *state, const struct txn *txn,
-                           const uint8_t *confirmed, bool one_is_enough)
+bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
+                            bool one_is_enough)
 {
-    if (txn->state != TXN_COMMITTED)
-        return TG_TXN_STATE;
-    for (uint32_t i = 0; i < txn->table_count; i++) {
-        const struct txn_table_ref *ref = &txn->tables[i];
-        if (ref->dropped)
-            continue;
-        const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
-        if (ref->version != table->visible + 1)
-            return TG_STALE;
-    }
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];
         if (txn->tables[publish->table_index].dropped || publish->lost)
             continue;
         const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
-        uint8_t bits = (uint8_t)(publish->confirmed | (confirmed != NULL ? confirmed[i] : 0));
-        if (!tablet_published(tablet, bits, one_is_enough))
-            return TG_QUORUM;
+        if (!tablet_published(tablet, (uint8_t)(publish->confirmed | bound[i]), one_is_enough))
+            return false;
     }
-    return 0;
+    return true;
 }
 
 int state_check_node_level(const struct state *state, uint32_t level, struct tg_errmsg *msg)

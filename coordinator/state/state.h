@@ -84,11 +84,10 @@ bool state_txn_is_evicted(const struct state *state, txn_id txn);
  * Pass may_be_clone if the node has a lagging replica. */
 bool state_staged_is_garbage(const struct state *state, txn_id txn, bool may_be_clone);
 
-/* The precondition of TXN_VISIBLE. `confirmed` has one slot mask per publish tablet, or is NULL.
- * Dropped tables count as published. Returns 0, TG_TXN_STATE (not COMMITTED), TG_STALE (an earlier
- * version of one of its tables is not visible) or TG_QUORUM. */
-int txn_may_become_visible(const struct state *state, const struct txn *txn,
-                           const uint8_t *confirmed, bool one_is_enough);
+/* True if a quorum of each tablet has bound a committed transaction (rule 3). `bound` has one slot mask
+ * per publish tablet, which adds to the confirmed slots. Dropped tables and lost tablets need none. */
+bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
+                            bool one_is_enough);
 
 /* ---- Modification, for coordinator/apply and coordinator/snapshot ---- */
 

@@ -87,9 +87,20 @@ const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_i
                : bsearch(&key, txn->publish, txn->publish_count, sizeof key, compare_publish);
 }
 
-bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
+bool txn_is_published(const struct txn *txn, const struct catalog *catalog)
 {
-    if (txn->state != TXN_COMMITTED)
+    for (uint32_t i = 0; txn->state == TXN_VISIBLE && !txn->confirmed && i < txn->table_count;
+         i++) {
+        const struct txn_table_ref *ref = &txn->tables[i];
+        if (!ref->dropped) /* one entry publishes it in all its tables */
+            return ref->version <= table_published(catalog_table_by_id(catalog, ref->table));
+    }
+    return txn->state == TXN_VISIBLE;
+}
+
+bool txn_can_be_bound(const struct txn *txn, const struct catalog *catalog, tablet_id tablet)
+{
+    if (txn_is_published(txn, catalog))
         return false;
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet);
@@ -97,6 +108,15 @@ bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
             return false;
     }
     return true;
+}
+
+bool txn_only_adds_rows(const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        if (txn->loads[i].intent.overwrite || txn->loads[i].intent.staged != 0)
+            return false;
+    }
+    return txn->load_count > 0;
 }
 
 enum overwrite txn_overwrites(const struct txn *txn, table_id table)
@@ -156,6 +176,9 @@ static const char *check_references(const struct txn *txn, const struct catalog 
                 "the version of a transaction contradicts its state");
         REQUIRE(txn->tables[i].version <= table->committed,
                 "a transaction has a version that its table lacks");
+        REQUIRE(is_open || txn->tables[i].dropped ||
+                    (txn->tables[i].version <= table->visible) == (txn->state == TXN_VISIBLE),
+                "the state of a transaction contradicts the visible version");
     }
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];

@@ -111,8 +111,13 @@ uint32_t txn_load_seek(const struct txn_load *load, tablet_id tablet);
 /* The tablet's entry in the publish list, or NULL. */
 const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_id table,
                                                   tablet_id tablet);
-/* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
-bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
+/* True if the transaction is VISIBLE, and published in all its tables that still exist. */
+bool txn_is_published(const struct txn *txn, const struct catalog *catalog);
+/* True if a committed transaction is not published and each of its rowsets in the tablet has a sealed
+ * copy. */
+bool txn_can_be_bound(const struct txn *txn, const struct catalog *catalog, tablet_id tablet);
+/* True if an unfinished transaction has loads, and none overwrites or rebuckets. */
+bool txn_only_adds_rows(const struct txn *txn);
 /* How much of a table the loads of an unfinished transaction replace. */
 enum overwrite { OVERWRITE_NONE, OVERWRITE_PARTITIONS, OVERWRITE_TABLE };
 enum overwrite txn_overwrites(const struct txn *txn, table_id table);

@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drives COMMITTED transactions to VISIBLE.
+/* Publishes committed transactions.
  *
  * The replicated state records which replicas have confirmed each tablet. The daemon adds what
  * responses have shown since (struct progress). Each participant has one MSG_PUBLISH in flight;
  * commits that arrive meanwhile are batched into the next. Participants bind a tablet's versions in
- * order, so messages are sorted by version. Binding may run ahead of visibility. */
+ * order, so messages are sorted by version.
+ *
+ * A client waits for the binds of a COMMITTED transaction, so they are sent and logged at once. Those of
+ * a VISIBLE one are sent in batches, unless a read needs them. The list is in commit order, so a commit
+ * time separates the transactions that are due from those that wait for the next batch. */
 #include "coordinator/txn/publish_daemon.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <utlist.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
@@ -31,8 +36,8 @@ struct progress {
     uint8_t *bound;         /* per publish tablet: slots that have bound it */
     uint8_t *missing;       /* per publish tablet: slots with a missing or corrupt rowset */
     uint64_t moves;         /* catalog.moves for which the slot masks are valid */
-    bool proposed;          /* a TXN_VISIBLE or TXN_CONFIRM for it is in flight */
-    uint64_t confirm_by_ms; /* deadline for proposing TXN_CONFIRM; 0 if not ready */
+    bool proposed;          /* a TXN_VISIBLE for it is in flight */
+    uint64_t confirm_by_ms; /* deadline for proposing the next; 0 if not ready */
     UT_hash_handle hh;
 };
 
@@ -43,12 +48,31 @@ struct peer {
     struct msg_publish sent; /* the request in flight; without binds if there is none */
     uint64_t not_before_ms;  /* backoff after a failure */
     uint64_t retry_ms;
+    uint64_t sent_ms, sent_seq; /* of the last request */
+    uint64_t failed_seq;        /* of the last completed one, unless it bound everything */
 };
 
-/* A TXN_VISIBLE or TXN_CONFIRM that is being built. */
+/* The transactions of a TXN_VISIBLE that is being built. */
 struct proposal {
-    struct command command;
-    size_t visible_bytes; /* upper bound on the encoded size of command.visible */
+    uint32_t count;
+    size_t bytes; /* upper bound on the encoded size */
+    const struct txn *txns[PUBLISH_VISIBLE_MAX];
+};
+
+/* A version of a table, in a hash table. */
+struct frontier {
+    table_id table;
+    version_t version;
+    UT_hash_handle hh;
+};
+
+struct held_read {
+    struct publish_read read;
+    uint64_t until_ms;
+    uint64_t after_seq; /* the last request that was sent before it arrived */
+    int err;
+    struct held_read *prev, *next;
+    struct table_version versions[];
 };
 
 struct publish_daemon {
@@ -56,6 +80,15 @@ struct publish_daemon {
     struct progress *progress;
     struct peer peers[NODES_MAX];
     uint32_t peer_count;
+    uint64_t request_seq;   /* counts requests */
+    uint64_t due_us;        /* commits up to this time are being sent */
+    uint64_t seen_us;       /* and up to this one, counted in `batched` */
+    uint32_t batched;       /* commits that are not due */
+    uint64_t next_batch_ms; /* when they are */
+    struct frontier *bound; /* bound on a majority, although not yet published */
+    struct held_read *reads;
+    uint32_t read_count;
+    size_t read_bytes;
 };
 
 static void free_progress(struct publish_daemon *d, struct progress *p)
@@ -247,6 +280,7 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
     } else {
         log_debug("publish", "request_failed node=%u error=%s", peer->node, tg_err_name(err));
     }
+    peer->failed_seq = ok ? 0 : peer->sent_seq;
     if (!ok) {
         peer->not_before_ms = daemon_now_ms(daemon) + peer->retry_ms;
         peer->retry_ms = MIN(peer->retry_ms * 2, PUBLISH_RETRY_MS_MAX);
@@ -256,6 +290,17 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
 }
 
 /* ---- Proposals ---- */
+
+struct reachability publish_reachability(const struct state *state, const struct health *health,
+                                         uint64_t now_ms)
+{
+    struct reachability result = {.known = state->feature_level >= 2};
+
+    for (uint32_t i = 0; result.known && i < state->participants.count; i++)
+        if (!health_is_reachable(health, state->participants.list[i].node, now_ms))
+            result.unreachable[result.unreachable_count++] = state->participants.list[i].node;
+    return result;
+}
 
 /* arg: the command's transactions, followed by 0. */
 static void on_proposed(struct daemon *daemon, const void *arg, int err,
@@ -271,64 +316,65 @@ static void on_proposed(struct daemon *daemon, const void *arg, int err,
             p->proposed = false;
     }
     log_refusal(daemon, NULL, err, result);
+    if (err == 0 && result->err == 0)
+        daemon_run(daemon); /* for what did not fit */
 }
 
-/* Frees the proposal. */
-static void propose(struct publish_daemon *d, struct proposal *q)
+static bool one_is_enough(const struct publish_daemon *d, const struct txn *txn,
+                          uint64_t elapsed_ms)
 {
-    const struct command_visible *visible = &q->command.visible;
-    txn_id txns[PUBLISH_VISIBLE_MAX + 1];
+    return elapsed_ms - txn->commit_elapsed_ms >= d->base.context->options.publish_wait_ms;
+}
 
-    for (uint32_t i = 0; i < visible->count; i++)
-        txns[i] = visible->txns[i].txn;
-    txns[visible->count] = 0;
-    daemon_propose(&d->base, &q->command, on_proposed,
-                   slice_of(txns, (visible->count + 1) * sizeof *txns));
-    command_close(&q->command);
-    free(q);
+static void propose(struct publish_daemon *d, const struct proposal *q, uint64_t elapsed_ms)
+{
+    struct command command = {.type = COMMAND_TXN_VISIBLE, .visible.count = q->count};
+    txn_id ids[PUBLISH_VISIBLE_MAX + 1];
+
+    command.visible.txns = tg_must_calloc(q->count, sizeof *command.visible.txns);
+    for (uint32_t i = 0; i < q->count; i++) {
+        struct progress *p = progress_of(d, q->txns[i]);
+
+        command.visible.txns[i] =
+            (struct visible_txn){.txn = p->txn,
+                                 .one_is_enough = one_is_enough(d, q->txns[i], elapsed_ms),
+                                 .tablet_count = p->tablet_count,
+                                 .confirmed = p->bound};
+        ids[i] = p->txn;
+        p->proposed = true;
+        p->confirm_by_ms = 0;
+    }
+    ids[q->count] = 0;
+    daemon_propose(&d->base, &command, on_proposed, slice_of(ids, (q->count + 1) * sizeof *ids));
+    free(command.visible.txns);
+    FAILPOINT("coord.visible_proposed");
+}
+
+static void propose_sealed(struct publish_daemon *d)
+{
+    const struct command command = {
+        .type = COMMAND_TXN_VISIBLE_SEALED,
+        .sealed.reachability = publish_reachability(daemon_state(&d->base), d->base.context->health,
+                                                    daemon_now_ms(&d->base))};
+
+    if (command.sealed.reachability.known)
+        daemon_propose(&d->base, &command, NULL, DAEMON_NO_ARG);
 }
 
 /* A command that exceeds a batch could never be proposed, so its size is tracked. A single
  * transaction always fits. */
-static size_t visible_bytes(const struct progress *p)
+static bool add_txn(struct proposal *q, const struct txn *txn)
 {
-    return p->tablet_count + (size_t)VISIBLE_TXN_BYTES;
+    size_t bytes = q->bytes + txn->publish_count + VISIBLE_TXN_BYTES;
+
+    if (q->count == PUBLISH_VISIBLE_MAX || bytes > PUBLISH_VISIBLE_BYTES_MAX)
+        return false;
+    q->txns[q->count++] = txn;
+    q->bytes = bytes;
+    return true;
 }
 
-static bool fits(const struct proposal *q, const struct progress *p)
-{
-    return q == NULL || (q->command.visible.count < PUBLISH_VISIBLE_MAX &&
-                         q->visible_bytes + visible_bytes(p) <= PUBLISH_VISIBLE_BYTES_MAX);
-}
-
-static void add_txn(struct proposal **q, enum command_type type, struct progress *p,
-                    bool one_is_enough)
-{
-    TG_CHECK(!p->proposed && fits(*q, p));
-    if (*q == NULL) {
-        *q = tg_must_calloc(1, sizeof **q);
-        (*q)->command.type = type;
-        (*q)->command.visible.txns =
-            tg_must_calloc(PUBLISH_VISIBLE_MAX, sizeof(struct visible_txn));
-    }
-    struct command_visible *visible = &(*q)->command.visible;
-    struct visible_txn *v = &visible->txns[visible->count++];
-    (*q)->visible_bytes += visible_bytes(p);
-    v->txn = p->txn;
-    v->tablet_count = p->tablet_count;
-    v->one_is_enough = one_is_enough;
-    v->confirmed = tg_must_calloc(p->tablet_count + 1, 1);
-    memcpy(v->confirmed, p->bound, p->tablet_count);
-    p->proposed = true;
-}
-
-/* A table's visible version once the proposals in flight are applied. */
-struct frontier {
-    table_id table;
-    version_t visible;
-    UT_hash_handle hh;
-};
-
+/* A new entry starts at the table's published version. */
 static struct frontier *frontier_of(struct frontier **frontiers, const struct state *state,
                                     table_id id)
 {
@@ -336,122 +382,102 @@ static struct frontier *frontier_of(struct frontier **frontiers, const struct st
 
     HASH_FIND(hh, *frontiers, &id, sizeof id, r);
     if (r == NULL) {
-        const struct table *table = catalog_table_by_id(&state->catalog, id);
-
         r = tg_must_calloc(1, sizeof *r);
         r->table = id;
-        r->visible = table != NULL ? table->visible : 0;
+        r->version = table_published(catalog_table_by_id(&state->catalog, id));
         HASH_ADD(hh, *frontiers, table, sizeof r->table, r);
     }
     return r;
+}
+
+static void free_frontiers(struct frontier **frontiers)
+{
+    struct frontier *r = *frontiers;
+
+    HASH_CLEAR(hh, *frontiers);
+    for (struct frontier *next; r != NULL; r = next) {
+        next = r->hh.next;
+        free(r);
+    }
 }
 
 static bool is_next(struct frontier **frontiers, const struct state *state, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++)
         if (!txn->tables[i].dropped &&
-            frontier_of(frontiers, state, txn->tables[i].table)->visible + 1 !=
+            frontier_of(frontiers, state, txn->tables[i].table)->version + 1 !=
                 txn->tables[i].version)
             return false;
     return true;
 }
 
-/* The quorum part of txn_may_become_visible (rule 3). Version order is checked separately, because
- * it must allow for proposals in flight. */
-static bool has_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
-                       bool one_is_enough)
-{
-    for (uint32_t i = 0; i < txn->publish_count; i++) {
-        const struct tablet *tablet =
-            txn->tables[txn->publish[i].table_index].dropped || txn->publish[i].lost
-                ? NULL
-                : catalog_tablet(&state->catalog, txn->publish[i].tablet);
-
-        if (tablet != NULL && !tablet_published(tablet, bound[i], one_is_enough))
-            return false;
-    }
-    return true;
-}
-
-/* True if every awaited replica has bound a visible transaction. No client waits for the
- * confirmation, so *urgent is only set after PUBLISH_CONFIRM_MS. */
-static bool can_confirm(const struct state *state, const struct txn *txn, struct progress *p,
-                        uint64_t now_ms, bool *urgent)
-{
-    if (p->proposed || !publish_message_is_complete(state, txn, p->bound))
-        return false;
-    if (p->confirm_by_ms == 0)
-        p->confirm_by_ms = now_ms + PUBLISH_CONFIRM_MS;
-    *urgent |= now_ms >= p->confirm_by_ms;
-    return true;
-}
-
-static void propose_confirm(struct publish_daemon *d)
-{
-    const struct state *state = daemon_state(&d->base);
-    uint64_t now = daemon_now_ms(&d->base);
-    struct proposal *confirm = NULL;
-    bool urgent = false;
-
-    for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
-        struct progress *p = progress_of(d, txn);
-
-        if (!fits(confirm, p))
-            break;
-        if (txn->state == TXN_VISIBLE && can_confirm(state, txn, p, now, &urgent))
-            add_txn(&confirm, COMMAND_TXN_CONFIRM, p, false);
-    }
-    if (confirm != NULL)
-        propose(d, confirm);
-}
-
-/* Proposes TXN_VISIBLE for every transaction that has a quorum and is next in all its tables. The
- * list is in commit order, so one pass finds them all. TXN_CONFIRM shares the log entry of the next
- * TXN_VISIBLE, or is proposed alone after a short delay. */
+/* Proposes one TXN_VISIBLE for the transactions that have a quorum and are next in all their tables,
+ * and for the published ones that every awaited replica has bound. The list is in commit order, so one
+ * pass finds them all. Unless a client waits, the command is delayed, so that it usually does both. */
 static void propose_progress(struct publish_daemon *d)
 {
     const struct state *state = daemon_state(&d->base);
     uint64_t elapsed = daemon_elapsed_ms(&d->base);
     uint64_t now = daemon_now_ms(&d->base);
-    bool urgent = false;
-    struct proposal *visible = NULL;
-    struct frontier *frontiers = NULL;
-    struct frontier *r, *next;
+    bool client_waits = false, is_due = false;
+    struct proposal q = {0};
+    struct frontier *published = NULL; /* once the proposals in flight are applied */
 
-    for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
+    for (const struct txn *txn = state->txns.publishing.first;
+         txn != NULL && txn->commit_us <= d->due_us; txn = txn->next) {
         struct progress *p = progress_of(d, txn);
-        bool one = elapsed - txn->commit_elapsed_ms >= d->base.context->options.publish_wait_ms;
+        bool is_published = txn_is_published(txn, &state->catalog);
 
-        if (txn->state == TXN_VISIBLE) {
-            (void)can_confirm(state, txn, p, now, &urgent);
-            continue;
-        }
-        if (!is_next(&frontiers, state, txn))
+        if (!is_published && !is_next(&published, state, txn))
             continue;
         if (!p->proposed) {
-            if (!fits(visible, p) || !has_quorum(state, txn, p->bound, one))
+            bool ready = is_published ? publish_message_is_complete(state, txn, p->bound)
+                                      : txn_has_publish_quorum(state, txn, p->bound,
+                                                               one_is_enough(d, txn, elapsed));
+            if (!ready)
                 continue;
-            add_txn(&visible, COMMAND_TXN_VISIBLE, p, one);
+            if (!add_txn(&q, txn)) {
+                is_due = true;
+                break;
+            }
+            if (p->confirm_by_ms == 0)
+                p->confirm_by_ms = now + PUBLISH_CONFIRM_MS;
+            is_due |= now >= p->confirm_by_ms;
+            client_waits |= txn->state == TXN_COMMITTED;
         }
-        for (uint32_t i = 0; i < txn->table_count; i++)
+        for (uint32_t i = 0; !is_published && i < txn->table_count; i++)
             if (!txn->tables[i].dropped)
-                frontier_of(&frontiers, state, txn->tables[i].table)->visible++;
+                frontier_of(&published, state, txn->tables[i].table)->version++;
     }
-    HASH_ITER(hh, frontiers, r, next)
-    {
-        HASH_DEL(frontiers, r);
-        free(r);
-    }
-    if (visible != NULL) {
-        propose(d, visible);
-        FAILPOINT("coord.visible_proposed");
-        urgent = true;
-    }
-    if (urgent)
-        propose_confirm(d);
+    free_frontiers(&published);
+    if (client_waits || is_due || q.count >= PUBLISH_BATCH_TXNS)
+        propose(d, &q, elapsed);
+    if (client_waits)
+        propose_sealed(d);
 }
 
 /* ---- Sending ---- */
+
+/* Visits only the commits since the last call. Returns true if a batch has become due. */
+static bool collect_commits(struct publish_daemon *d, bool urgent)
+{
+    const struct txn *last = daemon_state(&d->base)->txns.publishing.last;
+    uint64_t now = daemon_now_ms(&d->base);
+
+    for (const struct txn *txn = last; txn != NULL && txn->commit_us > d->seen_us;
+         txn = txn->prev) {
+        d->batched++;
+        urgent |= txn->state == TXN_COMMITTED;
+    }
+    if (last != NULL)
+        d->seen_us = MAX(d->seen_us, last->commit_us);
+    if (d->batched == 0 || (!urgent && d->batched < PUBLISH_BATCH_TXNS && now < d->next_batch_ms))
+        return false;
+    d->due_us = d->seen_us;
+    d->batched = 0;
+    d->next_batch_ms = now + PUBLISH_BATCH_MS;
+    return true;
+}
 
 static void send_requests(struct publish_daemon *d)
 {
@@ -467,7 +493,7 @@ static void send_requests(struct publish_daemon *d)
             continue;
         peer->sent = (struct msg_publish){.node = participant->node, .epoch = participant->epoch};
         for (const struct txn *txn = state->txns.publishing.first;
-             txn != NULL &&
+             txn != NULL && txn->commit_us <= d->due_us &&
              publish_message_add(state, txn, progress_of(d, txn)->bound, &capacity, &peer->sent);
              txn = txn->next)
             ;
@@ -476,18 +502,158 @@ static void send_requests(struct publish_daemon *d)
             continue;
         }
         publish_message_sort(&peer->sent);
+        peer->sent_ms = now;
+        peer->sent_seq = ++d->request_seq;
         daemon_send(&d->base, participant, MSG_PUBLISH, &peer->sent, PUBLISH_RPC_MS, on_response,
                     DAEMON_ARG(peer->node));
     }
 }
+
+/* ---- Reads ---- */
+
+/* Whether the read should wait for another replica of a tablet that lacks a majority. One bind can serve
+ * it, so it then waits only for replicas that respond well. Without any, each live replica must fail
+ * after the read has arrived, because an earlier failure may predate a restart. Sets *send if a request
+ * has become due. */
+static bool awaits_replica(struct publish_daemon *d, const struct held_read *held,
+                           const struct tablet *tablet, uint8_t bound, bool *send)
+{
+    uint64_t now = daemon_now_ms(&d->base);
+    unsigned targets = tablet_publish_targets(tablet);
+    bool waits = false;
+
+    for (unsigned slots = targets & ~(unsigned)bound; slots != 0; slots &= slots - 1) {
+        node_id node = tablet->replicas[__builtin_ctz(slots)].node;
+        struct peer *peer = peer_of(d, node);
+
+        if (peer == NULL || !health_is_alive(d->base.context->health, node, now))
+            continue;
+        if ((targets & bound) != 0) {
+            waits |= peer->failed_seq == 0 &&
+                     (peer->sent.bind_count == 0 || now - peer->sent_ms < PUBLISH_SLOW_MS);
+        } else if (peer->failed_seq <= held->after_seq) {
+            *send |= now < peer->not_before_ms;
+            peer->not_before_ms = 0;
+            waits = true;
+        }
+    }
+    return waits;
+}
+
+/* Considers only this table's tablets, so that a failure in another table delays no read. */
+static bool awaits_version(struct publish_daemon *d, const struct held_read *held,
+                           struct table_version wanted, bool *send)
+{
+    const struct state *state = daemon_state(&d->base);
+    const struct table *table = catalog_table_by_id(&state->catalog, wanted.table);
+    bool has_majority = true;
+
+    if (table == NULL || table->dropped || wanted.version <= table_published(table))
+        return false;
+    struct frontier *known = frontier_of(&d->bound, state, table->id);
+    version_t after = MAX(known->version, table_published(table));
+    version_t version = wanted.version;
+    for (const struct txn *txn = state->txns.publishing.last; txn != NULL && version > after;
+         txn = txn->prev) {
+        if (txn_table_version(txn, table->id) != version)
+            continue;
+        version--;
+        if (txn->commit_us > d->due_us)
+            *send |= collect_commits(d, true);
+        const struct progress *p = progress_of(d, txn);
+        for (uint32_t i = 0; i < txn->publish_count; i++) {
+            if (txn->tables[txn->publish[i].table_index].table != table->id || txn->publish[i].lost)
+                continue;
+            const struct tablet *tablet = catalog_tablet(&state->catalog, txn->publish[i].tablet);
+            if (tablet_published(tablet, p->bound[i], false))
+                continue;
+            if (awaits_replica(d, held, tablet, p->bound[i], send))
+                return true;
+            has_majority = false;
+        }
+    }
+    if (has_majority)
+        known->version = MAX(known->version, wanted.version);
+    return false;
+}
+
+static bool must_wait(struct publish_daemon *d, const struct held_read *held, bool *send)
+{
+    for (uint32_t i = 0; i < held->read.count; i++)
+        if (awaits_version(d, held, held->versions[i], send))
+            return true;
+    return false;
+}
+
+void publish_daemon_await(struct daemon *daemon, const struct publish_read *read)
+{
+    TG_CHECK(daemon->type == &publish_daemon && consensus_is_leader(daemon->context->consensus));
+    struct publish_daemon *d = (struct publish_daemon *)daemon;
+    struct held_read *held = tg_must_malloc(sizeof *held + read->count * sizeof *read->versions);
+    bool send = false;
+
+    *held = (struct held_read){.read = *read,
+                               .until_ms = daemon_now_ms(daemon) + read->timeout_ms,
+                               .after_seq = d->request_seq};
+    memcpy(held->versions, read->versions, read->count * sizeof *read->versions);
+    bool waits = must_wait(d, held, &send);
+    bool fits = d->read_count == 0 || (d->read_count < PUBLISH_READS_MAX &&
+                                       d->read_bytes + read->bytes <= PUBLISH_READ_BYTES_MAX);
+    if (waits && fits) {
+        DL_APPEND(d->reads, held);
+        d->read_count++;
+        d->read_bytes += read->bytes;
+    } else {
+        free(held);
+    }
+    if (send)
+        daemon_run(daemon);
+    if (!waits || !fits)
+        read->done(read->data, waits ? TG_BUSY : 0);
+}
+
+/* Removes the reads that need not or cannot wait any longer, and returns them. */
+static struct held_read *take_reads(struct publish_daemon *d)
+{
+    uint64_t now = daemon_now_ms(&d->base);
+    struct held_read *ended = NULL, *held, *next;
+    bool send = false; /* the caller does in any case */
+
+    DL_FOREACH_SAFE(d->reads, held, next)
+    {
+        bool waits = must_wait(d, held, &send);
+
+        if (waits && now < held->until_ms)
+            continue;
+        held->err = waits ? TG_BUSY : 0;
+        d->read_count--;
+        d->read_bytes -= held->read.bytes;
+        DL_DELETE(d->reads, held);
+        DL_APPEND(ended, held);
+    }
+    return ended;
+}
+
+static void answer_reads(struct held_read *held)
+{
+    for (struct held_read *next; held != NULL; held = next) {
+        next = held->next;
+        held->read.done(held->read.data, held->err);
+        free(held);
+    }
+}
+
+/* ---- The daemon ---- */
 
 static void free_finished(struct publish_daemon *d)
 {
     const struct state *state = daemon_state(&d->base);
     struct progress *p, *next;
 
-    if (HASH_COUNT(d->progress) <= state->txns.publishing.count)
+    /* Transactions that are not due have no progress. */
+    if (HASH_COUNT(d->progress) + d->batched <= state->txns.publishing.count)
         return;
+    free_frontiers(&d->bound);
     HASH_ITER(hh, d->progress, p, next)
     {
         const struct txn *txn = txn_table_find(&state->txns, p->txn);
@@ -501,9 +667,19 @@ static void run(struct daemon *daemon)
 {
     struct publish_daemon *d = (struct publish_daemon *)daemon;
 
+    collect_commits(d, false);
+    struct held_read *ended = take_reads(d);
     propose_progress(d);
     send_requests(d);
     free_finished(d);
+    answer_reads(ended);
+}
+
+/* Other changes of the state, such as a repaired replica, wait for the next tick. */
+static void after_batch(struct daemon *daemon)
+{
+    if (collect_commits((struct publish_daemon *)daemon, false))
+        run(daemon);
 }
 
 static void release(struct daemon *daemon)
@@ -515,7 +691,13 @@ static void release(struct daemon *daemon)
     free_progress(d, p);
     for (uint32_t i = 0; i < d->peer_count; i++)
         msg_publish_close(&d->peers[i].sent);
+    free_frontiers(&d->bound);
+    for (struct held_read *held = d->reads; held != NULL; held = held->next)
+        held->err = TG_NOT_LEADER;
+    answer_reads(d->reads);
 }
 
-const struct daemon_type publish_daemon = {
-    .size = sizeof(struct publish_daemon), .run = run, .after_batch = run, .release = release};
+const struct daemon_type publish_daemon = {.size = sizeof(struct publish_daemon),
+                                           .run = run,
+                                           .after_batch = after_batch,
+                                           .release = release};

@@ -76,7 +76,7 @@ bool publish_message_add(const struct state *state, const struct txn *txn, const
         uint32_t rowsets = count_rowsets(txn, tablet->id);
         if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *capacity)
             return false;
-        add_bind(message, txn, &txn->publish[i], rowsets, tablet->table->visible);
+        add_bind(message, txn, &txn->publish[i], rowsets, table_published(tablet->table));
         *capacity -= rowsets;
     }
     return true;

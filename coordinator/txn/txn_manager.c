@@ -3,7 +3,8 @@
  *
  * Each request becomes one command. A two-phase request that matches no transaction waits for a
  * barrier instead, so that "not found" is linearizable too. The response is sent when the command
- * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out.
+ * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out. Most
+ * commits make it VISIBLE themselves (rule 23).
  *
  * If apply needs an evicted transaction, the manager fetches it from the archive and responds as if
  * it were in memory. A begin whose label turns out to be free is proposed again with that verdict. */
@@ -18,6 +19,7 @@
 #include "common/base/failpoint.h"
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/txn/backpressure.h"
+#include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/txn_2pc.h"
 #include "coordinator/txn/txn_plan.h"
 
@@ -225,6 +227,16 @@ static void on_applied(struct consensus_request *request, int err,
 
 static void propose(struct txn_call *call)
 {
+    const struct txn_manager *m = call->manager;
+    struct command *command = &call->command;
+
+    if (command->type == COMMAND_TXN_COMMIT)
+        command->finish.reachability =
+            publish_reachability(state_of(call), m->health, clock_monotonic_ms(m->clock));
+    else if (command->type == COMMAND_LOAD_DONE &&
+             command->load_done.message.finish == LOAD_FINISH_COMMIT)
+        command->load_done.reachability =
+            publish_reachability(state_of(call), m->health, clock_monotonic_ms(m->clock));
     call->request.done = on_applied;
     consensus_propose(call->manager->consensus, &call->command, &call->request);
 }

@@ -88,6 +88,7 @@ def test_rebucketing_keeps_rows_history_and_feed(cluster):
     c.load_ok("t", "".join(f"{k}\n" for k in range(20)).encode())
     c.sql("CREATE INDEX i ON d.t (k)")
     rows, feed = c.scan("t"), read(c, "_changes?after=0")
+    c.wait_published()
     old = stored(c)
 
     txn = c.load_ok("t", b"15\n", {"two_phase_commit": "true"})["TxnId"]
@@ -145,6 +146,7 @@ def test_crash_during_a_copy_leaves_nothing(cluster):
     c.create_table("t", "k INT")
     c.load_ok("t", BULK)
     copier, peer = c.participants
+    c.wait_published()
     tablets = stored(c)
     peer.signal(signal.SIGSTOP)  # the copy cannot reach its quorum
     post(c, "_cluster?buckets=2&wait_ms=0")

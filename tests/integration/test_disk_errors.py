@@ -120,6 +120,7 @@ def test_enospc_is_recoverable(cluster):
     rows = load_some(c, 0, 3, 1, node)
     for path, lines in ((0, 1), (2, 8000)):
         file = data_files(node)[path]
+        c.wait_published()  # the injected error also takes the reserve, which binds would use
         with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", file):
             response = c.load("t", body_of(90, lines), {"column_separator": ",", "label": "full"})
             assert_load_failed(

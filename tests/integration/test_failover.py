@@ -37,6 +37,7 @@ def test_commit_publishes_once_quorum_returns(c):
     txn = c.precommit("t", "1\n2\n3\n4\n", {"label": "a"})
     for node in c.participants[:2]:
         node.kill()
+    c.wait_online(1)
     since = time.monotonic()
     assert c.end_txn(txn, "commit")["status"] == "Success"
     assert time.monotonic() >= since + 1.5  # it waits for commit_visible_wait_ms

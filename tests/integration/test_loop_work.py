@@ -183,6 +183,7 @@ def test_conditions_on_a_peer_are_shared_and_canceled(cluster):
     c.sql("GRANT SELECT_PRIV ON d.* TO ann")
     c.create_table("t", "k INT, s STRING", replicas=1)
     c.load_ok("t", "".join(f"{k}\t{'a' * 500_000}\n" for k in range(20)))
+    c.wait_published()
     front, peer = sorted(c.participants, key=lambda node: "digest" in node.tablets()[0])
     path = f"/api/d/t/_scan?where={quote(SLOW_MATCH)}"
 

@@ -205,6 +205,7 @@ def test_quorum_loss_and_recovery(cluster):
     version, when = response.headers["x-tidegate-version"], response.headers["x-tidegate-as-of"]
     survivor = c.follower()
     open_txn = c.load_ok("t", b"77\n", {"label": "open", "two_phase_commit": "true"})["TxnId"]
+    c.wait_published()
     c.wait_equal_states()
     for node in c.coordinators:
         if node is not survivor:

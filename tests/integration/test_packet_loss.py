@@ -77,18 +77,19 @@ def test_staged_rowsets_survive_partition(cluster):
         )
         c.wait_load_state(f"txn-{i}-up", "PREPARE", "ABORTED")
 
-        def decide(txn, operation, label, state):
+        def decide(txn, operation, label, *states):
             leader = c.leader().http  # followers cannot forward during the partition
-            with contextlib.suppress(TimeoutError):  # a commit waits for its publish
+            with contextlib.suppress(TimeoutError):  # a commit may wait for its publish
                 c.end_txn(txn, operation, node=leader, timeout=1)
-            return c.load_state(label, node=leader) == state
+            return c.load_state(label, node=leader) in states
 
         # Only RPC is cut; Raft and HTTP keep working.
         with faults.drop_packets([node.rpc for node in c.nodes()]):
             with contextlib.suppress(ConnectionError):
                 upload.sendall(b"\n1\n")
             wait_until(
-                "the commit is logged", lambda: decide(held[0], "commit", f"txn-{i}-0", "COMMITTED")
+                "the commit is logged",
+                lambda: decide(held[0], "commit", f"txn-{i}-0", "COMMITTED", "VISIBLE"),
             )
             wait_until(
                 "the abort is logged", lambda: decide(held[1], "abort", f"txn-{i}-1", "ABORTED")

@@ -34,6 +34,7 @@ def lost_entries(c):
     node.start()
     c.wait_ready()
     yield
+    c.wait_published()
     for other in c.nodes():
         other.kill()
     shutil.rmtree(node.data)
@@ -78,6 +79,7 @@ def test_committed_transaction_is_published_after_recovery(cluster):
     txn = c.load_ok("t", b"1\t2\n", {"label": "a", "two_phase_commit": "true"})["TxnId"]
     for node in c.participants:
         node.kill()
+    c.wait_online(0)
     with contextlib.suppress(TimeoutError):
         c.end_txn(txn, "commit", timeout=0.5)
     c.wait_load_state("a", "COMMITTED")

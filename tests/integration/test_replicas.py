@@ -453,9 +453,9 @@ def test_declare_lost_unblocks_table(cluster):
     load_each(c, "t", [1])
     txn = c.precommit("t", "2\tb\n", {"label": "stuck"})
     node.kill()
+    c.wait_online(2)
     assert c.end_txn(txn, "commit")["status"] == "Success"
     assert c.load_state("stuck") == "COMMITTED"
-    c.wait_online(2)
     declare_lost(c)  # refused while the participant is merely down: its copy may return
     node.wipe()
     rejoin(node)
@@ -476,6 +476,7 @@ def test_declare_lost_keeps_readable_versions(cluster):
     load_each(c, "t", [1, 2])
     load_big(c, "t")
     load_each(c, "t", [3])
+    c.wait_published()
     corrupt_blocks(node)
     wait_lagging(c)
     rows = ["1,value-1", "2,value-2", "9,new"]

@@ -71,10 +71,7 @@ class Loads:
         for number in self.unknown:
             if c.wait_load_state(self.label(number), "VISIBLE", "ABORTED", "UNKNOWN") == "VISIBLE":
                 expected.add(number)
-        tide.wait_until(
-            "all commits are published",
-            lambda: c.leader().metric("tidegate_transactions_publishing") == 0,
-        )
+        c.wait_published()
         for node in c.participants:
             node.wait_ready()
             rows = c.scan(self.table, node=node.http)

@@ -25,6 +25,7 @@ void coordinator_scene_open(struct coordinator_scene *scene)
 void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_builder *builder)
 {
     fake_clock_init(&scene->clock);
+    scene->reachability = (struct reachability){0};
     scene->fake = fake_consensus_open(&scene->clock.clock);
     scene->consensus = fake_consensus_consensus(scene->fake);
     scene->context = (struct daemon_context){
@@ -33,6 +34,12 @@ void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_b
     *fake_consensus_state(scene->fake) = builder->state;
     state_init(&builder->state);
     state_builder_close(builder);
+}
+
+void coordinator_scene_commit_visibly(struct coordinator_scene *scene)
+{
+    fake_consensus_state(scene->fake)->feature_level = 2;
+    scene->reachability.known = true;
 }
 
 void coordinator_scene_close(struct coordinator_scene *scene)
@@ -130,7 +137,8 @@ txn_id coordinator_scene_load(struct coordinator_scene *scene, uint64_t request,
     command.begin.timeout_ms = 600000;
     result = fake_consensus_do(scene->fake, &command);
     TG_CHECK(result.err == 0);
-    command = (struct command){.type = COMMAND_LOAD_DONE};
+    command =
+        (struct command){.type = COMMAND_LOAD_DONE, .load_done.reachability = scene->reachability};
     coordinator_scene_done(scene, 1, request, result.txn, result.rowset, finish, 7,
                            &command.load_done.message);
     result = fake_consensus_do(scene->fake, &command);

@@ -14,13 +14,16 @@ struct coordinator_scene {
     struct fake_clock clock;
     struct fake_consensus *fake;
     struct consensus *consensus;
-    struct daemon_context context; /* has the two above and randomness; the test adds the rest */
+    struct daemon_context context;    /* has the two above and randomness; the test adds the rest */
+    struct reachability reachability; /* of coordinator_scene_load */
 };
 
 /* Three participants, database "d", table "d.t" of two buckets on all three. */
 void coordinator_scene_open(struct coordinator_scene *scene);
 /* The same with the builder's state. Closes the builder. */
 void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_builder *builder);
+/* Raises the feature level, so that coordinator_scene_load makes its commits visible at once. */
+void coordinator_scene_commit_visibly(struct coordinator_scene *scene);
 void coordinator_scene_close(struct coordinator_scene *scene);
 const struct state *coordinator_scene_state(const struct coordinator_scene *scene);
 const struct txn *coordinator_scene_txn(const struct coordinator_scene *scene, txn_id txn);

@@ -226,7 +226,7 @@ struct apply_result fake_consensus_do(struct fake_consensus *fake, const struct 
 {
     struct consensus_request request = {.done = fake_done, .data = fake};
     fake->done_called = false;
-    proposer_add_command(&fake->proposer, command, &request);
+    fake_propose(fake_consensus_consensus(fake), command, &request);
     while (!fake->done_called)
         fake_consensus_step(fake);
     return fake->done_result;

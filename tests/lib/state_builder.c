@@ -127,6 +127,8 @@ void state_builder_participants(struct state_builder *builder, node_id first, no
     for (node_id node = first; node <= last; node++) {
         struct command command = {.type = COMMAND_PARTICIPANT_REGISTER};
         struct msg_register *message = &command.participant.message;
+        if (builder->state.feature_level > 1)
+            command.participant.feature_level = builder->state.feature_level;
         message->requested_id = node;
         message->new_nonce = builder->next_nonce++;
         /* A dropped participant returns with a new directory. */
@@ -281,6 +283,7 @@ int state_builder_done(struct state_builder *builder, txn_id id, rowset_id rowse
         message->bytes += report->bytes;
     }
     message->tablets = reports;
+    command.load_done.reachability = builder->reachability;
     return state_builder_apply(builder, &command);
 }
 
@@ -303,6 +306,7 @@ int state_builder_finish(struct state_builder *builder, enum command_type type, 
     struct command command = {.type = type};
     command.finish.txn = txn;
     command.finish.key = fresh_key(builder, 0);
+    command.finish.reachability = builder->reachability;
     SET(command.finish.reason, "User Abort");
     return state_builder_apply(builder, &command);
 }

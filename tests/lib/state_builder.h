@@ -19,8 +19,9 @@ struct state_builder {
     uint64_t now_us;          /* source of timestamps; advances 1 ms per batch */
     uint64_t next_request;
     uint64_t next_nonce;
-    struct load_intent intent; /* of the loads that begin from now on; borrowed */
-    struct buf log;            /* batches: length (u64le), bytes */
+    struct load_intent intent;        /* of the loads that begin from now on; borrowed */
+    struct reachability reachability; /* of the commits from now on */
+    struct buf log;                   /* batches: length (u64le), bytes */
 };
 
 /* An initialised cluster without participants, at feature level 1. */

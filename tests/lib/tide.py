@@ -621,6 +621,13 @@ class Cluster:
             lambda: self.status("/api/health")["online_backend_num"] == count,
         )
 
+    def wait_published(self):
+        """Waits until every healthy replica has bound every commit, which Success does not imply."""
+        wait_until(
+            "all commits are published",
+            lambda: self.leader().metric("tidegate_transactions_publishing") == 0,
+        )
+
     def wait_repaired(self, seconds=DEADLINE_S):
         wait_until(
             "no replica lags",
@@ -630,6 +637,7 @@ class Cluster:
 
     def wait_equal_tablets(self):
         """Only for clusters in which every participant has a replica of every tablet."""
+        self.wait_published()
         try:
             wait_until("replicas match", lambda: len({p.tablets() for p in self.participants}) == 1)
         except Timeout as error:

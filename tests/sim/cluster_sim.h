@@ -103,6 +103,8 @@ struct cluster_sim_result {
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
+    /* Faults aimed at a visible version that no replica has bound. */
+    uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

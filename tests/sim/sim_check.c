@@ -269,7 +269,7 @@ static void record_version(struct sim_check *check, const struct state *state,
     model->count++;
 }
 
-/* Only visible versions may be flushed. Call before the model advances. */
+/* Only published versions may be flushed. Call before the model advances. */
 static void check_flushed(struct sim_check *check, const struct check_table *model)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
@@ -277,12 +277,12 @@ static void check_flushed(struct sim_check *check, const struct check_table *mod
              bucket++) {
             struct tablet_state state;
             tablet_set_state(check->participants[i].core.tablets, model->tablets[bucket], &state);
-            if (state.visible > model->count || state.manifest->flushed > model->count)
+            if (state.visible > model->published || state.manifest->flushed > model->published)
                 sim_net_fail(check->net,
                              "participant %u may flush tablet %lu up to version %lu and has "
-                             "reached %lu, but only %lu is visible",
+                             "reached %lu, but only %lu is published",
                              i + 1, state.tablet, state.visible, state.manifest->flushed,
-                             model->count);
+                             model->published);
             tablet_state_close(&state);
         }
 }
@@ -309,8 +309,10 @@ static void record_table(struct sim_check *check, const struct state *state,
             TG_CHECK(model->tablet_count < SIM_TABLETS_MAX);
             model->tablets[model->tablet_count++] = table->tablets[i]->id;
         }
-    if (model->count < table->visible)
+    if (model->published < table_published(table)) {
         check_flushed(check, model);
+        model->published = table_published(table);
+    }
     while (model->count < table->visible)
         record_version(check, state, table, model, model->count + 1);
     if (!table->dropped)

@@ -34,6 +34,7 @@ struct check_table {
     bool merge_on_write;
     bool has_sequence; /* the id column */
     version_t count;   /* visible */
+    version_t published;
     struct check_version *versions;
     uint32_t tablet_count;
     tablet_id tablets[SIM_TABLETS_MAX]; /* all it ever had; a mask has one bit for each */

@@ -7,6 +7,7 @@
 #include "tests/sim/sim_rot.h"
 
 enum { FAULT_INTERVAL_US_MAX = 500 * 1000, SWIZZLE_US_MAX = 150 * 1000, HOUR_MS = 3600 * 1000 };
+enum { UNBOUND_POLL_US = 20 * 1000, UNBOUND_PAUSE_US = 3 * 1000 * 1000 };
 
 static struct sim_world *world_of(struct sim_nemesis *nemesis)
 {
@@ -419,6 +420,69 @@ static void change_members(struct sim_nemesis *nemesis)
 
 /* ---- scheduling ---- */
 
+/* ---- visible versions that are not bound (rule 23) ---- */
+
+/* A tablet whose latest version is visible, and which no running participant has bound. */
+static const struct tablet *find_unbound(const struct sim_nemesis *nemesis,
+                                         const struct state *state)
+{
+    for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
+         tablet = tablet->hh.next) {
+        version_t last = tablet_last_touched(tablet);
+        bool unbound = !tablet->table->dropped && last > table_published(tablet->table) &&
+                       last <= tablet->table->visible;
+        for (unsigned i = 0; unbound && i < SIM_PARTICIPANTS; i++)
+            unbound = !nemesis->participants[i].up ||
+                      tablet_set_last(nemesis->participants[i].core.tablets, tablet->id) < last;
+        if (unbound)
+            return tablet;
+    }
+    return NULL;
+}
+
+static void hit_unbound(struct sim_nemesis *nemesis, struct sim_coordinator *leader,
+                        const struct tablet tablet)
+{
+    struct cluster_sim_result *result = nemesis->net->result;
+    unsigned fault = below(nemesis, 4);
+    sim_world_trace(world_of(nemesis), "unbound tablet=%lu fault=%u", tablet.id, fault);
+    if (fault == 0) {
+        crash_all(nemesis);
+        result->unbound_crashes++;
+    } else if (fault == 1) {
+        crash_coordinator(nemesis, (unsigned)leader_node(nemesis));
+        result->unbound_elections++;
+    } else if (fault == 2) {
+        version_t version = tablet_last_touched(&tablet);
+        for (unsigned i = 0; i < tablet.replica_count; i++)
+            sim_coordinator_admin(
+                leader,
+                &(struct command){.type = COMMAND_REPLICA_LACKS,
+                                  .replica = {tablet.id, tablet.replicas[i].node, version}});
+        result->unbound_lagging++;
+    } else {
+        for (unsigned i = 1; i < tablet.replica_count; i++)
+            if (tablet.replicas[i].node != 0)
+                crash_participant(nemesis, tablet.replicas[i].node - 1);
+        result->unbound_survivors++;
+    }
+}
+
+/* Such a version lasts for at most a batch of binds, so the other faults rarely meet one. */
+static void on_unbound_timer(void *data)
+{
+    struct sim_nemesis *nemesis = data;
+    if (nemesis->net->settling)
+        return;
+    struct sim_coordinator *leader = find_leader(nemesis);
+    const struct tablet *tablet =
+        leader != NULL ? find_unbound(nemesis, sim_coordinator_state(leader)) : NULL;
+    if (tablet != NULL)
+        hit_unbound(nemesis, leader, *tablet);
+    sim_world_after(world_of(nemesis), tablet != NULL ? UNBOUND_PAUSE_US : UNBOUND_POLL_US,
+                    on_unbound_timer, nemesis, NULL);
+}
+
 static void on_fault_timer(void *data)
 {
     struct sim_nemesis *nemesis = data;
@@ -497,6 +561,8 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
 void sim_nemesis_start(struct sim_nemesis *nemesis)
 {
     sim_world_after(world_of(nemesis), FAULT_INTERVAL_US_MAX, on_fault_timer, nemesis, NULL);
+    if (nemesis->net->options->seed % 2 == 1 || nemesis->net->options->seed % 3 == 1)
+        sim_world_after(world_of(nemesis), FAULT_INTERVAL_US_MAX, on_unbound_timer, nemesis, NULL);
 }
 
 void sim_nemesis_end(struct sim_nemesis *nemesis)

@@ -74,6 +74,10 @@ static void test_with_faults(void **state)
         sum.snapshot_clones += result.snapshot_clones;
         sum.clones += result.clones;
         sum.comparisons += result.comparisons;
+        sum.unbound_crashes += result.unbound_crashes;
+        sum.unbound_elections += result.unbound_elections;
+        sum.unbound_lagging += result.unbound_lagging;
+        sum.unbound_survivors += result.unbound_survivors;
     }
     print_message(
         "seeds %lu-%lu: %lu loads, %lu committed, %lu aborted, %lu unknown, %lu "
@@ -90,6 +94,8 @@ static void test_with_faults(void **state)
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.run_change_reads > 0);
+    assert_true(sum.unbound_crashes + sum.unbound_elections > 0);
+    assert_true(sum.unbound_lagging + sum.unbound_survivors > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);

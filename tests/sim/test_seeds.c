@@ -156,6 +156,10 @@ static void print_sum(const struct sum *sum, double seconds)
            all->leased_points, all->leased_reads, all->shared_points);
     printf("pauses: %lu of a leader; %lu latest reads reached a deposed one\n", all->pauses,
            all->deposed_reads);
+    printf("unbound versions: %lu crashes of all nodes, %lu of the leader, %lu of all replicas but "
+           "one; %lu times all replicas lagged\n",
+           all->unbound_crashes, all->unbound_elections, all->unbound_survivors,
+           all->unbound_lagging);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
            all->jobs_retried);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);

@@ -156,6 +156,8 @@ static void test_call_any_tries_each_peer(void **state)
     assert_int_equal(call_any(f), 0); /* served by the third */
     respond_with(f, TG_UNREACHABLE, TG_NOT_FOUND, TG_NOT_LEADER);
     assert_int_equal(call_any(f), TG_NOT_FOUND);
+    respond_with(f, TG_BUSY, TG_NOT_FOUND, TG_NOT_LEADER); /* the leader is asked again */
+    assert_int_not_equal(call_any(f), TG_NOT_FOUND);
     coordinator_trio_follow(f, -1);
     assert_int_equal(call_any(f), TG_UNREACHABLE);
 }

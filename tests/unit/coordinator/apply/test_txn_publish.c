@@ -12,10 +12,11 @@
 
 #include "tests/lib/state_builder.h"
 
-static int setup(void **state)
+static int setup_at(void **state, uint32_t level)
 {
     static struct state_builder builder;
-    state_builder_init(&builder);
+    state_builder_init_at(&builder, level);
+    builder.reachability.known = level >= 2;
     state_builder_participants(&builder, 1, 3);
     assert_int_equal(state_builder_db(&builder, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 4, .replication = 3};
@@ -25,6 +26,17 @@ static int setup(void **state)
     *state = &builder;
     return 0;
 }
+
+static int setup(void **state)
+{
+    return setup_at(state, 1);
+}
+
+static int setup_level_2(void **state)
+{
+    return setup_at(state, 2);
+}
+
 static int teardown(void **state)
 {
     struct state_builder *builder = *state;
@@ -102,7 +114,7 @@ static void test_visible_needs_quorum(void **state)
     uint8_t bits[2] = {7, 1};
     struct visible_txn named = {.txn = txn->id, .tablet_count = 2, .confirmed = bits};
     struct command command = {.type = COMMAND_TXN_VISIBLE, .visible = {1, &named}};
-    assert_int_equal(txn_may_become_visible(&b->state, txn, bits, false), TG_QUORUM);
+    assert_false(txn_has_publish_quorum(&b->state, txn, bits, false));
     assert_int_equal(state_builder_apply(b, &command), TG_QUORUM);
     assert_int_equal(txn->state, TXN_COMMITTED);
     assert_int_equal(txn->publish[0].confirmed, 0);
@@ -348,7 +360,178 @@ static void test_publishing_list_is_in_commit_order(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+/* ---- Visible before it is published (rule 23) ---- */
+
+static int publish(struct state_builder *b, txn_id txn, uint8_t slots)
+{
+    return state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, slots);
+}
+
+static void test_commit_is_visible_before_it_is_published(void **state)
+{
+    struct state_builder *b = *state;
+    txn_id one = committed(b, "t", "a", 3, 7)->id;
+    assert_int_equal(b->last.txn_state, TXN_VISIBLE);
+    assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", true), 0);
+    txn_id two = b->last.txn;
+    assert_int_equal(state_builder_done(b, two, b->last.rowset, 1, 7), 0);
+    assert_int_equal(b->last.txn_state, TXN_PRECOMMITTED);
+    assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, two), 0);
+    assert_int_equal(b->last.txn_state, TXN_VISIBLE);
+    uint64_t closed_us = b->state.timestamp_us;
+    state_builder_verify(b);
+
+    const struct table *table = state_builder_find(b, "d", "t");
+    assert_int_equal(table_version_at(table, closed_us), 2);
+    assert_int_equal(table_published(table), 0);
+    assert_int_equal(publish(b, two, 7), TG_STALE);
+    assert_int_equal(publish(b, one, 1), TG_QUORUM);
+    assert_int_equal(publish(b, one, 3), 0);
+    assert_int_equal(table_published(table), 1);
+    assert_int_equal(tablet_next_touched(table->tablets[0], 0),
+                     1); /* the predecessor of the next */
+    assert_int_equal(publish(b, two, 7), 0);
+    assert_int_equal(publish(b, one, 4), 0); /* the same command confirms */
+    assert_int_equal(table_published(table), 2);
+    assert_int_equal(table_version_time(table, 2), closed_us);
+    assert_int_equal(b->state.txns.publishing.count, 0);
+}
+
+static void test_commit_needs_reachable_healthy_majority(void **state)
+{
+    struct state_builder *b = *state;
+    const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
+    b->reachability.unreachable[b->reachability.unreachable_count++] = tablet->replicas[0].node;
+    assert_int_equal(committed(b, "t", "a", 1, 7)->state, TXN_VISIBLE);
+    assert_int_equal(committed(b, "t", "b", 1, 3)->state, TXN_COMMITTED);
+    b->reachability = (struct reachability){0};
+    assert_int_equal(committed(b, "u", "c", 1, 7)->state, TXN_COMMITTED);
+}
+
+/* Its visibility allows an eviction. */
+static void test_archive_is_visible_only_when_published(void **state)
+{
+    struct state_builder *b = *state;
+    const struct command create = {.type = COMMAND_ARCHIVE_CREATE,
+                                   .archive_create = {.count = 3, .nodes = {1, 2, 3}}};
+    assert_int_equal(state_builder_apply(b, &create), 0);
+    struct command begin = {
+        .type = COMMAND_TXN_BEGIN,
+        .begin = {.db = SYSTEM_DB, .table = ARCHIVE_TABLE, .label = "a", .user = SYSTEM_USER}};
+    begin.begin.key = (struct request_key){1, state_builder_epoch(b, 1), b->next_request++};
+    assert_int_equal(state_builder_apply(b, &begin), 0);
+    assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 1, 7), 0);
+    assert_int_equal(b->last.txn_state, TXN_COMMITTED);
+}
+
+/* An overwrite waits for its publish. Loads behind it wait for it, but not for their own binds. */
+static void test_replacement_is_visible_only_when_published(void **state)
+{
+    struct state_builder *b = *state;
+    const struct command sealed = {.type = COMMAND_TXN_VISIBLE_SEALED,
+                                   .sealed.reachability.known = true};
+    const struct txn *first = committed(b, "t", "a", 1, 7);
+    b->intent.overwrite = true;
+    const struct txn *overwrite = committed(b, "t", "b", 1, 7);
+    b->intent.overwrite = false;
+    const struct txn *next = committed(b, "t", "c", 1, 7);
+    assert_int_equal(state_builder_name(b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
+    const struct table *table = state_builder_find(b, "d", "t");
+
+    assert_int_equal(state_builder_apply(b, &sealed), 0);
+    assert_int_equal(publish(b, overwrite->id, 7), TG_STALE);
+    assert_int_equal(table->visible, 1);
+    assert_int_equal(publish(b, first->id, 7), 0);
+    assert_int_equal(publish(b, overwrite->id, 7), 0);
+    assert_int_equal(next->state, TXN_COMMITTED);
+    assert_int_equal(state_builder_apply(b, &sealed), 0);
+    assert_int_equal(table->visible, 3);
+    assert_int_equal(table_published(table), 2);
+}
+
+static void mark_all_lagging(struct state_builder *b, const struct tablet *tablet,
+                             version_t version)
+{
+    for (node_id node = 1; node <= 3; node++) {
+        struct command command =
+            state_builder_replica_command(COMMAND_REPLICA_LACKS, tablet, node, version);
+        assert_int_equal(state_builder_apply(b, &command), 0);
+    }
+}
+
+/* No replica is awaited. The rows must still be bound, so they must not be collected or evicted. */
+static void test_unbound_commit_outlives_lagging_replicas(void **state)
+{
+    struct state_builder *b = *state;
+    const struct txn *txn = committed(b, "t", "a", 1, 7);
+    mark_all_lagging(b, state_builder_find(b, "d", "t")->tablets[0], 1);
+    assert_ptr_equal(b->state.txns.publishing.first, txn);
+    assert_int_equal(b->state.txns.finished.count, 0);
+    assert_false(state_staged_is_garbage(&b->state, txn->id, false));
+    assert_int_equal(publish(b, txn->id, 7), TG_QUORUM);
+}
+
+static void test_unbound_rowsets_are_not_garbage(void **state)
+{
+    struct state_builder *b = *state;
+    txn_id txn = committed(b, "t", "a", 1, 7)->id;
+    state_builder_load(b, "d", "u", "later");
+    assert_false(state_staged_is_garbage(&b->state, txn, false));
+    assert_int_equal(publish(b, txn, 7), 0);
+    assert_true(state_staged_is_garbage(&b->state, txn, false));
+}
+
+static void test_declare_lost_keeps_sealed_visible_version(void **state)
+{
+    struct state_builder *b = *state;
+    state_builder_load(b, "d", "t", "lost");
+    const struct txn *second = committed(b, "t", "a", 1, 7);
+    const struct txn *third = committed(b, "t", "b", 1, 7);
+    const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
+    mark_all_lagging(b, tablet, 1);
+    assert_int_equal(state_builder_apply(b, &(struct command){.type = COMMAND_DECLARE_LOST,
+                                                              .lost.tablet = tablet->id}),
+                     0);
+    assert_non_null(tablet_find_loss(tablet, 1));
+    assert_null(tablet_find_loss(tablet, 2));
+    assert_false(second->publish[0].lost || third->publish[0].lost);
+    assert_int_equal(second->publish[0].prev, 0);
+    assert_int_equal(tablet_required_version(tablet, 3), 3);
+}
+
+/* A client that waits for its responses never reaches the limit; others are rejected at it. */
+static void test_unpublished_versions_are_bounded(void **state)
+{
+    struct state_builder *b = *state;
+    b->state.limits.unpublished_per_table_max = 4;
+    const char *const labels[] = {"a", "b", "c", "d"};
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(committed(b, "t", labels[i], 1, 7)->state,
+                         i < 2 ? TXN_VISIBLE : TXN_COMMITTED);
+    assert_int_equal(state_builder_begin(b, 1, "d", "t", "e", false), TG_LIMIT);
+}
+
+static void test_dropped_table_leaves_others_unpublished(void **state)
+{
+    struct state_builder *b = *state;
+    assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
+    txn_id txn = b->last.txn;
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(state_builder_load_start(b, 1, txn, "d", i == 0 ? "t" : "u"), 0);
+        assert_int_equal(state_builder_done(b, txn, b->last.rowset, 1, 7), 0);
+    }
+    assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
+    committed(b, "t", "y", 1, 7);
+    assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
+    state_builder_verify(b);
+    assert_int_equal(b->state.txns.publishing.count, 1);
+    assert_int_equal(state_builder_find(b, "d", "u")->unpublished, 1);
+    assert_int_equal(publish(b, txn, 7), 0);
+    assert_int_equal(b->state.txns.publishing.count, 0);
+}
+
+#define TEST_LEVEL_2(name) cmocka_unit_test_setup_teardown(name, setup_level_2, teardown)
+#define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
@@ -366,6 +549,15 @@ int main(void)
         TEST(test_dropped_table_does_not_block),
         TEST(test_low_water_stops_at_unfinished),
         TEST(test_publishing_list_is_in_commit_order),
+        TEST_LEVEL_2(test_commit_is_visible_before_it_is_published),
+        TEST_LEVEL_2(test_commit_needs_reachable_healthy_majority),
+        TEST_LEVEL_2(test_archive_is_visible_only_when_published),
+        TEST_LEVEL_2(test_replacement_is_visible_only_when_published),
+        TEST_LEVEL_2(test_unbound_commit_outlives_lagging_replicas),
+        TEST_LEVEL_2(test_unbound_rowsets_are_not_garbage),
+        TEST_LEVEL_2(test_declare_lost_keeps_sealed_visible_version),
+        TEST_LEVEL_2(test_unpublished_versions_are_bounded),
+        TEST_LEVEL_2(test_dropped_table_leaves_others_unpublished),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -121,6 +121,8 @@ static void rejoin(struct fixture *f, node_id node)
     struct command command = {.type = COMMAND_PARTICIPANT_REJOIN};
     struct msg_register *message = &command.participant.message;
 
+    if (coordinator_scene_state(&f->scene)->feature_level > 1)
+        command.participant.feature_level = 2;
     message->requested_id = node;
     message->new_nonce = ++f->nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "uuid-%lu", (unsigned long)f->nonce);
@@ -220,6 +222,25 @@ static void test_unbound_version_lost_after_all_report(void **state)
     /* It returns with a different directory, whose contents are unknown. */
     rejoin(&f, 2);
     assert_int_equal(plan(&f, &kept, &msg), TG_REFUSED);
+    close_all(&f);
+}
+
+static void test_visible_unbound_version_is_awaited(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+
+    (void)state;
+    begin(&b);
+    b.reachability.known = true;
+    b.state.feature_level = 2;
+    load_unbound(&b, "second");
+    assert_int_equal(b.last.txn_state, TXN_VISIBLE);
+    open_all(&f, &b);
+    is_refused(&f, "whether it has version 2");
+    /* A replica that had a lost version before it would have to remove that first. */
+    assert_int_equal(f.participants.cloned[1].message.next, 2);
+    assert_int_equal(f.participants.cloned[1].message.prev, 1);
     close_all(&f);
 }
 
@@ -374,6 +395,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_unbound_version_lost_after_all_report),
+        cmocka_unit_test(test_visible_unbound_version_is_awaited),
         cmocka_unit_test(test_unbound_overwrite_keeps_nothing),
         cmocka_unit_test(test_later_pending_version_checked),
         cmocka_unit_test(test_lost_truncate_discards_older_versions),

@@ -769,9 +769,35 @@ static void test_many_bulk_versions_are_clustered_by_default(void **state)
     assert_int_equal(f->table->partitions.list[0].clustering.issued, 12);
 }
 
+/* Replicas compact what they know to be published, which must include what the client has loaded. */
+static void test_action_waits_for_visible_versions(void **state)
+{
+    struct fixture *f = *state;
+    struct msg_heartbeat message = {.tablets = &f->table->tablets[0]->id, .tablet_count = 1};
+    struct msg_heartbeat_reply reply;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    txn_id before = start_load(f, LOAD_FINISH_COMMIT);
+    assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
+    assert_int_equal(reply.visible[0].version, f->table->visible - 1);
+    msg_heartbeat_reply_close(&reply);
+    assert_int_equal(apply(f, &(struct command){.type = COMMAND_ACTION_REQUEST,
+                                                .action_request = {.table = f->table->id,
+                                                                   .kind = ACTION_COMPACT}}),
+                     0);
+    start_load(f, LOAD_FINISH_COMMIT);
+    run_for(f, 1000);
+    assert_int_equal(f->table->retention.action_count, 1);
+    assert_false(f->table->retention.actions[0].started);
+    publish(f, before, 7);
+    run_for(f, 1000);
+    assert_int_equal(f->table->retention.action_count, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_action_waits_for_visible_versions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_properties, setup, teardown),
         cmocka_unit_test_setup_teardown(test_pass_over_many_tablets_takes_several_rounds, setup,
                                         teardown),

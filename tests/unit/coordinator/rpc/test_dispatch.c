@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/proto/message.h"
+#include "common/proto/msg_publish.h"
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_register.h"
 #include "common/proto/msg_status.h"
@@ -303,6 +304,92 @@ static void test_local_read_skips_barrier(void **state)
     assert_int_equal(f->err, 0);
 }
 
+static void load_unpublished(struct fixture *f)
+{
+    coordinator_scene_commit_visibly(&f->scene);
+    coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
+}
+
+static void read_database(struct fixture *f, bool local)
+{
+    struct msg_read_point message = {
+        .db = "d", .with_changes = true, .after.at = READ_EARLIEST, .local = local};
+    struct buf header = BUF_INIT;
+
+    msg_read_point_encode(&message, &header);
+    call(f, MSG_READ_DATABASE, &header);
+}
+
+static void test_follower_resolves_only_published_versions(void **state)
+{
+    struct fixture *f = *state;
+    struct msg_read_point_reply reply;
+    struct msg_read_database_reply database;
+
+    load_unpublished(f);
+    uint64_t us = coordinator_scene_state(&f->scene)->timestamp_us;
+    fake_consensus_set_leader(f->scene.fake, false);
+    read_at(f, (struct read_bound){.at = READ_VERSION, .value = 1}, false);
+    assert_int_equal(f->err, TG_NOT_LEADER);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = us}, true);
+    assert_int_equal(f->err, TG_NOT_LEADER);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = us - 1}, false);
+    assert_int_equal(f->err, 0);
+    read_at(f, (struct read_bound){.at = READ_LATEST}, true);
+    assert_int_equal(msg_read_point_reply_decode(reply_header(f), &reply), 0);
+    assert_int_equal(reply.version, 0);
+    assert_int_equal(reply.node_count, 3);
+    msg_read_point_reply_close(&reply);
+    read_database(f, true);
+    assert_int_equal(msg_read_database_reply_decode(reply_header(f), &database), 0);
+    assert_int_equal(database.table_count, 0);
+    assert_int_equal(database.until_us, us - 1);
+    msg_read_database_reply_close(&database);
+}
+
+struct binds {
+    struct network base;
+    struct {
+        rpc_done *done;
+        void *data;
+    } calls[3];
+};
+
+static void on_publish(struct network *base, struct network_node to, uint16_t type,
+                       struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
+{
+    struct binds *binds = (struct binds *)base;
+
+    (void)type, (void)timeout_ms;
+    binds->calls[to.id - 1].done = done;
+    binds->calls[to.id - 1].data = data;
+    buf_close(header);
+}
+
+static void test_leader_holds_reads_until_bound(void **state)
+{
+    struct fixture *f = *state;
+    struct binds binds = {.base.call = on_publish};
+    const struct msg_publish_reply bound = {.count = 2, .status = (uint8_t[2]){PUBLISH_BOUND}};
+
+    f->scene.context.network = &binds.base;
+    f->scene.context.health = &f->health;
+    f->dispatch.publisher = daemon_open(&publish_daemon, &f->scene.context);
+    load_unpublished(f);
+    read_at(f, (struct read_bound){.at = READ_VERSION, .value = 1}, false);
+    assert_int_equal(f->responses, 0);
+    read_at(f, (struct read_bound){.at = READ_LATEST}, true);
+    assert_int_equal(f->responses, 0);
+    read_database(f, false);
+    fake_consensus_run(f->scene.fake);
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(f->responses, i < 2 ? 0 : 3);
+        coordinator_scene_reply(MSG_PUBLISH, binds.calls[i].done, binds.calls[i].data, 0, &bound);
+    }
+    assert_int_equal(f->err, 0);
+    daemon_close(f->dispatch.publisher);
+}
+
 static void test_follower_behind_read_epoch(void **state)
 {
     struct fixture *f = *state;
@@ -451,6 +538,8 @@ int main(void)
         TEST(test_read_waits_for_barrier),
         TEST(test_only_reads_of_the_current_time_write_an_entry),
         TEST(test_local_read_skips_barrier),
+        TEST(test_follower_resolves_only_published_versions),
+        TEST(test_leader_holds_reads_until_bound),
         TEST(test_follower_behind_read_epoch),
         TEST(test_historical_read_skips_barrier),
         TEST(test_read_lease_delays_ddl_but_not_loads),

@@ -517,6 +517,26 @@ static void run_outdated_job(struct state_builder *b, table_id table)
     assert_true(b->state.load_jobs.list[0].outdated);
 }
 
+/* Leaves two versions that are visible, but not published. */
+static void run_unpublished_versions(struct state_builder *b)
+{
+    const struct state_builder_table table = {
+        .db = "d", .table = "v", .buckets = 1, .replication = 1};
+    assert_int_equal(state_builder_table(b, &table), 0);
+    assert_int_equal(state_builder_begin(b, 1, "d", "v", "two", true), 0);
+    const txn_id two_phase = b->last.txn;
+    assert_int_equal(state_builder_done(b, two_phase, b->last.rowset, 1, 1), 0);
+    b->reachability = (struct reachability){.known = true};
+    assert_int_equal(state_builder_begin(b, 1, "d", "v", "one", false), 0);
+    assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 1, 1), 0);
+    b->reachability =
+        (struct reachability){.known = true, .unreachable_count = 1, .unreachable = {1}};
+    assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, two_phase), 0);
+    apply(b,
+          &(struct command){.type = COMMAND_TXN_VISIBLE_SEALED, .sealed.reachability.known = true});
+    assert_int_equal(state_builder_find(b, "d", "v")->unpublished, 2);
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -538,6 +558,7 @@ static void test_golden_level_2(void **unused)
     const table_id table = create_numbered_table(&b);
     run_supplied_keys(&b);
     run_outdated_job(&b, table);
+    run_unpublished_versions(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");

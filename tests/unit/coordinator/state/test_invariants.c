@@ -117,6 +117,7 @@ static void test_table(void **unused)
     BREAK(table->retention.horizon, 3, "the latest version has expired");
     BREAK(table->committed, 1, "a visible version is not committed");
     BREAK(table->visible, 3, "a readable version has no time");
+    BREAK(table->unpublished, 3, "a table has too many unpublished versions");
     BREAK(truncation, 4, "the truncations are out of order");
     BREAK(tablet->id, 0, "the tablets are out of order");
     BREAK(tablet->replica_count, 0, "a tablet has no replica");
@@ -127,7 +128,7 @@ static void test_table(void **unused)
     BREAK(loss.last, 1, "the losses of a tablet are out of order");
     BREAK(tablet->first_touched, 0, "the versions of a tablet are out of order");
     BREAK(table->committed, 2, "a tablet has an uncommitted version");
-    BREAK(tablet->changes_lost, 3, "lost changes are not visible");
+    BREAK(tablet->changes_lost, 3, "lost changes are not published");
 #undef BREAK
     tablet->losses = NULL;
     table->truncations = NULL;
@@ -145,6 +146,7 @@ static void test_state(void **unused)
     BREAK(table->replication, 1, "a tablet has too many replicas");
     BREAK(state->timestamp_us, 1, "the times of versions are out of order");
     BREAK(table->committed, 4, "no transaction is publishing a committed version");
+    BREAK(table->unpublished, 2, "no transaction is publishing a committed version");
     BREAK(table->tablets[0]->bucket, 1, "a tablet is not linked to its table");
     BREAK(replicas[0].node, 9, "a replica is on an unknown participant");
     BREAK(replicas[2].first_missing, 0, "the missing versions of a replica contradict its status");

@@ -17,7 +17,7 @@
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/state_builder.h"
 
-enum { CALLS_MAX = 64 };
+enum { CALLS_MAX = 64, LEASE_MS = 60000, HOLD_MS = 4000 };
 
 /* A request in flight to a participant. */
 struct call {
@@ -38,6 +38,9 @@ struct fixture {
     struct fake_participants participants;
     struct health health;
     struct daemon *daemon;
+    uint64_t loads;
+    unsigned answers; /* to reads */
+    int read_err;
 };
 
 static void publish(struct network *base, struct network_node to, uint16_t type, struct buf *header,
@@ -82,7 +85,7 @@ static bool has_call(const struct fixture *f, node_id node)
 static void respond_to_call(struct fixture *f, struct call *call, int err, uint8_t status)
 {
     struct msg_publish_reply reply = {.count = call->message.bind_count};
-    uint8_t statuses[256];
+    uint8_t statuses[4 * PUBLISH_BATCH_TXNS];
 
     memset(statuses, status, sizeof statuses);
     reply.status = statuses;
@@ -102,7 +105,7 @@ static void on_applied(void *data)
 {
     struct fixture *f = data;
 
-    daemon_run(f->daemon);
+    daemon_after_batch(f->daemon);
 }
 
 static void on_leadership(void *data, bool leads)
@@ -121,6 +124,7 @@ static int setup(void **state)
     coordinator_scene_open(&f->scene);
     f->participants.base.call = publish;
     f->scene.context.network = &f->participants.base;
+    health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
     f->scene.context.health = &f->health;
     f->scene.context.options.publish_wait_ms = 300000;
     f->daemon = daemon_open(&publish_daemon, &f->scene.context);
@@ -144,6 +148,7 @@ static int teardown(void **state)
         msg_publish_close(&call.message);
     }
     coordinator_scene_close(&f->scene);
+    health_close(&f->health);
     free(f);
     return 0;
 }
@@ -455,6 +460,219 @@ static void test_wrong_response_length_is_ignored(void **state)
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
 }
 
+/* ---- Visible before it is published (rule 23) ---- */
+
+static void tick(struct fixture *f, uint64_t ms)
+{
+    fake_clock_advance_ms(&f->scene.clock, ms);
+    daemon_run(f->daemon);
+    fake_consensus_run(f->scene.fake);
+}
+
+static txn_id load_visibly(struct fixture *f)
+{
+    char label[32];
+
+    coordinator_scene_commit_visibly(&f->scene);
+    snprintf(label, sizeof label, "v%lu", ++f->loads);
+    return coordinator_scene_load(&f->scene, 100 + f->loads, label, LOAD_FINISH_COMMIT);
+}
+
+static void bind_all(struct fixture *f)
+{
+    for (node_id node = 1; node <= 3; node++)
+        respond(f, node, 0, PUBLISH_BOUND);
+}
+
+static version_t published(const struct fixture *f)
+{
+    return table_published(coordinator_scene_table(&f->scene, "t"));
+}
+
+static void on_read(void *data, int err)
+{
+    struct fixture *f = data;
+
+    f->answers++;
+    f->read_err = err;
+}
+
+static void read_latest(struct fixture *f, size_t bytes)
+{
+    const struct table *table = coordinator_scene_table(&f->scene, "t");
+    const struct table_version version = {table->id, table->visible};
+
+    publish_daemon_await(f->daemon, &(struct publish_read){.versions = &version,
+                                                           .count = 1,
+                                                           .bytes = bytes,
+                                                           .timeout_ms = HOLD_MS,
+                                                           .done = on_read,
+                                                           .data = f});
+}
+
+static void assert_answers(struct fixture *f, unsigned count, int err)
+{
+    assert_int_equal(f->answers, count);
+    assert_int_equal(f->read_err, err);
+    f->answers = 0;
+    f->read_err = 0;
+}
+
+static void test_binds_are_batched(void **state)
+{
+    struct fixture *f = *state;
+    const struct state *replicated = coordinator_scene_state(&f->scene);
+
+    assert_int_equal(state_of(f, load_visibly(f)), TXN_VISIBLE);
+    bind_all(f); /* at once after a pause */
+    for (int i = 0; i < 10; i++)
+        load_visibly(f);
+    tick(f, PUBLISH_BATCH_MS - 1);
+    assert_int_equal(f->participants.count, 0);
+    assert_int_equal(published(f), 1);
+    tick(f, 1);
+    assert_int_equal(f->participants.calls[0].message.bind_count, 20);
+    assert_int_equal(f->participants.calls[0].message.binds[0].visible, 1);
+    uint64_t commands = replicated->seq;
+    bind_all(f);
+    confirm_late(f);
+    assert_int_equal(replicated->seq, commands + 1);
+    assert_int_equal(replicated->txns.publishing.count, 0);
+
+    for (int i = 1; i < PUBLISH_BATCH_TXNS; i++)
+        load_visibly(f);
+    assert_int_equal(f->participants.count, 0);
+    load_visibly(f);
+    bind_all(f);
+    assert_int_equal(published(f), f->loads);
+}
+
+static void test_commits_stop_waiting_after_a_slow_one(void **state)
+{
+    struct fixture *f = *state;
+
+    coordinator_scene_load(&f->scene, 1, "slow", LOAD_FINISH_COMMIT);
+    txn_id next = load_visibly(f);
+    assert_int_equal(state_of(f, next), TXN_COMMITTED);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
+    assert_int_equal(state_of(f, next), TXN_VISIBLE);
+    assert_int_equal(published(f), 1);
+    assert_int_equal(state_of(f, load_visibly(f)), TXN_VISIBLE);
+}
+
+static void test_read_waits_for_majority(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    bind_all(f);
+    read_latest(f, 0);
+    assert_answers(f, 1, 0); /* it does not wait for the log */
+    load_visibly(f);
+    assert_int_equal(f->participants.count, 0);
+    read_latest(f, 0);
+    load_visibly(f); /* nor for later versions */
+    respond(f, 1, 0, PUBLISH_BOUND);
+    assert_answers(f, 0, 0);
+    respond(f, 2, 0, PUBLISH_BOUND);
+    assert_answers(f, 1, 0);
+    read_latest(f, 0);
+    assert_answers(f, 0, 0);
+}
+
+static void test_one_surviving_replica_serves_read(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    read_latest(f, 0);
+    respond(f, 1, TG_UNREACHABLE, 0);
+    respond(f, 3, 0, PUBLISH_BOUND);
+    tick(f, PUBLISH_SLOW_MS - 1);
+    assert_answers(f, 0, 0);
+    tick(f, 1); /* the second does not respond at all */
+    assert_answers(f, 1, 0);
+    read_latest(f, 0);
+    assert_answers(f, 1, 0);
+    assert_int_equal(published(f), 0);
+}
+
+/* They may have restarted since they failed. If not, the read may need only other tablets. */
+static void test_read_retries_failed_replicas_once(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    for (node_id node = 1; node <= 3; node++)
+        respond(f, node, TG_UNREACHABLE, 0);
+    read_latest(f, 0);
+    for (node_id node = 1; node <= 3; node++) {
+        assert_answers(f, 0, 0);
+        respond(f, node, TG_UNREACHABLE, 0);
+    }
+    assert_answers(f, 1, 0);
+    assert_int_equal(f->participants.count, 0);
+}
+
+static void test_held_reads_are_bounded(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    for (int i = 0; i <= PUBLISH_READS_MAX; i++)
+        read_latest(f, 0);
+    assert_answers(f, 1, TG_BUSY);
+    tick(f, HOLD_MS);
+    assert_answers(f, PUBLISH_READS_MAX, TG_BUSY);
+    read_latest(f, PUBLISH_READ_BYTES_MAX + 1);
+    assert_answers(f, 0, 0);
+    read_latest(f, 1);
+    assert_answers(f, 1, TG_BUSY);
+}
+
+static void test_new_leader_publishes_visible_versions(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    load_visibly(f);
+    read_latest(f, 0);
+    fake_consensus_set_leader(f->scene.fake, false);
+    assert_answers(f, 1, TG_NOT_LEADER);
+    bind_all(f); /* ignored */
+    fake_consensus_set_leader(f->scene.fake, true);
+    read_latest(f, 0);
+    assert_answers(f, 0, 0);
+    assert_int_equal(f->participants.calls[0].message.bind_count, 4);
+    bind_all(f);
+    assert_answers(f, 1, 0);
+    confirm_late(f);
+    assert_int_equal(published(f), 2);
+}
+
+/* The replica that has bound the version leaves. Its successor must bind it too. */
+static void test_move_while_unbound(void **state)
+{
+    struct fixture *f = *state;
+    const struct table *table = coordinator_scene_table(&f->scene, "t");
+
+    register_node(f, 4);
+    load_visibly(f);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    for (unsigned i = 0; i < 2; i++) {
+        move(f, COMMAND_REPLICA_ADD, table->tablets[i], 4);
+        heal(f, table->tablets[i], 4, 1);
+        move(f, COMMAND_REPLICA_REMOVE, table->tablets[i], 1);
+    }
+    respond(f, 2, 0, PUBLISH_BOUND);
+    confirm_late(f);
+    assert_int_equal(published(f), 0);
+    respond(f, 4, 0, PUBLISH_BOUND);
+    confirm_late(f);
+    assert_int_equal(published(f), 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -471,6 +689,14 @@ int main(void)
         TEST(test_new_leader_resumes_publishing),
         TEST(test_dropped_table_counts_as_published),
         TEST(test_wrong_response_length_is_ignored),
+        TEST(test_binds_are_batched),
+        TEST(test_commits_stop_waiting_after_a_slow_one),
+        TEST(test_read_waits_for_majority),
+        TEST(test_one_surviving_replica_serves_read),
+        TEST(test_read_retries_failed_replicas_once),
+        TEST(test_held_reads_are_bounded),
+        TEST(test_new_leader_publishes_visible_versions),
+        TEST(test_move_while_unbound),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
