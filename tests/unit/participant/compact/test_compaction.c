@@ -982,6 +982,7 @@ static void test_long_packed_changelog(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
         cmocka_unit_test(test_random_histories),
         cmocka_unit_test(test_long_packed_changelog),
         cmocka_unit_test_teardown(test_gets_across_all_kinds_of_input, close_world),
@@ -1005,7 +1006,6 @@ int main(void)
         cmocka_unit_test_teardown(test_flush_leaves_space_for_loads, close_world),
         cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
         cmocka_unit_test_teardown(test_tail_is_flushed_when_long_read_or_large, close_world),
-        cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
         cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),
         cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
         cmocka_unit_test(test_random_histories_with_cleaning),
