@@ -778,7 +778,7 @@ static void test_action_waits_for_visible_versions(void **state)
 
     coordinator_scene_commit_visibly(&f->scene);
     txn_id before = start_load(f, LOAD_FINISH_COMMIT);
-    assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(f->state, &message, false, 0, &reply), 0);
     assert_int_equal(reply.visible[0].version, f->table->visible - 1);
     msg_heartbeat_reply_close(&reply);
     assert_int_equal(apply(f, &(struct command){.type = COMMAND_ACTION_REQUEST,
