@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Searches memory, then pages through key ranges of the archive. Rows by label may only refer to their
- * records (txn_rows.h). The scan collects such ids, and pauses to fetch them when it may have enough. */
+ * records (txn_rows.h). The scan collects such ids, and fetches the records in the order of their ids. */
 #include "coordinator/archive/txn_search.h"
 
 #include <inttypes.h>
@@ -429,9 +429,17 @@ static void finish_scan(struct search *s)
     finish(s, err, msg.text);
 }
 
+/* The labels with a prefix are in no order of ids, so fetching for each page of them would unpack the
+ * same groups again and again. */
+static bool should_fetch(const struct search *s)
+{
+    return s->scan.end ||
+           (s->query.kind == TXN_SEARCH_LABEL && s->count + s->wanted_count >= s->query.limit);
+}
+
 static void continue_scan(struct search *s)
 {
-    if (s->wanted_count > 0 && (s->scan.end || s->count + s->wanted_count >= s->query.limit)) {
+    if (s->wanted_count > 0 && should_fetch(s)) {
         qsort(s->wanted, s->wanted_count, sizeof *s->wanted, compare_wanted);
         fetch_wanted(s);
     } else if (s->scan.end || has_enough(s)) {
@@ -472,6 +480,8 @@ static void on_rows(void *data, int err, const char *error, struct slice rows)
 
         tg_fail(&msg, err, "could not read the transaction archive: %s; retry later", error);
         finish(s, TG_QUORUM, msg.text);
+    } else if (s->query.kind == TXN_SEARCH_PREFIX && has_enough(s)) {
+        finish_scan(s);
     } else if (s->fetching > 0) {
         read_more(s);
     } else if (fetched && s->wanted_count > 0) {

@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "coordinator/archive/txn_archiver.h"
+#include "coordinator/archive/txn_search.h"
 #include "coordinator/ops/query.h"
 #include "coordinator/txn/txn_manager.h"
 #include "tests/lib/coordinator_scene.h"
@@ -383,6 +384,43 @@ static void test_records_far_apart_are_fetched_separately(void **state)
     expect_same_after_archiving(f, ask_far_apart);
 }
 
+static bool never(void *data, const struct txn *txn)
+{
+    (void)data, (void)txn;
+    return false;
+}
+
+static void on_searched(void *data, int err, const char *error, const struct txn *newest)
+{
+    on_done(data, err, error, slice_str(newest != NULL ? "found" : ""));
+}
+
+/* Like UUIDs, the labels are in no relation to the ids, so each page of them refers to all groups. */
+static void test_prefix_search_reads_each_record_once(void **state)
+{
+    struct fixture *f = *state;
+    struct txn_query search = {.kind = TXN_SEARCH_PREFIX, .limit = 10, .matches = never};
+
+    for (unsigned i = 0; i < 4500; i++) {
+        char label[32];
+
+        snprintf(label, sizeof label, "%08x", i * 2654435761u);
+        two_phase(f, "begin", 0, label, f->next_key++);
+        two_phase(f, "abort", i + 1, "", f->next_key++);
+    }
+    search.db = txn_table_find(&f->state->txns, 1)->db;
+    archive_all(f);
+    txn_search(&f->archive.store, f->state, &search, on_searched, f);
+    assert_int_equal(await(f), 0);
+    assert_int_equal(f->archive.reads, 5 + 2); /* pages of labels, and of groups */
+
+    search.matches = NULL;
+    txn_search(&f->archive.store, f->state, &search, on_searched, f);
+    assert_int_equal(await(f), 0);
+    assert_true(responded(f, "found"));
+    assert_int_equal(f->archive.reads, 7 + 5 + 1); /* it stops once it has enough */
+}
+
 static void ask_wide(struct fixture *f)
 {
     assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label = 'wide'"), 0);
@@ -639,6 +677,7 @@ int main(void)
         LEVEL_1_TEST(test_rows_of_both_levels),
         TEST(test_missing_record_does_not_free_its_label),
         TEST(test_records_far_apart_are_fetched_separately),
+        TEST(test_prefix_search_reads_each_record_once),
         TEST(test_listings_page_through_the_archive),
         LEVEL_1_TEST(test_transactions_with_many_loads),
         TEST(test_eviction_waits_for_the_put),
