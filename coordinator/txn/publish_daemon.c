@@ -616,13 +616,13 @@ void publish_daemon_await(struct daemon *daemon, const struct publish_read *read
 static struct held_read *take_reads(struct publish_daemon *d)
 {
     uint64_t now = daemon_now_ms(&d->base);
-    struct held_read *ended = NULL, *held, *next;
+    struct held_read *ended = NULL;
     bool send = false; /* the caller does in any case */
 
-    DL_FOREACH_SAFE(d->reads, held, next)
-    {
+    for (struct held_read *held = d->reads, *next; held != NULL; held = next) {
         bool waits = must_wait(d, held, &send);
 
+        next = held->next;
         if (waits && now < held->until_ms)
             continue;
         held->err = waits ? TG_BUSY : 0;

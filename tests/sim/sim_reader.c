@@ -201,7 +201,8 @@ static void tablet_read_end(struct tablet_read *part, int err)
         err == 0 && is_protected(read) && fate_of(part) == SIM_EXPIRED;
     if (err == 0)
         sim_check_rows(readers->check, who, &part->query, &part->rows);
-    else if (err == TG_BEHIND && !readers->net->options->inject_faults)
+    else if (err == TG_BEHIND && !readers->net->options->inject_faults &&
+             !readers->net->options->pause_leaders)
         sim_net_fail(readers->net, "%s: no replica has bound version %lu of tablet %lu", who,
                      part->query.version, part->query.tablet);
     else if (read != NULL)

@@ -161,11 +161,14 @@ static void test_deterministic(void **state)
 }
 
 /* The n-th seed that can expose the mutant. One seed in four relies on the scrubber
- * (cluster_sim.c), and two in sixteen inject data loss (sim_net.c). */
+ * (cluster_sim.c), two in sixteen wipe a participant (sim_nemesis.c), and two others inject data
+ * loss (sim_net.c). */
 static uint64_t seed_for(unsigned mutant, unsigned n)
 {
     if (mutant == MUTANT_NEVER_SCRUBS)
         return 4 * n + 3;
+    if (mutant == MUTANT_WIPES_SILENTLY)
+        return n / 2 * 16 + (n % 2 == 0 ? 2 : 6);
     return mutant < MUTANT_DECLARES_ALL ? n + 1 : n / 2 * 16 + (n % 2 == 0 ? 10 : 14);
 }
 
