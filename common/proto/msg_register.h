@@ -37,7 +37,8 @@ MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 #define MSG_REGISTER_REPLY_FIELDS(F)                                                               \
     F(UINT(node_id), node)                                                                         \
     F(UINT(uint64_t), epoch) /* increases with every registration; sent with each later request */ \
-    F(CHARS(UUID_BYTES), cluster_uuid)
+    F(CHARS(UUID_BYTES), cluster_uuid)                                                             \
+    F(ADDED(UINT(uint32_t)), feature_level) /* the cluster's */
 MESSAGE_DECLARE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
 
 enum {

@@ -12,6 +12,7 @@ static void on_registered(struct dispatch_request *request)
 
     reply->node = request->result->node;
     reply->epoch = request->result->epoch;
+    reply->feature_level = request->state->feature_level;
     memcpy(reply->cluster_uuid, request->state->cluster_uuid, sizeof reply->cluster_uuid);
     /* Registration counts as a heartbeat, so the node is usable immediately. */
     struct msg_heartbeat alive = {.node = reply->node, .epoch = reply->epoch};

@@ -31,6 +31,7 @@ struct registration {
     struct loop_work work;
     struct msg_heartbeat heartbeat;
     int work_err;
+    uint32_t saved_level; /* the feature level of the record that was last saved */
     bool busy;
     bool joined;
     bool fenced;
@@ -103,6 +104,8 @@ static void run_save(struct loop_work *work)
     struct registration *m = work->data;
 
     m->work_err = m->hooks.save(m->hooks.data, &m->record);
+    if (m->work_err == 0)
+        m->saved_level = m->record.feature_level;
 }
 
 static void save_then(struct registration *m, void (*then)(struct loop_work *work))
@@ -221,6 +224,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     m->record.pending_nonce = 0;
     m->record.node = response.node;
     m->record.epoch = response.epoch;
+    m->record.feature_level = response.feature_level;
     memcpy(m->record.cluster_uuid, response.cluster_uuid, sizeof m->record.cluster_uuid);
     save_then(m, recovered ? old_pending_saved : accepted_saved);
 }
@@ -286,6 +290,7 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
         return;
     }
     if (err == 0) {
+        m->record.feature_level = response.feature_level;
         if (response.coordinator_count > 0)
             leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
         m->hooks.on_heartbeat_reply(m->hooks.data, &response); /* may close */
@@ -300,6 +305,8 @@ static void fill_heartbeat(struct loop_work *work)
 {
     struct registration *m = work->data;
 
+    if (m->record.feature_level > m->saved_level)
+        run_save(work); /* after a failure, the next heartbeat tries again */
     m->work_err = m->hooks.fill(m->hooks.data, &m->heartbeat);
 }
 

@@ -67,6 +67,14 @@ static int put_identity(struct lmdb_txn *txn, MDB_dbi db, const struct store_ide
     return txn->err;
 }
 
+static void put_format(struct lmdb_txn *txn, MDB_dbi db, uint32_t format)
+{
+    uint8_t bytes[FORMAT_BYTES];
+
+    store_u32le(bytes, format);
+    lmdb_txn_put(txn, db, slice_str("format"), slice_of(bytes, sizeof bytes));
+}
+
 int store_identity_load(struct store *store, struct store_identity *identity)
 {
     struct lmdb_txn txn;
@@ -93,6 +101,9 @@ struct save {
 static int apply_save(void *data, struct lmdb_txn *txn)
 {
     const struct save *save = data;
+
+    if (save->identity->feature_level >= 2)
+        put_format(txn, save->store->db_meta, STORE_FORMAT_LEVEL_2);
     return put_identity(txn, save->store->db_meta, save->identity);
 }
 
@@ -188,24 +199,23 @@ static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg
     *is_new = err == TG_NOT_FOUND;
     if (err != 0 && !*is_new)
         return tg_fail(msg, err, "could not read the store format: %s", tg_strerror(err));
-    if (format == STORE_FORMAT)
+    if (format == STORE_FORMAT || format == STORE_FORMAT_LEVEL_2)
         return 0;
     return tg_fail(
         msg, TG_UNSUPPORTED,
-        "store format %u is not supported (expected %u); use the Tidegate version that wrote it, "
+        "store format %u is not supported (expected %u or %u); use the Tidegate version that wrote "
+        "it, "
         "or start with an empty data_dir and --rejoin to restore the data from other replicas",
-        format, STORE_FORMAT);
+        format, STORE_FORMAT, STORE_FORMAT_LEVEL_2);
 }
 
 static int initialize(struct store *store)
 {
     struct lmdb_txn txn;
-    uint8_t format[FORMAT_BYTES];
     int err = lmdb_txn_write(&store->meta, &txn);
     if (err != 0)
         return err;
-    store_u32le(format, STORE_FORMAT);
-    lmdb_txn_put(&txn, store->db_meta, slice_str("format"), slice_of(format, sizeof format));
+    put_format(&txn, store->db_meta, STORE_FORMAT);
     put_identity(&txn, store->db_meta, &(struct store_identity){0});
     return lmdb_txn_commit(&txn);
 }

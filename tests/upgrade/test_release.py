@@ -260,7 +260,7 @@ def test_rolling_upgrade(release, cluster, s3, broker):
             node.programs = old
             node.start(wait=False)
             assert node.wait_exit() > 0
-            assert re.search("at feature level|incompatible version", node.log(offset))
+            assert re.search("at feature level|incompatible version|store format", node.log(offset))
             restart(node, new)
 
     # A participant that stops aborts the loads that it is receiving.
@@ -273,6 +273,16 @@ def test_rolling_upgrade(release, cluster, s3, broker):
     assert sorted(int(v) for _, v in c.scan("numbered")) == [-2, -1, 3]
     c.wait_equal_states()
     c.wait_equal_tablets()
+
+    # The release must not open a store in which it would take new blocks for corrupt ones. Only p2 has
+    # registered since the level rose.
+    for node in (p1, p2):
+        node.stop()
+        offset = node.log_size()
+        node.programs = old
+        node.start(wait=False)
+        assert node.wait_exit() > 0
+        assert "store format 6 is not supported" in node.log(offset)
 
 
 def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3, broker):

@@ -20,6 +20,7 @@ static void test_identity_survives_restart(void **state)
     identity.node = 3;
     identity.nonce = UINT64_MAX;
     identity.epoch = 12;
+    identity.feature_level = 2; /* the store opens in the raised format too */
     assert_int_equal(store_identity_save(fixture->store, &identity), 0);
     fixture_reopen(fixture);
     struct store_identity again;
