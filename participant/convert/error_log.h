@@ -38,12 +38,13 @@ struct error_log {
     uint32_t rows;
     struct buf text;
     char first[256]; /* the first reason */
+    bool is_probe;   /* only tells whether any row is bad, so it is full after one */
 };
 void error_log_init(struct error_log *log, struct error_logs *logs);
 /* Whether another row would be kept. */
 static inline bool error_log_has_space(const struct error_log *log)
 {
-    return log->rows < ERROR_LOG_ROWS_MAX;
+    return log->rows < (log->is_probe ? 1 : ERROR_LOG_ROWS_MAX);
 }
 void error_log_add(struct error_log *log, const char *reason, struct slice line);
 /* Writes the file if there are rows. Returns its name, NULL if there is none. */

@@ -52,6 +52,8 @@ struct json_rows {
     struct slice *lines;
     uint32_t *line_at;     /* 1 + offset in `text` of a serialized row; 0 if it has source text */
     struct field_bad *bad; /* bad_max */
+    char **bad_memory;     /* bad_max: what was allocated for each */
+    struct buf unmatched_reason; /* empty until a row needs it */
     uint32_t bad_max;
     uint32_t bad_count;
     struct field_literal *literals;
@@ -170,9 +172,10 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->lines = malloc(r->rows_max * sizeof *r->lines);
     r->line_at = malloc(r->rows_max * sizeof *r->line_at);
     r->bad = malloc(r->bad_max * sizeof *r->bad);
+    r->bad_memory = malloc(r->bad_max * sizeof *r->bad_memory);
     r->members = tg_must_malloc(MEMBERS_MAX * sizeof *r->members);
     if (r->begins == NULL || r->ends == NULL || r->lines == NULL || r->line_at == NULL ||
-        r->bad == NULL) {
+        r->bad == NULL || r->bad_memory == NULL) {
         json_rows_close(r);
         return TG_NOMEM;
     }
@@ -188,7 +191,7 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
 void json_rows_clear(struct json_rows *rows)
 {
     for (uint32_t i = 0; i < rows->bad_count; i++)
-        free((void *)(uintptr_t)rows->bad[i].reason);
+        free(rows->bad_memory[i]);
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
@@ -214,6 +217,8 @@ void json_rows_close(struct json_rows *rows)
     free(rows->lines);
     free(rows->line_at);
     free(rows->bad);
+    free(rows->bad_memory);
+    buf_close(&rows->unmatched_reason);
     free(rows->members);
     free(rows->literals);
     free(rows);
@@ -245,6 +250,7 @@ int json_rows_reject(struct json_rows *r, const struct json_value *value, struct
     char *kept = (char *)buf_take(&memory, &len);
     if (line.len == 0)
         line = slice_of(kept + reason_len, len - reason_len);
+    r->bad_memory[r->bad_count] = kept;
     r->bad[r->bad_count++] =
         (struct field_bad){.kind = FIELD_BAD_TEXT, .line = line, .reason = kept};
     return 0;
@@ -266,20 +272,23 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
     return err;
 }
 
+/* The reason lists all columns and can be far longer than the row, so the rows share one. */
 static int reject_unmatched(struct json_rows *r, const struct json_value *value, struct slice line)
 {
-    struct buf reason = BUF_INIT;
-    int err = TG_NOMEM;
+    struct buf *reason = &r->unmatched_reason;
 
-    buf_append_str(&reason, "There is no column matching jsonpaths in the json file, columns:[");
-    for (uint32_t i = 0; i < r->columns; i++)
-        buf_printf(&reason, "%s, ", r->mapping->fields[i].name);
-    buf_printf(&reason, "], please check columns and jsonpaths:%s",
-               r->options->jsonpaths_text != NULL ? r->options->jsonpaths_text : "");
-    const char *text = buf_cstr(&reason);
-    if (text != NULL)
-        err = json_rows_reject(r, value, line, text);
-    buf_close(&reason);
+    if (reason->len == 0) {
+        buf_append_str(reason, "There is no column matching jsonpaths in the json file, columns:[");
+        for (uint32_t i = 0; i < r->columns; i++)
+            buf_printf(reason, "%s, ", r->mapping->fields[i].name);
+        buf_printf(reason, "], please check columns and jsonpaths:%s",
+                   r->options->jsonpaths_text != NULL ? r->options->jsonpaths_text : "");
+    }
+    const char *text = buf_cstr(reason);
+    int err = text != NULL ? json_rows_reject(r, value, line, "") : TG_NOMEM;
+
+    if (err == 0)
+        r->bad[r->bad_count - 1].reason = text;
     return err;
 }
 
@@ -345,7 +354,6 @@ static void append_document_string(struct json_rows *r, struct slice text)
         json_append_string(&r->text, text);
 }
 
-/* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
 /* null, true or false. */
 static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind, bool truth)
 {
@@ -357,6 +365,7 @@ static void put_keyword(struct json_rows *r, uint32_t field, enum json_kind kind
         buf_append(&r->changes, &change, sizeof change);
 }
 
+/* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
 static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t field,
                       enum json_kind kind, struct slice text, const struct json_value *value)
 {

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The load state machine.
  *
- * A load waits for exactly one event at a time: a response from the leader, its worker, its replicas, its
- * timer or its turn on the loop. Each event ends in enter(), which starts the action of the next state. Requests to the leader are
- * idempotent, so retrying one means entering the same state again. */
+ * A load waits for exactly one event at a time: a response from the leader, its worker, its replicas,
+ * its timer or its turn on the loop. Each event ends in enter(), which starts the action of the next
+ * state. Requests to the leader are idempotent, so retrying one means entering the same state again. */
 #include "participant/ingest/load.h"
 
 #include <inttypes.h>

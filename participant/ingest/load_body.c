@@ -545,6 +545,7 @@ static struct memory_account *open_account(struct load_pipeline *pipeline)
 static int run_stages(struct load_pipeline *pipeline)
 {
     error_log_init(&pipeline->log, pipeline->context->errors);
+    pipeline->log.is_probe = pipeline->on_loop; /* a bad row ends the attempt */
     pipeline->tally =
         (struct row_tally){.log = &pipeline->log, .report = &pipeline->result->conversions};
     auto_values_init(&pipeline->tally.auto_values, &pipeline->plan.schema,

@@ -78,7 +78,8 @@ static uint64_t count_byte(struct slice text, int byte)
     return count;
 }
 
-/* A row of JSON is an object, or a line that is not one. */
+/* A row of JSON is an object, or a line that is not one. Other elements of an array are rejected at a
+ * cost that does not depend on the table. */
 static uint64_t most_rows(const struct load_options *options, struct slice body)
 {
     return 1 + (options->format == LOAD_CSV ? count_byte(body, options->line_delimiter.bytes[0])

@@ -11,7 +11,7 @@ enum {
     SMALL_LOAD_BODY_BYTES = 16 * 1024,
     SMALL_LOAD_COLUMNS = 256,           /* of the table, and of the header `columns` */
     SMALL_LOAD_PLAN_ENTRIES = 1024,     /* tablets and partition ranges */
-    SMALL_LOAD_ROWS = 2048,             /* including bad ones */
+    SMALL_LOAD_ROWS = 2048,             /* lines and objects, valid or not */
     SMALL_LOAD_ROWS_BYTES = 256 * 1024, /* that widths and defaults can add to the body */
     SMALL_LOAD_BLOCK_COLUMNS = 1024     /* tablets that get rows, times columns */
 };

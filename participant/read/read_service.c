@@ -193,7 +193,7 @@ static void resolve_ranges(struct loop_call *post)
         resolve(work);
 }
 
-/* Binding a condition may be slow, so neither loop does it. */
+/* Runs on a worker: binding a condition may be too slow for this node's loop, or the leader's. */
 static void compute_ranges(struct read_work *work)
 {
     struct read_memory memory =

@@ -79,7 +79,8 @@ static int keep_tablets(const struct msg_read_point_reply *point,
 }
 
 /* Whether the point lists every partition that can hold one of the values. Coarse values may exceed
- * the ranges of a wider condition, and so cannot tell. */
+ * the ranges of a wider condition, and so cannot tell. This is only a second check: the ranges were
+ * computed from the same inputs (where_ranges_inputs) for a condition that this one implies. */
 static bool covers(const struct read_ranges *listed, const struct value_ranges *values)
 {
     const struct value_ranges set = {.count = listed->count & ~1u, .bounds = listed->bounds};

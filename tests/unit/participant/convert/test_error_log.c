@@ -69,6 +69,19 @@ static void test_no_file_without_errors(void **state)
     error_log_close(&log);
 }
 
+static void test_probe_keeps_one_row(void **state)
+{
+    struct fixture *f = *state;
+    struct error_log log;
+
+    error_log_init(&log, f->logs);
+    log.is_probe = true;
+    for (int i = 0; i < 2; i++)
+        error_log_add(&log, "bad", slice_str("r"));
+    assert_int_equal(log.rows, 1);
+    error_log_close(&log);
+}
+
 static void test_size_limits(void **state)
 {
     struct fixture *f = *state;
@@ -150,6 +163,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_row_format, setup, teardown),
         cmocka_unit_test_setup_teardown(test_no_file_without_errors, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_probe_keeps_one_row, setup, teardown),
         cmocka_unit_test_setup_teardown(test_size_limits, setup, teardown),
         cmocka_unit_test_setup_teardown(test_path_traversal_fails, setup, teardown),
         cmocka_unit_test_setup_teardown(test_expiry_across_restart, setup, teardown),

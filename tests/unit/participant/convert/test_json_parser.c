@@ -520,6 +520,30 @@ static void test_large_defaults_make_batches_smaller(void **state)
     }
 }
 
+/* The reason lists all columns, so a copy per row can be thousands of times larger than the body. */
+static void test_unmatched_rows_share_their_reason(void **state)
+{
+    static const char BODY[] = "[{},1,{\"x\":1}]";
+    struct fixture f;
+    struct json_parser *parser;
+    struct field_rows rows;
+    uint8_t *to;
+    size_t available;
+    (void)state;
+    setup(&f, (const char *[]){"format", "json", "strip_outer_array", "true", NULL});
+    assert_int_equal(json_parser_open(&f.mapping, &f.options, sizeof BODY, &parser), 0);
+    assert_int_equal(json_parser_buffer(parser, &to, &available), 0);
+    memcpy(to, BODY, strlen(BODY));
+    json_parser_filled(parser, strlen(BODY));
+    assert_int_equal(json_parser_split(parser, true, &rows), 0);
+    assert_int_equal(rows.bad_count, 3);
+    assert_non_null(strstr(rows.bad[0].reason, "columns:[a, b, c, ]"));
+    assert_string_equal(rows.bad[1].reason, "Not an json object or json array");
+    assert_ptr_equal(rows.bad[2].reason, rows.bad[0].reason);
+    json_parser_close(parser);
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -540,6 +564,7 @@ int main(void)
         cmocka_unit_test(test_malformed_lines_are_filtered),
         cmocka_unit_test(test_fast_path_matches_parser),
         cmocka_unit_test(test_multi_line_documents_ignore_chunking),
+        cmocka_unit_test(test_unmatched_rows_share_their_reason),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
