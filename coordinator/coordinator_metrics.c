@@ -88,6 +88,15 @@ static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
     return wall_us - oldest_us;
 }
 
+static uint64_t oldest_unpublished_age_us(const struct state *state, uint64_t wall_us)
+{
+    const struct txn *txn = state->txns.publishing.first; /* in commit order */
+
+    while (txn != NULL && txn_is_published(txn, &state->catalog))
+        txn = txn->next;
+    return txn != NULL && wall_us > txn->commit_us ? wall_us - txn->commit_us : 0;
+}
+
 static void set_daemon_metrics(const struct daemon_counters *counters, uint64_t disputed)
 {
     metrics_set_gauge("tidegate_tablets_disputed",
@@ -218,6 +227,9 @@ void coordinator_metrics_refresh(void *data)
                  state->timestamp_us > wall ? state->timestamp_us - wall : 0);
     set_duration("tidegate_transaction_oldest_seconds", "age of the oldest open transaction",
                  oldest_open_age_us(state, wall));
+    set_duration("tidegate_transaction_unpublished_seconds",
+                 "time since the oldest commit that is not published",
+                 oldest_unpublished_age_us(state, wall));
     set_health_metrics(c, state, raft.is_leader);
     metrics_set_gauge("tidegate_participants", "registered participants",
                       state->participants.count);

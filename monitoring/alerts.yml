@@ -95,6 +95,14 @@ groups:
           summary: A transaction has been open for over 30 minutes.
           runbook: docs/operate/monitoring.md#tidegatetransactionstuck
 
+      - alert: TidegatePublishStuck
+        expr: max by (cluster) (tidegate_transaction_unpublished_seconds) > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Replicas have not bound a commit for over a minute, so reads may fail.
+          runbook: docs/operate/monitoring.md#tidegatepublishstuck
+
       - alert: TidegateDiskFilling
         expr: |
           tidegate_disk_free_bytes < 2^30

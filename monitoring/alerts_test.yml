@@ -140,6 +140,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_transaction_unpublished_seconds{cluster="bad"}
+        values: 0+60x60
+      - series: tidegate_transaction_unpublished_seconds{cluster="good"}
+        values: 0.2+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegatePublishStuck", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_disk_free_bytes{cluster="bad"}
         values: 100000000000-1000000000x60
       - series: tidegate_disk_free_bytes{cluster="good"}

@@ -10,7 +10,7 @@
 
 #define PURPOSE                                                                                \
     "Stores the rows of a Tidegate cluster: accepts loads over HTTP, makes them visible when " \
-    "the coordinators publish them, and serves reads as of any version."
+    "the coordinators commit them, and serves reads as of any version."
 
 static int print(struct buf *text)
 {

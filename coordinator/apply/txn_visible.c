@@ -16,7 +16,7 @@ static void merge_confirmed(const struct state *state, struct txn *txn, const ui
     }
 }
 
-/* Records further confirmations for a transaction that is already VISIBLE. */
+/* Records further confirmations for a transaction that is already published. */
 static int confirm(struct state *state, const struct visible_txn *entry, struct tg_errmsg *msg)
 {
     struct txn *txn = txn_table_find(&state->txns, entry->txn);

@@ -50,6 +50,7 @@ struct peer {
     uint64_t retry_ms;
     uint64_t sent_ms, sent_seq; /* of the last request */
     uint64_t failed_seq;        /* of the last completed one, unless it bound everything */
+    uint64_t hung_epoch;        /* of the last completed one if it timed out, otherwise 0 */
 };
 
 /* The transactions of a TXN_VISIBLE that is being built. */
@@ -281,6 +282,7 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
         log_debug("publish", "request_failed node=%u error=%s", peer->node, tg_err_name(err));
     }
     peer->failed_seq = ok ? 0 : peer->sent_seq;
+    peer->hung_epoch = err == TG_TIMEOUT ? peer->sent.epoch : 0;
     if (!ok) {
         peer->not_before_ms = daemon_now_ms(daemon) + peer->retry_ms;
         peer->retry_ms = MIN(peer->retry_ms * 2, PUBLISH_RETRY_MS_MAX);
@@ -511,27 +513,39 @@ static void send_requests(struct publish_daemon *d)
 
 /* ---- Reads ---- */
 
-/* Whether the read should wait for another replica of a tablet that lacks a majority. One bind can serve
- * it, so it then waits only for replicas that respond well. Without any, each live replica must fail
- * after the read has arrived, because an earlier failure may predate a restart. Sets *send if a request
- * has become due. */
+/* The replicas that binds are sent to, except those that are down. */
+static unsigned live_targets(const struct health *health, const struct tablet *tablet, uint64_t now)
+{
+    unsigned slots = tablet_publish_targets(tablet);
+
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (!health_is_alive(health, tablet->replicas[i].node, now))
+            slots &= ~(1u << i);
+    return slots;
+}
+
+/* Whether the read should wait for another replica of a tablet that lacks a majority. One live replica
+ * with the bind can serve it, so it then waits only for replicas that respond well. Without any, each
+ * must fail after the read has arrived, because an earlier failure may predate a restart. A request
+ * takes longer to time out than a read can wait, so a replica that timed out fails by being slow again.
+ * Sets *send if a request has become due. */
 static bool awaits_replica(struct publish_daemon *d, const struct held_read *held,
                            const struct tablet *tablet, uint8_t bound, bool *send)
 {
     uint64_t now = daemon_now_ms(&d->base);
-    unsigned targets = tablet_publish_targets(tablet);
+    unsigned targets = live_targets(d->base.context->health, tablet, now);
     bool waits = false;
 
     for (unsigned slots = targets & ~(unsigned)bound; slots != 0; slots &= slots - 1) {
-        node_id node = tablet->replicas[__builtin_ctz(slots)].node;
-        struct peer *peer = peer_of(d, node);
+        struct peer *peer = peer_of(d, tablet->replicas[__builtin_ctz(slots)].node);
 
-        if (peer == NULL || !health_is_alive(d->base.context->health, node, now))
+        if (peer == NULL)
             continue;
+        bool is_slow = peer->sent.bind_count > 0 && now - peer->sent_ms >= PUBLISH_SLOW_MS;
+        bool is_hung = is_slow && peer->hung_epoch == peer->sent.epoch;
         if ((targets & bound) != 0) {
-            waits |= peer->failed_seq == 0 &&
-                     (peer->sent.bind_count == 0 || now - peer->sent_ms < PUBLISH_SLOW_MS);
-        } else if (peer->failed_seq <= held->after_seq) {
+            waits |= peer->failed_seq == 0 && !is_slow;
+        } else if (peer->failed_seq <= held->after_seq && !is_hung) {
             *send |= now < peer->not_before_ms;
             peer->not_before_ms = 0;
             waits = true;

@@ -39,7 +39,8 @@ static void add_rowsets(const struct txn *txn, uint32_t count, struct publish_bi
 }
 
 static void add_bind(struct msg_publish *message, const struct txn *txn,
-                     const struct txn_publish_tablet *publish, uint32_t rowsets, version_t visible)
+                     const struct txn_publish_tablet *publish, uint32_t rowsets,
+                     version_t published)
 {
     const struct txn_table_ref *table = &txn->tables[publish->table_index];
 
@@ -59,7 +60,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
         .txn = txn->id,
         .replace = publish->replace,
         .parent = table->parent,
-        .visible = visible,
+        .visible = published,
     };
     add_rowsets(txn, rowsets, bind);
 }

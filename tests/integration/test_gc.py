@@ -73,8 +73,10 @@ def test_unseen_commit_kept(c):
         c.wait_online(0)
         assert c.end_txn(second, "commit")["status"] == "Success"
         assert c.load_state("b") == "COMMITTED"
+        assert c.leader().metric("tidegate_transaction_unpublished_seconds") > 0
     c.wait_online(3)
     c.wait_load_state("b", "VISIBLE")
+    assert c.leader().metric("tidegate_transaction_unpublished_seconds") == 0
     for node in c.participants:
         assert c.read("t", node=node.http) == ROWS
 

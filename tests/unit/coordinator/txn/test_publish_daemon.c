@@ -615,6 +615,48 @@ static void test_read_retries_failed_replicas_once(void **state)
     assert_int_equal(f->participants.count, 0);
 }
 
+/* The others have restarted since they failed, and only they can serve the read. */
+static void test_read_ignores_bind_of_dead_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
+    for (node_id node = 2; node <= 3; node++) {
+        respond(f, node, TG_UNREACHABLE, 0);
+        health_record_heartbeat(&f->health, &(struct msg_heartbeat){.node = node},
+                                clock_monotonic_ms(&f->scene.clock.clock));
+    }
+    read_latest(f, 0);
+    assert_answers(f, 0, 0);
+    respond(f, 2, 0, PUBLISH_BOUND);
+    assert_answers(f, 1, 0);
+}
+
+/* Their disks hang, but they send heartbeats. A request takes longer to fail than a read may wait, and
+ * the read may need only other tablets. */
+static void test_read_does_not_wait_for_hung_replicas(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    tick(f, PUBLISH_RPC_MS);
+    for (node_id node = 1; node <= 3; node++)
+        respond(f, node, TG_TIMEOUT, 0);
+    read_latest(f, 0);
+    assert_answers(f, 0, 0); /* they may have recovered */
+    tick(f, PUBLISH_SLOW_MS);
+    assert_answers(f, 1, 0);
+
+    respond(f, 1, TG_CLOSED, 0); /* it restarts */
+    read_latest(f, 0);
+    tick(f, PUBLISH_SLOW_MS);
+    assert_answers(f, 0, 0);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    assert_answers(f, 1, 0);
+}
+
 static void test_held_reads_are_bounded(void **state)
 {
     struct fixture *f = *state;
@@ -694,6 +736,8 @@ int main(void)
         TEST(test_read_waits_for_majority),
         TEST(test_one_surviving_replica_serves_read),
         TEST(test_read_retries_failed_replicas_once),
+        TEST(test_read_ignores_bind_of_dead_replica),
+        TEST(test_read_does_not_wait_for_hung_replicas),
         TEST(test_held_reads_are_bounded),
         TEST(test_new_leader_publishes_visible_versions),
         TEST(test_move_while_unbound),
