@@ -259,14 +259,16 @@ static int embed(struct rowset_reader *reader, const struct digest *expected,
 }
 
 /* Sets the entry's kind and embedded rowsets. A version is resident if it has the size of a bulk
- * version, even if it was copied into a run, because rebuilt runs may refer to it instead. */
+ * version, even if it was copied into a run, because rebuilt runs may refer to it instead. One that is
+ * already resident stays so, even if it has no rows and the span that covered it is gone. */
 static int classify(const struct tablet_state *state, struct pack_entry *entry)
 {
     const struct publish_bind *bind = &entry->bind;
     struct rowset_meta total = {0};
     int err = 0;
 
-    if (changelog_is_referenced(state->manifest, bind->version))
+    if (bind->version <= state->map.checkpoint.version ||
+        changelog_is_referenced(state->manifest, bind->version))
         entry->kind = ENTRY_RESIDENT;
     for (uint32_t i = 0; i < bind->rowset_count && entry->kind != ENTRY_RESIDENT && err == 0; i++) {
         struct rowset_reader reader;

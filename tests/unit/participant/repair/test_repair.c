@@ -577,6 +577,24 @@ static void test_runs_heal_below_different_trim_marks(void **state)
     close_world(state);
 }
 
+/* The span of the bulk version keeps the TRUNCATE in the version map, where it stays after clustering. */
+static void test_snapshot_copies_empty_version_below_trim_mark(void **state)
+{
+    open_world(false, false, 1);
+    first->down = true;
+    publish(true, true);
+    load_bulk();
+    load_keys(5);
+    trim_to(second, 3);
+    world.clustered = 2;
+    adopt_mark(second);
+    assert_true(merge(second, false, false).clusters);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_true(cloning.took_snapshot);
+    check_first();
+    close_world(state);
+}
+
 static void test_corrupt_run_stops_the_trim_mark(void **state)
 {
     open_world(false, false, 1);
@@ -975,6 +993,7 @@ int main(void)
         cmocka_unit_test(test_clustered_peer_heals_an_unclustered_run),
         cmocka_unit_test(test_runs_heal_before_the_horizon_is_flushed),
         cmocka_unit_test(test_runs_heal_below_different_trim_marks),
+        cmocka_unit_test(test_snapshot_copies_empty_version_below_trim_mark),
         cmocka_unit_test(test_corrupt_run_stops_the_trim_mark),
         TEST(test_lost_keys_are_reported_and_omitted),
         cmocka_unit_test(test_versions_are_cut_inside_a_run),
