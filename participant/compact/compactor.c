@@ -55,8 +55,7 @@ enum {
         2000,            /* a requested clean then finishes, and the trim follows the last reader */
     IDLE_PACK_SHARE = 8, /* an idle tablet is packed at this fraction of pack_versions */
     IDLE_FLUSH_ROWSETS = 4, /* a shorter tail is cheap to read and not worth a copy */
-    EARLY_FLUSH_SHARE =
-        8, /* a tail that is read or large is flushed at this fraction of flush_rowsets */
+    EARLY_FLUSH_SHARE = 8,  /* see tail_is_long */
     EARLY_FLUSH_BYTES = 1024 * 1024,
     COLLECT_MS = 500 /* the inputs of small merges are deleted together, in one transaction */
 };
@@ -373,7 +372,7 @@ static bool mark_awaits_pack(const struct compactor *c, const struct tablet_work
            version_map_count(&state->map, mark) > state->map.checkpoint.resident;
 }
 
-/* A requested merge goes first, because it may not be large once the mark has passed its runs. */
+/* A requested merge goes first, because runs that the mark has passed are not merged into a large one. */
 static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
                             struct compaction *work, struct visit *visit)
 {
@@ -383,10 +382,10 @@ static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
     if (mark == 0)
         return;
     visit->pending = true;
-    bool merges = compaction_tail_has(&work->state, tablet->compact_version) ||
-                  merge_plan_requested(work->state.manifest, &requested).count > 0;
+    bool merge_first = compaction_tail_has(&work->state, tablet->compact_version) ||
+                       merge_plan_requested(work->state.manifest, &requested).count > 0;
     if (in_backoff(c, tablet, WORK_MARK) || c->large.tablet == tablet ||
-        (merges && tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0))
+        (merge_first && tablet->backoff_ms[WORK_FLUSH] + tablet->backoff_ms[WORK_MERGE] == 0))
         return;
     pthread_mutex_unlock(&c->lock);
     int err = trim_mark_raise(work, mark);
@@ -400,10 +399,11 @@ static void raise_trim_mark(struct compactor *c, struct tablet_work *tablet,
 static bool awaits_mark(const struct compactor *c, const struct tablet_work *tablet,
                         const struct tablet_state *state, bool awaits_trim)
 {
-    if (tablet->report.trim_mark == 0 || rowset_store_is_held(state->store, state->tablet) ||
-        tablet->backoff_ms[WORK_PACK] + tablet->backoff_ms[WORK_MARK] +
-                tablet->backoff_ms[WORK_CLEAN] !=
-            0)
+    bool failing = tablet->backoff_ms[WORK_PACK] != 0 || tablet->backoff_ms[WORK_MARK] != 0 ||
+                   tablet->backoff_ms[WORK_CLEAN] != 0;
+
+    if (tablet->report.trim_mark == 0 || failing ||
+        rowset_store_is_held(state->store, state->tablet))
         return false;
     return awaits_trim || mark_awaits_pack(c, tablet, state) ||
            trim_mark_next(state, tablet->report.trim_mark) != 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A run is sorted by key, so the rows of one version may be in all of its blocks. To keep every page of a
- * feed from scanning it, one scan collects a window: as many of the next changes as fit,
- * sorted by version and ordinal. Later pages find the window in a cache.
+ * feed from scanning it, one scan collects a window: as many of the next changes as fit, sorted by
+ * version and ordinal. Later pages find the window in a cache.
  *
  * The scan starts with all remaining versions of the run. Whenever it has collected too much, it drops the
  * later half and lowers the end of its range, so it needs no statistics. Versions of bulk size stay in the
