@@ -524,6 +524,16 @@ static unsigned live_targets(const struct health *health, const struct tablet *t
     return slots;
 }
 
+static bool hears_participants(const struct daemon *daemon, uint64_t now)
+{
+    const struct participants *participants = &daemon_state(daemon)->participants;
+
+    for (uint32_t i = 0; i < participants->count; i++)
+        if (health_is_alive(daemon->context->health, participants->list[i].node, now))
+            return true;
+    return false;
+}
+
 /* Whether the read should wait for another replica of a tablet that lacks a majority. One live replica
  * with the bind can serve it, so it then waits only for replicas that respond well. Without any, each
  * must fail after the read has arrived, because an earlier failure may predate a restart. A request
@@ -536,6 +546,9 @@ static bool awaits_replica(struct publish_daemon *d, const struct held_read *hel
     unsigned targets = live_targets(d->base.context->health, tablet, now);
     bool waits = false;
 
+    /* A participant sent the read. So if all seem down, this leader has been paused or cut off. */
+    if (targets == 0)
+        return !hears_participants(&d->base, now);
     for (unsigned slots = targets & ~(unsigned)bound; slots != 0; slots &= slots - 1) {
         struct peer *peer = peer_of(d, tablet->replicas[__builtin_ctz(slots)].node);
 

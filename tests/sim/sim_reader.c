@@ -188,6 +188,20 @@ static void apply_row_mutants(struct sim_net *net, struct buf *rows)
         rows->len -= sizeof(struct sim_row);
 }
 
+/* The replicas of a dropped table are deleted, even under a running read. */
+static bool was_dropped(const struct tablet_read *part)
+{
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
+        const struct state *state = sim_coordinator_state(part->readers->coordinators[i]);
+        const struct table *table =
+            state != NULL ? catalog_table_by_id(&state->catalog, part->query.table) : NULL;
+        if (state != NULL && part->query.table < state->next_table &&
+            (table == NULL || table->dropped))
+            return true;
+    }
+    return false;
+}
+
 static void tablet_read_end(struct tablet_read *part, int err)
 {
     static const char *const names[READ_KINDS] = {"newest", "old", "as-of", "savepoint", "feed"};
@@ -201,8 +215,7 @@ static void tablet_read_end(struct tablet_read *part, int err)
         err == 0 && is_protected(read) && fate_of(part) == SIM_EXPIRED;
     if (err == 0)
         sim_check_rows(readers->check, who, &part->query, &part->rows);
-    else if (err == TG_BEHIND && !readers->net->options->inject_faults &&
-             !readers->net->options->pause_leaders)
+    else if (err == TG_BEHIND && !readers->net->options->inject_faults && !was_dropped(part))
         sim_net_fail(readers->net, "%s: no replica has bound version %lu of tablet %lu", who,
                      part->query.version, part->query.tablet);
     else if (read != NULL)

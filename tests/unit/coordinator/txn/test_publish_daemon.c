@@ -657,6 +657,21 @@ static void test_read_does_not_wait_for_hung_replicas(void **state)
     assert_answers(f, 1, 0);
 }
 
+/* The leader resumes after a pause, and has not read the heartbeats yet. */
+static void test_paused_leader_keeps_holding_reads(void **state)
+{
+    struct fixture *f = *state;
+
+    load_visibly(f);
+    read_latest(f, 0);
+    tick(f, LEASE_MS + 1);
+    assert_answers(f, 1, TG_BUSY);
+    read_latest(f, 0);
+    assert_answers(f, 0, 0);
+    bind_all(f);
+    assert_answers(f, 1, 0);
+}
+
 static void test_held_reads_are_bounded(void **state)
 {
     struct fixture *f = *state;
@@ -738,6 +753,7 @@ int main(void)
         TEST(test_read_retries_failed_replicas_once),
         TEST(test_read_ignores_bind_of_dead_replica),
         TEST(test_read_does_not_wait_for_hung_replicas),
+        TEST(test_paused_leader_keeps_holding_reads),
         TEST(test_held_reads_are_bounded),
         TEST(test_new_leader_publishes_visible_versions),
         TEST(test_move_while_unbound),
