@@ -238,6 +238,16 @@ static enum consensus_clock core_clock(const struct raft_core *core, struct prop
                                              : CONSENSUS_CLOCK_OK;
 }
 
+static void core_on_barrier(struct raft_barrier *barrier, int status)
+{
+    struct raft_core *core = barrier->data;
+    TG_CHECK(core->barrier_busy);
+    core->barrier_busy = false;
+    core_wake(core);
+    core->barrier_applied = status == 0 && !core->closed && core->role == CORE_ELECTED &&
+                            core->lead_term == raft_current_term(&core->raft);
+}
+
 void raft_core_step_down(struct raft_core *core, const char *reason)
 {
     uint64_t now_us = core_time(core).monotonic_us;
@@ -246,6 +256,15 @@ void raft_core_step_down(struct raft_core *core, const char *reason)
         return;
     log_warn("raft", "stepping down reason=%s", log_quote(reason));
     core->step_down_after_us = now_us + CORE_TRANSFER_PAUSE_MS * UINT64_C(1000);
+    /* A successor refuses while its log is longer than the leader's. Only an entry of this term removes
+     * that excess, and a leader that was elected with its clock ahead has appended none. */
+    const uint64_t term = raft_current_term(&core->raft);
+    if (core->role == CORE_FOLLOWER && core->lead_term != term && !core->barrier_busy) {
+        core->barrier.data = core;
+        core->barrier_busy = raft_barrier(&core->raft, &core->barrier, core_on_barrier) == 0;
+        if (core->barrier_busy)
+            core->lead_term = term;
+    }
     raft_core_transfer(core, 0, NULL, NULL);
 }
 
@@ -257,16 +276,6 @@ static void core_become_follower(struct raft_core *core)
         core->entries[i].batch = NULL;
     read_index_step_down(&core->reads);
     proposer_step_down(&core->proposer);
-}
-
-static void core_on_barrier(struct raft_barrier *barrier, int status)
-{
-    struct raft_core *core = barrier->data;
-    TG_CHECK(core->barrier_busy);
-    core->barrier_busy = false;
-    core_wake(core);
-    core->barrier_applied = status == 0 && !core->closed && core->role == CORE_ELECTED &&
-                            core->lead_term == raft_current_term(&core->raft);
 }
 
 /* Starts accepting commands, after a bounded wait for peer clock readings. */

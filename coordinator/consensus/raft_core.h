@@ -71,7 +71,7 @@ struct raft_core {
     struct read_index reads;
     struct metric *commit_duration;
     enum raft_core_role role;
-    uint64_t lead_term;
+    uint64_t lead_term; /* the last in which this node, as leader, tried to append a barrier */
     bool reported_leader;
     bool attached; /* raft_init succeeded */
     bool closed;   /* raft_close was called */

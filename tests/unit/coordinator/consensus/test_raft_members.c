@@ -42,6 +42,26 @@ static void test_leader_with_clock_ahead_steps_down(void **state)
     raft_cluster_close(&cluster);
 }
 
+/* Otherwise a successor with a longer log would refuse every transfer, and nobody would lead. */
+static void test_leader_elected_with_clock_ahead_appends_an_entry(void **state)
+{
+    (void)state;
+    struct raft_cluster cluster;
+    raft_cluster_open(&cluster, 1 << 20);
+    const unsigned first = raft_cluster_elect(&cluster);
+    const unsigned second = (first + 1) % RAFT_CLUSTER_NODES;
+    const unsigned third = (first + 2) % RAFT_CLUSTER_NODES;
+    const uint64_t last = raft_cluster_stats(&cluster, first).last_index;
+
+    raft_cluster_node_close(&cluster, third);
+    cluster.nodes[first].unfit = third + 1;
+    cluster.nodes[second].unfit = first + 1;
+    cluster.nodes[first].clock = cluster.nodes[second].clock = CONSENSUS_CLOCK_AHEAD;
+    raft_cluster_wait(&cluster, raft_cluster_stats(&cluster, first).last_index > last);
+    assert_int_equal(cluster.nodes[second].gained, 0);
+    raft_cluster_close(&cluster);
+}
+
 static void test_wait_for_peer_clocks_is_bounded(void **state)
 {
     (void)state;
@@ -133,6 +153,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_leader_with_clock_ahead_steps_down),
+        cmocka_unit_test(test_leader_elected_with_clock_ahead_appends_an_entry),
         cmocka_unit_test(test_wait_for_peer_clocks_is_bounded),
         cmocka_unit_test(test_remove_and_add_server),
     };
