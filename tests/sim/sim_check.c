@@ -349,7 +349,7 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
         if (!table->dropped)
             check_redundancy(check, table);
         if (!table->dropped && index > check->net->applied)
-            sim_check_record_retention(check, table, sim_check_table(check, table->id));
+            sim_check_record_retention(check, state, table, sim_check_table(check, table->id));
     }
     if (index > check->net->applied) {
         const char *violation = state_check(state);

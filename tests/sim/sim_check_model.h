@@ -40,7 +40,7 @@ struct check_table {
     tablet_id tablets[SIM_TABLETS_MAX]; /* all it ever had; a mask has one bit for each */
     uint64_t *lost;                     /* per version: the tablets declared lost */
     version_t committed;
-    uint64_t *committed_us; /* per version, in virtual time */
+    uint64_t *committed_us; /* per version, in elapsed time */
     struct retention readable, issued;
 };
 

@@ -12,13 +12,16 @@ static struct sim_policy policy_of(const struct sim_check *check, const struct t
     return sim_net_policy(check->net, (unsigned)(table->name[1] - '0'));
 }
 
-/* Ages are measured in virtual time, which clock jumps do not affect. */
-static void check_policy(struct sim_check *check, const struct table *table,
-                         struct check_table *model)
+/* A version's age counts from when its entry was proposed, which only the entry's elapsed time tells.
+ * That must not outrun virtual time, which clock jumps do not affect. */
+static void check_policy(struct sim_check *check, const struct state *state,
+                         const struct table *table, struct check_table *model)
 {
     struct sim_policy policy = policy_of(check, table);
     version_t horizon = table->retention.horizon;
-    uint64_t now_us = check->net->world.now_us;
+    uint64_t now_us = state->elapsed_ms * 1000;
+    if (now_us > check->net->world.now_us + ROUNDING_US)
+        sim_net_fail(check->net, "the elapsed time is ahead, at %lu us", now_us);
     while (model->committed < table->committed)
         model->committed_us[model->committed++] = now_us;
     if (horizon == 0)
@@ -41,8 +44,8 @@ static void narrow(struct sim_check *check, const struct table *table, struct re
     TG_CHECK(retention_copy(known, next) == 0);
 }
 
-void sim_check_record_retention(struct sim_check *check, const struct table *table,
-                                struct check_table *model)
+void sim_check_record_retention(struct sim_check *check, const struct state *state,
+                                const struct table *table, struct check_table *model)
 {
     const struct retention *issued = &table->retention.issued;
     version_t kept[SAVEPOINTS_MAX];
@@ -50,7 +53,7 @@ void sim_check_record_retention(struct sim_check *check, const struct table *tab
     for (version_t v = 0; v < readable.horizon; v++)
         if (savepoint_of_version(&table->retention, v) != NULL)
             kept[readable.kept_count++] = v;
-    check_policy(check, table, model);
+    check_policy(check, state, table, model);
     if (!retention_is_subset(&readable, issued))
         sim_net_fail(check->net, "%s: record %lu omits a readable version", table->name,
                      issued->seq);
