@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "common/base/check.h"
-#include "common/proto/message.h"
+#include "common/proto/msg_register.h"
 #include "common/types/vector.h"
 #include "participant/block/rowset_block.h"
 
