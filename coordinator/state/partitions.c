@@ -13,13 +13,11 @@ static bool load_writes(const struct txn_load *load, tablet_id first, uint32_t c
 }
 
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
-                                     const struct partition *partition, bool precommitted_only)
+                                     const struct partition *partition)
 {
     tablet_id first = table->tablets[partition->first_tablet]->id;
 
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next) {
-        if (precommitted_only && txn->state != TXN_PRECOMMITTED)
-            continue;
         for (uint32_t i = 0; i < txn->load_count; i++)
             if (txn->loads[i].table == table->id &&
                 load_writes(&txn->loads[i], first, partition->bucket_count))

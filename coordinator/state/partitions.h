@@ -7,8 +7,9 @@
 
 /* An open transaction with a finished load into the partition, or NULL. */
 const struct txn *partition_open_txn(const struct state *state, const struct table *table,
-                                     const struct partition *partition, bool precommitted_only);
-/* The same for all partitions at once, by their index. `txns` starts all NULL. */
+                                     const struct partition *partition);
+/* The same for all partitions at once, by their index; optionally only PRECOMMITTED ones.
+ * `txns` starts all NULL. */
 void partitions_open_txns(const struct state *state, const struct table *table,
                           bool precommitted_only, const struct txn *txns[PARTITIONS_MAX]);
 /* Removes the dropped partitions that no stored version and no open transaction refers to. Their

@@ -52,7 +52,7 @@ static int check_source(const struct state *state, const struct table *table,
         return tg_fail(msg, TG_CONFLICT, "the table's columns have changed; retry");
     if (now.losses != copy->losses)
         return tg_fail(msg, TG_CONFLICT, "data of the partition was declared lost; retry");
-    const struct txn *txn = partition_open_txn(state, table, source, false);
+    const struct txn *txn = partition_open_txn(state, table, source);
     if (txn != NULL)
         return tg_fail(msg, TG_CONFLICT,
                        "transaction [%" PRIu64

@@ -127,9 +127,9 @@ static void test_drop_and_open_transactions(void **state)
     create(TWO_DAYS, "");
     txn_id affected = precommit("a", 3);
     txn_id other = precommit("b", 2);
+    struct apply_result running = begin("c");
 
     assert_int_equal(change_first(COMMAND_PARTITION_DROP, false), TG_REFUSED);
-    struct apply_result running = begin("c");
     assert_int_equal(change_first(COMMAND_PARTITION_DROP, true), 0);
     clean(0);
     assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, affected), TG_NOT_FOUND);
