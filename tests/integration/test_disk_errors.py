@@ -95,6 +95,7 @@ def test_eio_is_fatal(cluster):
         ("fdatasync", 2, 8000),
     ):
         c.wait_repaired()
+        c.wait_published()  # so could a bind
         with InjectedError(node, calls, "EIO", data_files(node)[path]):
             # The other two replicas form a quorum.
             rows += load_some(c, done, 2, lines, other)
