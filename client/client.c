@@ -15,6 +15,7 @@
 #include "common/base/address.h"
 #include "common/base/check.h"
 #include "common/base/clock.h"
+#include "common/base/doris_status.h"
 #include "common/base/percent.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000 };
@@ -541,8 +542,6 @@ int client_download(struct client *client, const char *target, client_sink *sink
 
 /* ---- envelopes ---- */
 
-/* Doris error messages have the form "errCode = 2, detailMessage = TEXT". */
-#define DETAIL "detailMessage = "
 /* What a TLS port responds to plain HTTP. */
 #define NEEDS_TLS "this port requires TLS"
 
@@ -556,9 +555,9 @@ int client_response_error(const struct json_value *root, struct tg_errmsg *msg)
         text = json_value_text(json_value_get(root, "msg"));
     if (text.len == 0)
         return tg_fail(msg, TG_REFUSED, "the request failed without an error message");
-    const uint8_t *detail = memmem(text.data, text.len, DETAIL, sizeof DETAIL - 1);
+    const uint8_t *detail = memmem(text.data, text.len, DORIS_DETAIL, sizeof DORIS_DETAIL - 1);
     if (detail != NULL) {
-        detail += sizeof DETAIL - 1;
+        detail += sizeof DORIS_DETAIL - 1;
         text = slice_of(detail, (size_t)(text.data + text.len - detail));
     }
     return tg_fail(msg, TG_REFUSED, "%.*s",

@@ -6,6 +6,7 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 #include "client/cli/table_print.h"
+#include "common/base/doris_status.h"
 
 struct txn_call {
     const char *label;
@@ -22,9 +23,7 @@ static bool is_repeated(const struct json_value *response, const char *operation
     char state[16] = "";
 
     snprintf(text, sizeof text, "%.*s", MEMBER(response, "msg"));
-    if (sscanf(text,
-               "TStatus: errCode = 2, detailMessage = transaction [%*[0-9]] is already %15[a-z]",
-               state) != 1)
+    if (sscanf(text, DORIS_RELAYED "transaction [%*[0-9]] is already %15[a-z]", state) != 1)
         return false;
     if (strcmp(state, "aborted") == 0)
         return strcmp(operation, "abort") == 0;

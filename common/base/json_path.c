@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/doris_status.h"
 #include "common/base/memory_account.h"
 
 enum { INDEX_MAX = 1000000000 };
@@ -19,7 +20,7 @@ void json_path_close(struct json_path *path)
 
 static int bad_path(const char *text, size_t len, const char *reason, struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_INVALID, "[INVALID_ARGUMENT]Invalid json path: %.*s (%s)",
+    return tg_fail(msg, TG_INVALID, DORIS_INVALID "Invalid json path: %.*s (%s)",
                    (int)(len > 100 ? 100 : len), text, reason);
 }
 
@@ -94,7 +95,7 @@ int json_path_parse(const char *text, size_t len, struct json_path *path, struct
         return 0;
     path->steps = memory_calloc(JSON_PATH_STEPS_MAX * sizeof *path->steps);
     if (path->steps == NULL)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     while (at < len) {
         const char *reason = "too many steps";
         int err = TG_INVALID;
@@ -102,7 +103,7 @@ int json_path_parse(const char *text, size_t len, struct json_path *path, struct
             err = parse_step(text, len, &at, path, &reason);
         if (err != 0) {
             json_path_close(path);
-            return err == TG_NOMEM ? tg_fail(msg, err, "[INTERNAL_ERROR]out of memory")
+            return err == TG_NOMEM ? tg_fail(msg, err, DORIS_INTERNAL "out of memory")
                                    : bad_path(text, len, reason, msg);
         }
     }
@@ -144,22 +145,22 @@ static int fill_paths(const struct json_value *root, struct json_paths *paths,
 
     if (json_value_kind(root) != JSON_ARRAY)
         return tg_fail(msg, TG_INVALID,
-                       "[INVALID_ARGUMENT]Invalid json path: jsonpaths must be an array of strings "
-                       "such as [\"$.k1\", \"$.k2\"]");
+                       DORIS_INVALID "Invalid json path: jsonpaths must be an array of strings "
+                                     "such as [\"$.k1\", \"$.k2\"]");
     if (count == 0)
         return 0;
     if (count > JSON_PATHS_MAX)
-        return tg_fail(msg, TG_LIMIT, "[INVALID_ARGUMENT]more than %d jsonpaths", JSON_PATHS_MAX);
+        return tg_fail(msg, TG_LIMIT, DORIS_INVALID "more than %d jsonpaths", JSON_PATHS_MAX);
     paths->paths = calloc(count, sizeof *paths->paths);
     if (paths->paths == NULL)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     json_iter_init(&iter, root);
     while (json_iter_element(&iter, &element)) {
         if (json_value_kind(element) != JSON_STRING)
-            return tg_fail(
-                msg, TG_INVALID,
-                "[INVALID_ARGUMENT]Invalid json path: element %u of jsonpaths is not a string",
-                paths->count);
+            return tg_fail(msg, TG_INVALID,
+                           DORIS_INVALID
+                           "Invalid json path: element %u of jsonpaths is not a string",
+                           paths->count);
         struct slice text = json_value_text(element);
         int err =
             json_path_parse((const char *)text.data, text.len, &paths->paths[paths->count], msg);
@@ -177,11 +178,11 @@ int json_paths_parse(const char *text, struct json_paths *paths, struct tg_errms
 
     *paths = (struct json_paths){0};
     if (err == TG_NOMEM)
-        return tg_fail(msg, err, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, err, DORIS_INTERNAL "out of memory");
     if (err != 0)
         return tg_fail(msg, TG_INVALID,
-                       "[INVALID_ARGUMENT]Invalid json path: jsonpaths is not "
-                       "JSON: %.100s",
+                       DORIS_INVALID "Invalid json path: jsonpaths is not "
+                                     "JSON: %.100s",
                        text);
     err = fill_paths(json_doc_root(doc), paths, msg);
     json_doc_close(doc);

@@ -11,6 +11,7 @@
 #include <zstd.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/format/lzop.h"
@@ -60,14 +61,14 @@ struct decompressor {
 
 static int fail_corrupt(struct tg_errmsg *msg, const char *reason)
 {
-    return tg_fail(msg, TG_CORRUPT, "[INTERNAL_ERROR]decompression failed: %s", reason);
+    return tg_fail(msg, TG_CORRUPT, DORIS_INTERNAL "decompression failed: %s", reason);
 }
 
 static int charge(struct decompressor *d, uint64_t bytes, struct tg_errmsg *msg)
 {
     return bytes <= d->library.bytes || memory_charge_set(&d->library, bytes)
                ? 0
-               : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+               : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
 }
 
 static int refill(struct decompressor *d, size_t *n, struct tg_errmsg *msg)
@@ -191,7 +192,7 @@ static int lzop_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n
         d->block_at = 0;
         int err = lzop_step(&d->lzop, slice_of(d->packed.data, d->packed.len), &len, &d->block);
         if (err == TG_NOMEM || d->packed.err != 0)
-            return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+            return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
         if (err == TG_CORRUPT)
             return fail_corrupt(msg, "the body is not a valid lzop file");
         if (err == 0)
@@ -299,7 +300,8 @@ static int decompressor_read(struct load_source *source, uint8_t *out, size_t ca
     d->output += *n;
     if (err == 0 && d->output > d->output_max)
         return tg_fail(msg, TG_TOO_LARGE,
-                       "[E-217]decompressed body size exceed BE's conf `streaming_load_max_mb` "
+                       DORIS_TOO_LARGE
+                       "decompressed body size exceed BE's conf `streaming_load_max_mb` "
                        "%llu. increase it if you are sure this load is reasonable",
                        (unsigned long long)d->output_max);
     return err;

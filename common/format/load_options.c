@@ -9,10 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/doris_status.h"
 #include "common/proto/txn_2pc_response.h"
-
-#define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
-#define INVALID  "[INVALID_ARGUMENT]"
 
 struct reader {
     load_header_lookup *lookup;
@@ -54,8 +52,8 @@ static const char *aliased_header(const struct reader *r, const char *name)
 
 static int unsupported(const struct reader *r, const char *name, const char *value)
 {
-    return tg_fail(r->msg, TG_UNSUPPORTED, INVALID "header '%s' is not supported: %.100s", name,
-                   value);
+    return tg_fail(r->msg, TG_UNSUPPORTED, DORIS_INVALID "header '%s' is not supported: %.100s",
+                   name, value);
 }
 
 /* Parses like Doris's std::stoi, but rejects trailing characters. */
@@ -65,11 +63,11 @@ static int parse_int(const struct reader *r, const char *name, const char *value
     errno = 0;
     long long n = strtoll(value, &end, 10);
     if (end == value || *end != 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "Invalid format of '%s': '%.64s', stoi", name,
-                       value);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid format of '%s': '%.64s', stoi",
+                       name, value);
     if (errno == ERANGE || n < INT32_MIN || n > INT32_MAX)
-        return tg_fail(r->msg, TG_INVALID, INVALID "'%s' value out of range: '%.64s', stoi", name,
-                       value);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "'%s' value out of range: '%.64s', stoi",
+                       name, value);
     *number = n;
     return 0;
 }
@@ -87,7 +85,8 @@ static int read_label(const struct reader *r)
     snprintf(o->label, sizeof o->label, "%s", label);
     if (!txn_label_is_valid(label))
         return tg_fail(r->msg, TG_INVALID,
-                       ANALYSIS "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: %.200s",
+                       DORIS_ANALYSIS
+                       "Label format error. regex: ^[-_A-Za-z0-9:]{1,128}$, label: %.200s",
                        label);
     return 0;
 }
@@ -103,7 +102,7 @@ static int read_transaction(const struct reader *r)
     o->two_phase_commit = two_phase != NULL && strcmp(two_phase, "true") == 0;
     if (two_phase != NULL && !o->two_phase_commit && strcasecmp(two_phase, "false") != 0)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "Invalid two_phase_commit: '%.64s'. It must be true or false",
+                       DORIS_INVALID "Invalid two_phase_commit: '%.64s'. It must be true or false",
                        two_phase);
     if (comment != NULL)
         snprintf(o->comment, sizeof o->comment, "%s", comment);
@@ -113,10 +112,10 @@ static int read_transaction(const struct reader *r)
     errno = 0;
     unsigned long long id = strtoull(txn, &end, 10);
     if (*txn < '0' || *txn > '9' || *end != 0 || errno == ERANGE || id == 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "Invalid txn_id: '%.64s'", txn);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid txn_id: '%.64s'", txn);
     if (!o->two_phase_commit)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "a load with txn_id needs two_phase_commit: true");
+                       DORIS_INVALID "a load with txn_id needs two_phase_commit: true");
     o->join = id;
     return 0;
 }
@@ -132,7 +131,7 @@ static int read_group_commit(const struct reader *r)
         return 0;
     if (strcasecmp(mode, "sync_mode") != 0 && strcasecmp(mode, "async_mode") != 0)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "group_commit can only be [async_mode, sync_mode, off_mode]");
+                       DORIS_INVALID "group_commit can only be [async_mode, sync_mode, off_mode]");
     o->group_commit = !o->two_phase_commit && header(r, "label") == NULL &&
                       header(r, "partitions") == NULL && !header_bool(r, "partial_columns") &&
                       (update == NULL || strcasecmp(update, "UPSERT") == 0);
@@ -170,7 +169,7 @@ static int read_format(const struct reader *r)
         }
     }
     bool columnar = strcasecmp(value, "parquet") == 0 || strcasecmp(value, "orc") == 0;
-    return tg_fail(r->msg, TG_INVALID, "[INTERNAL_ERROR]unknown data format, format=%.64s%s", value,
+    return tg_fail(r->msg, TG_INVALID, DORIS_INTERNAL "unknown data format, format=%.64s%s", value,
                    columnar ? "; convert the file with pyarrow and send it with format: arrow"
                             : "");
 }
@@ -195,8 +194,9 @@ static int read_content_encoding(const struct reader *r)
         }
     }
     return tg_fail(r->msg, TG_UNSUPPORTED,
-                   INVALID "Content-Encoding '%.64s' is not supported; use one of gzip, deflate, "
-                           "zstd, lz4 and bzip2, or send the body uncompressed",
+                   DORIS_INVALID
+                   "Content-Encoding '%.64s' is not supported; use one of gzip, deflate, "
+                   "zstd, lz4 and bzip2, or send the body uncompressed",
                    value);
 }
 
@@ -220,7 +220,7 @@ static int read_compression(const struct reader *r)
             return 0;
         }
     }
-    return tg_fail(r->msg, TG_INVALID, "[INTERNAL_ERROR]unknown data format, compress_type=%.64s",
+    return tg_fail(r->msg, TG_INVALID, DORIS_INTERNAL "unknown data format, compress_type=%.64s",
                    value);
 }
 
@@ -239,8 +239,8 @@ static int read_limits(const struct reader *r)
         if (end == ratio || *end != 0 || !isfinite(o->max_filter_ratio) ||
             o->max_filter_ratio < 0 || o->max_filter_ratio > 1)
             return tg_fail(r->msg, TG_INVALID,
-                           INVALID "Invalid max_filter_ratio: '%.64s'. It must be a number "
-                                   "between 0 and 1",
+                           DORIS_INVALID "Invalid max_filter_ratio: '%.64s'. It must be a number "
+                                         "between 0 and 1",
                            ratio);
     }
     o->report_conversions = header_bool(r, "report_conversions");
@@ -248,13 +248,14 @@ static int read_limits(const struct reader *r)
         o->strict_mode = strcasecmp(strict, "true") == 0;
         if (!o->strict_mode && strcasecmp(strict, "false") != 0)
             return tg_fail(r->msg, TG_INVALID,
-                           INVALID "Invalid strict mode format. Must be bool type");
+                           DORIS_INVALID "Invalid strict mode format. Must be bool type");
     }
     if (timeout != NULL && (err = parse_int(r, "timeout", timeout, &seconds)) != 0)
         return err;
     if (seconds < LOAD_TIMEOUT_S_MIN || seconds > LOAD_TIMEOUT_S_MAX)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "Invalid timeout: %lld. Timeout should between %d and %d seconds",
+                       DORIS_INVALID
+                       "Invalid timeout: %lld. Timeout should between %d and %d seconds",
                        (long long)seconds, LOAD_TIMEOUT_S_MIN, LOAD_TIMEOUT_S_MAX);
     o->timeout_ms = (uint64_t)seconds * 1000;
     return 0;
@@ -270,14 +271,13 @@ static int read_time_zone(const struct reader *r)
     int err = time_zone_open(name, &r->options->zone);
     if (err == TG_NOT_FOUND || err == TG_CORRUPT)
         return tg_fail(r->msg, TG_INVALID,
-                       ANALYSIS "Unknown or incorrect time zone: '%.64s' (expected an offset such "
-                                "as +08:00 or a zone in " TIME_ZONE_DIR
-                                ", from the tzdata package)",
+                       DORIS_ANALYSIS
+                       "Unknown or incorrect time zone: '%.64s' (expected an offset such "
+                       "as +08:00 or a zone in " TIME_ZONE_DIR ", from the tzdata package)",
                        name);
     if (err != 0)
         return tg_fail(r->msg, err,
-                       "[INTERNAL_ERROR]could not read time zone '%.64s' from " TIME_ZONE_DIR,
-                       name);
+                       DORIS_INTERNAL "could not read time zone '%.64s' from " TIME_ZONE_DIR, name);
     return 0;
 }
 
@@ -290,11 +290,11 @@ static int read_byte(const struct reader *r, const char *name, int *byte)
     if (value == NULL)
         return 0;
     if (value[1] != 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "%s must be single-char, actually is %.64s",
-                       name, value);
+        return tg_fail(r->msg, TG_INVALID,
+                       DORIS_INVALID "%s must be single-char, actually is %.64s", name, value);
     /* A higher byte would match inside UTF-8 characters. */
     if ((unsigned char)value[0] >= 0x80)
-        return tg_fail(r->msg, TG_INVALID, INVALID "%s must be an ASCII character", name);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "%s must be an ASCII character", name);
     *byte = (unsigned char)value[0];
     return 0;
 }
@@ -324,7 +324,8 @@ static int read_csv(const struct reader *r)
         (memchr(o->column_separator.bytes, o->enclose, o->column_separator.len) != NULL ||
          memchr(o->line_delimiter.bytes, o->enclose, o->line_delimiter.len) != NULL))
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "enclose must not be part of column_separator or line_delimiter");
+                       DORIS_INVALID
+                       "enclose must not be part of column_separator or line_delimiter");
     o->trim_double_quotes = header_bool(r, "trim_double_quotes");
     o->empty_field_as_null = header_bool(r, "empty_field_as_null");
     o->strict_allows_empty = header_bool(r, "strict_allows_empty") && o->format == LOAD_CSV;
@@ -333,7 +334,8 @@ static int read_csv(const struct reader *r)
     if ((err = parse_int(r, "skip_lines", skip, &lines)) != 0)
         return err;
     if (lines < 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "Invalid 'skip_lines': %lld", (long long)lines);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid 'skip_lines': %lld",
+                       (long long)lines);
     if (!o->named_header) /* csv_with_names overrides skip_lines */
         o->skip_lines = (uint32_t)lines;
     return 0;
@@ -365,7 +367,7 @@ static int read_json(const struct reader *r)
         return err;
     o->jsonpaths_text = strdup(paths);
     return o->jsonpaths_text != NULL ? 0
-                                     : tg_fail(r->msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+                                     : tg_fail(r->msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
 }
 
 static int read_condition(const struct reader *r, const char *name, struct sql_tree *tree)
@@ -401,14 +403,14 @@ static int read_merge(const struct reader *r)
     if (merge != NULL && strcasecmp(merge, "MERGE") == 0) {
         if (predicate == NULL)
             return tg_fail(r->msg, TG_INVALID,
-                           ANALYSIS "Excepted DELETE ON clause when merge type is MERGE.");
+                           DORIS_ANALYSIS "Excepted DELETE ON clause when merge type is MERGE.");
         return read_condition(r, "delete", &r->options->delete_when);
     }
     if (merge != NULL && strcasecmp(merge, "APPEND") != 0 && strcasecmp(merge, "DELETE") != 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "Invalid merge type %.64s", merge);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid merge type %.64s", merge);
     if (predicate != NULL)
         return tg_fail(r->msg, TG_INVALID,
-                       ANALYSIS "Not support DELETE ON clause when merge type is not MERGE.");
+                       DORIS_ANALYSIS "Not support DELETE ON clause when merge type is not MERGE.");
     r->options->delete_rows = merge != NULL && strcasecmp(merge, "DELETE") == 0;
     return 0;
 }
@@ -418,7 +420,7 @@ static int read_partitions(const struct reader *r)
     const char *names = header(r, "partitions");
 
     if (names != NULL && (r->options->partitions = strdup(names)) == NULL)
-        return tg_fail(r->msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(r->msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     return 0;
 }
 
@@ -459,18 +461,20 @@ static int read_intent(const struct reader *r)
 
     if (commit_condition_parse(header(r, "if_version"), header(r, "if_unchanged_since"),
                                &o->intent.condition, &reason) != 0)
-        return tg_fail(r->msg, TG_INVALID, INVALID "%.400s", reason.text);
+        return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "%.400s", reason.text);
     int err = read_flag(r, "overwrite", &o->intent.overwrite);
     if (err != 0 || !o->intent.overwrite)
         return err;
     if (o->partial || o->negative || o->delete_rows)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "header 'overwrite' removes the existing rows, so it cannot be "
-                               "combined with a partial update, negative or merge_type DELETE");
+                       DORIS_INVALID
+                       "header 'overwrite' removes the existing rows, so it cannot be "
+                       "combined with a partial update, negative or merge_type DELETE");
     if (o->partitions == NULL && r->lookup(r->ctx, "partition") != NULL)
         return tg_fail(r->msg, TG_INVALID,
-                       INVALID "header 'partition' is unknown; use 'partitions', or omit it to "
-                               "overwrite the whole table");
+                       DORIS_INVALID
+                       "header 'partition' is unknown; use 'partitions', or omit it to "
+                       "overwrite the whole table");
     o->intent.partitions = o->partitions;
     return 0;
 }
@@ -517,7 +521,7 @@ static int refuse_empty(const struct reader *r)
 
         if (value != NULL && *value == 0)
             return tg_fail(r->msg, TG_INVALID,
-                           INVALID "header '%s' is empty; give it a value or omit it",
+                           DORIS_INVALID "header '%s' is empty; give it a value or omit it",
                            headers[i].name);
     }
     return 0;
@@ -534,7 +538,7 @@ static int check_ignored(const struct reader *r)
         char *end;
         strtoll(memory, &end, 10);
         if (end == memory)
-            return tg_fail(r->msg, TG_INVALID, INVALID "Invalid mem limit format, stoll");
+            return tg_fail(r->msg, TG_INVALID, DORIS_INVALID "Invalid mem limit format, stoll");
     }
     return parallelism == NULL ? 0 : parse_int(r, "send_batch_parallelism", parallelism, &number);
 }

@@ -7,14 +7,13 @@
 #include <string.h>
 
 #include "common/base/ascii.h"
+#include "common/base/doris_status.h"
 #include "common/base/utf8.h"
 #include "common/catalog/schema.h"
 
-#define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
-
 static int separator_too_long(struct tg_errmsg *msg)
 {
-    return tg_fail(msg, TG_INVALID, ANALYSIS "a separator is longer than %d bytes",
+    return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "a separator is longer than %d bytes",
                    LOAD_SEPARATOR_MAX);
 }
 
@@ -30,7 +29,7 @@ static int separator_hex(const char *value, struct load_separator *separator, st
         }
         int digit = ascii_hex_digit(*p);
         if (digit < 0)
-            return tg_fail(msg, TG_INVALID, ANALYSIS "Hex str format error");
+            return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "Hex str format error");
         if (high < 0) {
             high = digit;
             continue;
@@ -41,9 +40,9 @@ static int separator_hex(const char *value, struct load_separator *separator, st
         high = -1;
     }
     if (high >= 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "Hex str length error");
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "Hex str length error");
     if (separator->len == 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "Hex str is empty");
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "Hex str is empty");
     return 0;
 }
 
@@ -66,7 +65,7 @@ static int separator_text(const char *value, struct load_separator *separator,
         separator->bytes[separator->len++] = (uint8_t)c;
     }
     if (separator->len == 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "a separator is empty");
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "a separator is empty");
     return 0;
 }
 
@@ -77,7 +76,7 @@ int load_text_separator(const char *value, struct load_separator *separator, str
     separator->len = 0;
     int err = hex ? separator_hex(value, separator, msg) : separator_text(value, separator, msg);
     if (err == 0 && !utf8_valid(separator->bytes, separator->len))
-        return tg_fail(msg, TG_INVALID, ANALYSIS "a separator is not UTF-8");
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "a separator is not UTF-8");
     return err;
 }
 
@@ -116,7 +115,7 @@ int load_text_failed(struct tg_errmsg *msg, int err, const char *header, const c
 {
     if (column != NULL)
         tg_wrap(msg, err, "%s", column);
-    return tg_wrap(msg, err, "%s%s", err == TG_NOMEM ? "[INTERNAL_ERROR]" : ANALYSIS, header);
+    return tg_wrap(msg, err, "%s%s", err == TG_NOMEM ? DORIS_INTERNAL : DORIS_ANALYSIS, header);
 }
 
 void load_names_close(struct load_names *names)
@@ -149,7 +148,7 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
             if (++len < NAME_BYTES)
                 name[len - 1] = *p;
         if (*p == 0)
-            return tg_fail(msg, TG_INVALID, ANALYSIS "columns: unterminated quoted name");
+            return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "columns: unterminated quoted name");
         p++;
     } else {
         /* Stray syntax must not become part of a name: an unknown name discards its field. */
@@ -158,10 +157,12 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
                 name[len - 1] = *p;
     }
     if (len == 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "columns: a name is expected at '%.20s'", begin);
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "columns: a name is expected at '%.20s'",
+                       begin);
     if (len >= NAME_BYTES)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "columns: name '%.20s…' is longer than %d bytes",
-                       begin, NAME_BYTES - 1);
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_ANALYSIS "columns: name '%.20s…' is longer than %d bytes", begin,
+                       NAME_BYTES - 1);
     name[len] = 0;
     *at = skip_blanks(p);
     return 0;
@@ -176,7 +177,7 @@ static int parse_assignment(const char **at, const char *name, struct load_names
     size_t used;
 
     if (all == NULL)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     names->assignments = all;
     struct load_assignment *assignment = &all[names->assignment_count++];
     memcpy(assignment->name, name, NAME_BYTES);
@@ -198,10 +199,11 @@ int load_names_parse(const char *value, struct load_names *names, struct tg_errm
         capacity = LOAD_COLUMNS_MAX;
     names->names = calloc(capacity, NAME_BYTES);
     if (names->names == NULL)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     for (;;) {
         if (names->count == LOAD_COLUMNS_MAX || names->assignment_count == LOAD_COLUMNS_MAX)
-            return tg_fail(msg, TG_LIMIT, ANALYSIS "columns: more than %d names", LOAD_COLUMNS_MAX);
+            return tg_fail(msg, TG_LIMIT, DORIS_ANALYSIS "columns: more than %d names",
+                           LOAD_COLUMNS_MAX);
         char *name = names->names[names->count];
         int err = parse_name(&p, name, msg);
         if (err != 0)
@@ -211,7 +213,7 @@ int load_names_parse(const char *value, struct load_names *names, struct tg_errm
         else if ((err = parse_assignment(&p, name, names, msg)) != 0)
             return err;
         if (*p != ',' && *p != 0)
-            return tg_fail(msg, TG_INVALID, ANALYSIS "columns: syntax error at '%.20s'", p);
+            return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "columns: syntax error at '%.20s'", p);
         if (*p == 0)
             return 0;
         p++;

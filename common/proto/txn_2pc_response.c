@@ -9,9 +9,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/doris_status.h"
 #include "common/base/json.h"
-
-#define ANALYSIS "TStatus: errCode = 2, detailMessage = "
 
 const char *const txn_2pc_header_names[TXN_HEADER_COUNT] = {
     "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since", "overwrite"};
@@ -110,19 +109,19 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     if (headers->error.text[0] != '\0')
         return refuse(reply, "INVALID_ARGUMENT", "%s", headers->error.text);
     if (strlen(db) >= sizeof message->db)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s", db);
+        return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "unknown database, database=%s", db);
     if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))
         return refuse(reply, "ANALYSIS_ERROR",
-                      ANALYSIS "Label format error. regex: ^[-_A-Za-z0-9:]{1,%d}$, label: %s",
+                      DORIS_RELAYED "Label format error. regex: ^[-_A-Za-z0-9:]{1,%d}$, label: %s",
                       LABEL_BYTES - 1, label);
     if (strlen(label) >= sizeof message->label) {
         if (id == NULL)
-            return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction not found, label=%s",
+            return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "transaction not found, label=%s",
                           label);
         label = ""; /* the id takes precedence */
     }
     if (id != NULL && strlen(id) >= sizeof message->txn_text)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found", id);
+        return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "transaction [%s] not found", id);
     copy(message->db, sizeof message->db, db);
     copy(message->user, sizeof message->user, user);
     copy(message->operation, sizeof message->operation, operation);

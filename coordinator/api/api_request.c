@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/base/json.h"
 #include "common/proto/message.h"
 
@@ -99,8 +100,7 @@ bool api_request_copy_name(struct api_request *request, char *out, size_t cap, c
 {
     if (snprintf(out, cap, "%s", name) < (int)cap)
         return true;
-    api_respond_error(request, 1,
-                      "errCode = 2, detailMessage = database, table or label name is too long");
+    api_respond_error(request, 1, DORIS_FRONTEND "database, table or label name is too long");
     return false;
 }
 
@@ -235,7 +235,7 @@ void api_respond_call_error(struct api_request *request, int err, const char *er
     if (tg_err_retry_at_leader(err) || err == TG_QUORUM || err == TG_STALE || err == TG_NOMEM) {
         respond_error(request, 503, 500, error);
     } else {
-        tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);
+        tg_fail(&text, err, DORIS_FRONTEND "%s", error);
         respond_error(request, 200, 1, text.text);
     }
 }

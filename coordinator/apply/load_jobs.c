@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
@@ -82,8 +83,8 @@ static int check_quality(const struct load_job *job, const struct job_counts *co
     if (counts->filtered > 0 && (too_many || (__uint128_t)errors * JOB_RATIO_ONE >
                                                  (__uint128_t)rows * job->limits.error_ratio))
         return tg_fail(msg, TG_DATA_QUALITY,
-                       "[DATA_QUALITY_ERROR]too many filtered rows: %" PRIu64 " of %" PRIu64
-                       "; see the error log, and raise %s to skip them",
+                       DORIS_DATA_QUALITY "too many filtered rows: %" PRIu64 " of %" PRIu64
+                                          "; see the error log, and raise %s to skip them",
                        errors, rows, too_many ? "max_error_number" : "max_filter_ratio");
     return 0;
 }

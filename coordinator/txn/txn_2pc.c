@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/doris_status.h"
+
 /* Upper bound on how long a request is retried. */
 enum { TXN_2PC_RETRY_WINDOW_MS = 600000 };
 
@@ -24,8 +26,6 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
     va_end(args);
     return false;
 }
-
-#define ANALYSIS "TStatus: errCode = 2, detailMessage = "
 
 static bool find_operation(const struct msg_txn_2pc *message, struct txn_2pc_target *target)
 {
@@ -46,13 +46,14 @@ static bool find_id(const struct msg_txn_2pc *message, struct txn_2pc_target *ta
     txn_id id = 0;
 
     if (text[0] == '-' && isdigit((unsigned char)text[1]))
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found", text);
+        return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "transaction [%s] not found", text);
     if (text[0] == '\0' || text[strspn(text, "0123456789")] != '\0')
         return refuse(reply, "INTERNAL_ERROR", "convert txn_id [%s] failed, reason=stoull", text);
     for (const char *p = text; isdigit((unsigned char)*p); p++)
         if (__builtin_mul_overflow(id, (txn_id)10, &id) ||
             __builtin_add_overflow(id, (txn_id)(*p - '0'), &id))
-            return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found", text);
+            return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "transaction [%s] not found",
+                          text);
     target->by_id = true;
     target->txn = id;
     return true;
@@ -88,7 +89,7 @@ bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *
     bool usable;
 
     if (txn == NULL)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction not found, label=%s",
+        return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "transaction not found, label=%s",
                       message->label);
     if (done != NULL)
         txn = done;
@@ -98,8 +99,8 @@ bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *
         usable = txn->state == TXN_PRECOMMITTED || txn->state == TXN_COMMITTED ||
                  txn->state == TXN_VISIBLE || (txn->state == TXN_PREPARE && txn->explicit_begin);
     if (!usable)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "running transaction not found, label=%s",
-                      message->label);
+        return refuse(reply, "ANALYSIS_ERROR",
+                      DORIS_RELAYED "running transaction not found, label=%s", message->label);
     target->txn = txn->id;
     return true;
 }
@@ -119,7 +120,7 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
     db = catalog_database(&state->catalog, message->db);
     if (target->operation == TXN_2PC_BEGIN) {
         if (message->label[0] == 0)
-            return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "begin needs a label");
+            return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "begin needs a label");
     } else {
         if (message->txn_text[0] == 0 && message->label[0] == 0)
             return refuse(reply, "FAILED", "No transaction id or label selected.");
@@ -127,7 +128,7 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
             return false;
     }
     if (db == NULL)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s",
+        return refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "unknown database, database=%s",
                       message->db);
     target->db = db->id;
     if (target->operation == TXN_2PC_BEGIN || target->by_id)
@@ -148,12 +149,11 @@ void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn
     memset(reply, 0, sizeof *reply);
     reply->txn = txn;
     if (err == TG_LABEL_EXISTS) {
-        refuse(reply, "Label Already Exists", "[LABEL_ALREADY_EXISTS]" ANALYSIS "%s",
-               error_message);
+        refuse(reply, "Label Already Exists", DORIS_LABEL_EXISTS "%s", error_message);
         return;
     }
     if (err != 0) {
-        refuse(reply, "ANALYSIS_ERROR", ANALYSIS "%s", error_message);
+        refuse(reply, "ANALYSIS_ERROR", DORIS_RELAYED "%s", error_message);
         return;
     }
     strcpy(reply->status, "Success");

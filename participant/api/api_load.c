@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/base/uuid.h"
 #include "common/http/http_query.h"
 #include "common/http/http_relay.h"
@@ -20,9 +21,6 @@
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load.h"
 #include "participant/ingest/load_history.h"
-
-#define INVALID "[INVALID_ARGUMENT]"
-#define DETAIL  "TStatus: errCode = 2, detailMessage = "
 
 enum {
     PREFETCH_BYTES_MAX = 256 * 1024,
@@ -41,15 +39,17 @@ static int check_framing(const struct http_request *request, struct tg_errmsg *m
     if (type != NULL && strcasestr(type, "boundary=") != NULL &&
         strcmp(request->method, "POST") == 0)
         return tg_fail(msg, TG_UNSUPPORTED,
-                       INVALID "a multipart body is not supported; send the file itself, as with "
-                               "curl --data-binary @FILE");
+                       DORIS_INVALID
+                       "a multipart body is not supported; send the file itself, as with "
+                       "curl --data-binary @FILE");
     if (request->framing == HTTP_BODY_NONE)
         return tg_fail(msg, TG_INVALID,
-                       INVALID "content_length is empty and transfer-encoding!=chunked, please set "
-                               "content_length or transfer-encoding=chunked");
+                       DORIS_INVALID
+                       "content_length is empty and transfer-encoding!=chunked, please set "
+                       "content_length or transfer-encoding=chunked");
     if (request->framing == HTTP_BODY_BOTH)
         return tg_fail(msg, TG_INVALID,
-                       INVALID "please do not set both content_length and transfer-encoding");
+                       DORIS_INVALID "please do not set both content_length and transfer-encoding");
     return 0;
 }
 
@@ -81,7 +81,7 @@ static int check_url(const struct http_request *request, struct tg_errmsg *msg)
     if (request->query[0] != '\0' &&
         http_request_read_headers(request, names, sizeof names / sizeof names[0], values,
                                   &reason) != 0)
-        return tg_fail(msg, TG_INVALID, INVALID "%.400s", reason.text);
+        return tg_fail(msg, TG_INVALID, DORIS_INVALID "%.400s", reason.text);
     return 0;
 }
 
@@ -89,10 +89,12 @@ static int check_url(const struct http_request *request, struct tg_errmsg *msg)
 static int check_headers(const struct header_lookup *headers, struct tg_errmsg *msg)
 {
     if (headers->misspelled != NULL)
-        return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_INVALID "header '%s' must be spelled with '_', not '-'",
                        headers->misspelled);
     if (headers->contradicted != NULL)
-        return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
+        return tg_fail(msg, TG_INVALID,
+                       DORIS_INVALID "header '%s' was sent twice with different values",
                        headers->contradicted);
     return 0;
 }
@@ -142,7 +144,7 @@ static const char *read_parameter(struct url_lookup *url, const char *name, cons
         return value;
     }
     if (url->err == 0)
-        url->err = tg_fail(&url->msg, TG_INVALID, INVALID "parameter '%s' %s", name, problem);
+        url->err = tg_fail(&url->msg, TG_INVALID, DORIS_INVALID "parameter '%s' %s", name, problem);
     return NULL;
 }
 
@@ -176,8 +178,9 @@ static int read_options_with_url(const struct http_request *request, const char 
     if (err == 0 &&
         http_request_unknown_parameter(request, url.names, url.count, unknown, sizeof unknown) == 0)
         return tg_fail(msg, TG_INVALID,
-                       INVALID "parameter '%s' is unknown, or repeats an option under another "
-                               "name; the parameters are the headers of _stream_load",
+                       DORIS_INVALID
+                       "parameter '%s' is unknown, or repeats an option under another "
+                       "name; the parameters are the headers of _stream_load",
                        unknown);
     return err;
 }
@@ -249,8 +252,9 @@ static void on_body_end(void *data)
     upload->receiving = false;
     if (upload->needs_body)
         body_queue_break(&upload->queue, TG_INVALID,
-                         INVALID "the body is empty after a redirect, which may have consumed it; "
-                                 "send the load without the Expect header");
+                         DORIS_INVALID
+                         "the body is empty after a redirect, which may have consumed it; "
+                         "send the load without the Expect header");
     else
         body_queue_end(&upload->queue);
     load_input_ready(upload->load);
@@ -407,8 +411,7 @@ void api_load_deny(struct api_load *api, struct http_exchange *exchange, const c
 
     parse_upload(api, http_exchange_request(exchange), &upload, &ignored);
     snprintf(result.message, sizeof result.message, "%s%s",
-             strcmp(reason, AUTH_NO_BASIC) == 0 ? "[NOT_AUTHORIZED]" : "[ANALYSIS_ERROR]" DETAIL,
-             reason);
+             strcmp(reason, AUTH_NO_BASIC) == 0 ? DORIS_NOT_AUTHORIZED : DORIS_ANALYSIS, reason);
     load_metrics_add(&result);
     respond_load(&upload, &result);
     load_options_close(&upload.options);
@@ -529,7 +532,7 @@ void api_load_deny_2pc(struct http_exchange *exchange, const char *reason)
 {
     struct msg_txn_2pc_reply reply = {.status = "ANALYSIS_ERROR"};
 
-    snprintf(reply.msg, sizeof reply.msg, DETAIL "%s", reason);
+    snprintf(reply.msg, sizeof reply.msg, DORIS_RELAYED "%s", reason);
     respond_2pc(exchange, &(struct msg_txn_2pc){0}, &reply);
 }
 

@@ -5,9 +5,10 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/doris_status.h"
 #include "common/types/type_widen.h"
 
-#define ALTERED "[INTERNAL_ERROR]the table was altered during the load, "
+#define ALTERED DORIS_INTERNAL "the table was altered during the load, "
 #define ADVICE  "; nothing was loaded, so send the load again"
 
 /* Whether the text gives a FLOAT another value than a DOUBLE. */

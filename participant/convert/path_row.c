@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/base/percent.h"
 #include "common/base/utf8.h"
 
@@ -39,5 +40,5 @@ int path_row_set(struct path_row *row, const struct load_names *names, const cha
                            names->names[i]);
     }
     buf_append(&row->text, padding, sizeof padding);
-    return row->text.err == 0 ? 0 : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    return row->text.err == 0 ? 0 : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <strings.h>
 
+#include "common/base/doris_status.h"
 #include "common/catalog/row_ttl.h"
 
 struct scope {
@@ -276,7 +277,7 @@ int row_exprs_bind(const struct schema *schema, const struct load_options *optio
         mapping->reads = calloc((size_t)count * mapping->field_count + 1, sizeof *mapping->reads);
     int err = scope.values != NULL && (mapping->reads != NULL || !mapping->by_row)
                   ? bind_all(&scope, msg)
-                  : tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+                  : tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     free(scope.values);
     return err;
 }

@@ -8,12 +8,11 @@
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/catalog/row_key.h"
 #include "common/catalog/row_ttl.h"
 #include "participant/convert/path_row.h"
 #include "participant/convert/row_exprs.h"
-
-#define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
 enum { BATCH_ADDED_BYTES = 8 * 1024 * 1024 };
 
@@ -91,9 +90,9 @@ static int add_field(const struct schema *schema, const struct load_options *opt
     snprintf(field->name, sizeof field->name, "%s", name);
     field->target = schema_find(schema, name, strlen(name));
     if (field->target < 0 && strcasecmp(name, COLUMN_NAME_SEQUENCE) == 0)
-        return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "columns: %s requires a table with function_column.sequence_type",
-                       name);
+        return tg_fail(
+            msg, TG_INVALID,
+            DORIS_ANALYSIS "columns: %s requires a table with function_column.sequence_type", name);
     field->is_sign = field->target < 0 && load_text_is_sign_name(slice_str(name));
     if (field->is_sign && !mapping->unique)
         mapping->sign_field = (int)mapping->field_count;
@@ -102,7 +101,7 @@ static int add_field(const struct schema *schema, const struct load_options *opt
     if (field->target >= 0) {
         struct row_target *target = &mapping->targets[field->target];
         if (target->field >= 0)
-            return tg_fail(msg, TG_INVALID, ANALYSIS "Duplicate column: %s", name);
+            return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "Duplicate column: %s", name);
         target->field = (int)mapping->field_count;
     }
     mapping->field_count++;
@@ -180,14 +179,14 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     }
     if (mapping->field_count == 0)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "columns: every column is constant; name the input fields");
+                       DORIS_ANALYSIS "columns: every column is constant; name the input fields");
     for (uint32_t i = 0; i < listed->assignment_count; i++) {
         const char *name = listed->assignments[i].name;
         has_column |= schema_find(schema, name, strlen(name)) >= 0;
     }
     if (!has_column)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS
+                       DORIS_ANALYSIS
                        "columns: no name matches a column of the table (the first name is '%s')",
                        mapping->fields[0].name);
     if (has_sign ||
@@ -198,8 +197,9 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     if (mapping->sign_optional && options->jsonpaths.count > count &&
         !is_sign_path(&options->jsonpaths.paths[count]))
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "jsonpaths has more entries than columns; remove the extra paths, "
-                                "or list " COLUMN_NAME_DELETE_SIGN " in columns");
+                       DORIS_ANALYSIS
+                       "jsonpaths has more entries than columns; remove the extra paths, "
+                       "or list " COLUMN_NAME_DELETE_SIGN " in columns");
     return add_field(schema, options, mapping, COLUMN_NAME_DELETE_SIGN, msg);
 }
 
@@ -218,7 +218,7 @@ static int link_sequence(struct row_mapping *mapping, int sequence,
     const char *name = options->sequence_field;
 
     if (sequence < 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "There is no sequence column in the table");
+        return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "There is no sequence column in the table");
     struct row_target *target = &mapping->targets[sequence];
 
     if (strcasecmp(name, target->name) == 0)
@@ -226,7 +226,7 @@ static int link_sequence(struct row_mapping *mapping, int sequence,
     if (target->field >= 0 || is_assigned(&options->columns, target->name) ||
         strcmp(target->name, COLUMN_NAME_SEQUENCE) != 0)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS
+                       DORIS_ANALYSIS
                        "function_column.sequence_col is '%s', but the sequence column is '%s'",
                        name, target->name);
     if (is_assigned(&options->columns, name))
@@ -242,7 +242,7 @@ static int link_sequence(struct row_mapping *mapping, int sequence,
         return 0;
     }
     return tg_fail(msg, TG_INVALID,
-                   ANALYSIS
+                   DORIS_ANALYSIS
                    "function_column.sequence_col: the load has no field '%s'; list it in columns",
                    name);
 }
@@ -255,13 +255,13 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
 
     if (options->partial && !schema->merge_on_write)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS
+                       DORIS_ANALYSIS
                        "Only unique key merge on write support partial update; partial_columns "
                        "requires a table that was created with enable_unique_key_merge_on_write = "
                        "true, which is not the default");
     if (options->partial && options->format == LOAD_ARROW && options->columns.count == 0)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS
+                       DORIS_ANALYSIS
                        "a partial update from Arrow must list its columns in the header 'columns'");
     for (uint32_t i = 0; i < schema->column_count; i++) {
         struct row_target *target = &mapping->targets[i];
@@ -276,19 +276,20 @@ static int fill_rules(const struct schema *schema, const struct load_options *op
             continue;
         if (options->partial && target->is_unique_key)
             return tg_fail(msg, TG_INVALID,
-                           ANALYSIS "Partial update should include all key columns, missing: %s",
+                           DORIS_ANALYSIS
+                           "Partial update should include all key columns, missing: %s",
                            target->name);
         if (options->partial)
             target->rule = target->rule == RULE_SEQUENCE ? RULE_KEEP_SEQUENCE : RULE_KEEP;
         if (target->rule == RULE_SEQUENCE && schema->columns[i].default_kind != DEFAULT_NOW)
             return tg_fail(msg, TG_INVALID,
-                           ANALYSIS
+                           DORIS_ANALYSIS
                            "Table has sequence column, need to specify the sequence column: %s",
                            target->name);
     }
     if (options->negative && !subtracts)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "negative requires an AGGREGATE table with a SUM column");
+                       DORIS_ANALYSIS "negative requires an AGGREGATE table with a SUM column");
     return 0;
 }
 
@@ -404,7 +405,8 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
     *mapping = (struct row_mapping){.sign_field = -1, .unique = schema->key_model == KEY_UNIQUE};
     if ((options->delete_rows || options->delete_when.root != NULL) && !mapping->unique)
         return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
+                       DORIS_ANALYSIS
+                       "load by MERGE or DELETE is only supported in unique tables.");
     mapping->by_row = options->partial && options->format == LOAD_JSON && mapping->unique;
     uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) +
@@ -414,7 +416,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
     mapping->targets = tg_must_calloc(mapping->target_count, sizeof *mapping->targets);
     mapping->fields = tg_must_calloc(capacity, sizeof *mapping->fields);
     if (fill_targets(schema, options, now_us, mapping) != 0)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     int err = fill_fields(schema, options, mapping, msg);
     if (err == 0)
         err = add_path_fields(schema, options, mapping, msg);
@@ -434,7 +436,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         const struct row_target *target = &mapping->targets[i];
         if (!row_target_is_loaded(target) && target->absent == NULL &&
             (target->is_unique_key || !may_delete))
-            err = tg_fail(msg, TG_INVALID, ANALYSIS "Column has no default value. column: %s",
+            err = tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "Column has no default value. column: %s",
                           target->name);
     }
     return err;

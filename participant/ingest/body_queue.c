@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/cond.h"
+#include "common/base/doris_status.h"
 
 enum { WAIT_MS_MAX = 1000 /* the injected clock is checked at least this often */ };
 
@@ -142,18 +143,19 @@ int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t
     pthread_mutex_lock(&q->lock);
     while (err == 0) {
         if (q->stopped) {
-            err = tg_fail(msg, TG_CANCELED,
-                          "[CANCELLED]the load was stopped: its transaction was aborted or the "
-                          "participant is shutting down");
+            err =
+                tg_fail(msg, TG_CANCELED,
+                        DORIS_CANCELLED "the load was stopped: its transaction was aborted or the "
+                                        "participant is shutting down");
         } else if (q->count > 0) {
             *n = take(q, out, cap);
             break;
         } else if (q->err != 0) {
-            err = tg_fail(msg, q->err, "[CANCELLED]%s", q->reason);
+            err = tg_fail(msg, q->err, DORIS_CANCELLED "%s", q->reason);
         } else if (q->ended) {
             break;
         } else if (!wait_for_change(q, deadline_ms)) {
-            err = tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]timed out waiting for the request body");
+            err = tg_fail(msg, TG_TIMEOUT, DORIS_TIMEOUT "timed out waiting for the request body");
         }
     }
     if (q->paused && q->count <= BODY_CHUNKS_FULL / 2) {

@@ -10,6 +10,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/format/csv_splitter.h"
 #include "participant/convert/arrow_rows.h"
 #include "participant/convert/json_parser.h"
@@ -162,7 +163,7 @@ static int consume_chunk(struct chunk_parser *p, struct lane *lane)
         if (err == 0)
             err = row_converter_finish(&lane->converter, &lane->rows, &batch);
         if (err != 0 && program != NULL && expr_program_error(program, o->msg) != 0)
-            return tg_wrap(o->msg, err, "[INTERNAL_ERROR]could not evaluate expressions");
+            return tg_wrap(o->msg, err, DORIS_INTERNAL "could not evaluate expressions");
         if (err != 0)
             return err;
         measure(p, lane);

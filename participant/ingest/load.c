@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/completion.h"
+#include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
@@ -21,9 +22,6 @@
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/load_pipeline.h"
 #include "participant/ingest/small_load.h"
-
-/* Doris's prefix for errors that come from its frontend. */
-#define FROM_LEADER "TStatus: errCode = 2, detailMessage = "
 
 enum {
     CALL_MS = 2000,         /* calls are short so that a stop request is noticed between them */
@@ -162,10 +160,10 @@ static int set_leader_error(struct load *load, int err, const char *text)
     if (text[0] == '[')
         return tg_fail(msg, err, "%s", text);
     if (err == TG_NOT_FOUND)
-        return tg_fail(msg, err, "[NOT_FOUND]TStatus: errCode = 7, detailMessage = %.400s", text);
+        return tg_fail(msg, err, DORIS_NOT_FOUND "%.400s", text);
     if (err == TG_NOMEM)
-        return tg_fail(msg, err, "[INTERNAL_ERROR]out of memory");
-    return tg_fail(msg, err, "[ANALYSIS_ERROR]" FROM_LEADER "%.400s", text);
+        return tg_fail(msg, err, DORIS_INTERNAL "out of memory");
+    return tg_fail(msg, err, DORIS_ANALYSIS "%.400s", text);
 }
 
 static void finish(struct load *load, enum load_status status, const char *message)
@@ -196,8 +194,8 @@ static void succeed(struct load *load, enum txn_state state)
         load->result.commit_ms = now_ms(load) - load->written_ms;
     if (awaits_publish(load, state))
         finish(load, LOAD_PUBLISH_TIMEOUT,
-               "[PUBLISH_TIMEOUT]TStatus: transaction commit successfully, BUT data will be "
-               "visible later");
+               DORIS_PUBLISH_TIMEOUT "transaction commit successfully, BUT data will be "
+                                     "visible later");
     else
         finish(load, LOAD_SUCCESS, "OK");
 }
@@ -221,7 +219,7 @@ static bool accept_schema(struct load *load, const struct rpc_reply *reply)
     cursor_init(&in, reply->header.data, reply->header.len);
     int err = schema_decode(&in, &current);
     if (err != 0)
-        tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]could not read the table's new schema: %s",
+        tg_fail(&pipeline->msg, err, DORIS_INTERNAL "could not read the table's new schema: %s",
                 tg_strerror(err));
     else
         err =
@@ -242,7 +240,7 @@ static void start_abort(struct load *load)
     uint64_t grace_end = now_ms(load) + ABORT_GRACE_MS;
 
     if (load->kill_reason[0] != 0)
-        tg_fail(&load->pipeline.msg, TG_CANCELED, "[CANCELLED]%s", load->kill_reason);
+        tg_fail(&load->pipeline.msg, TG_CANCELED, DORIS_CANCELLED "%s", load->kill_reason);
     if (atomic_load(&load->pipeline.live.stopped) || load->state_deadline_ms < grace_end)
         load->state_deadline_ms = grace_end;
     enter(load, ABORTING);
@@ -347,8 +345,8 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
     } else if (err == TG_LABEL_EXISTS) {
         load->result.existing = pipeline->plan.state;
         tg_fail(&pipeline->msg, err,
-                "[LABEL_ALREADY_EXISTS]" FROM_LEADER
-                "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",
+                DORIS_LABEL_EXISTS "Label [%s] has already been used, relate to txn [%" PRIu64
+                                   "], status [%s].",
                 pipeline->options->label, pipeline->plan.txn, txn_state_name(pipeline->plan.state));
         finish(load, LOAD_LABEL_EXISTS, pipeline->msg.text);
     } else {
@@ -519,7 +517,7 @@ static void start_worker(struct load *load)
     int err = thread_pool_submit(load->pipeline.context->workers, &load->job);
     if (err != 0) {
         load->result.err =
-            tg_fail(&load->pipeline.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
+            tg_fail(&load->pipeline.msg, err, DORIS_INTERNAL "could not start a load worker: %s",
                     tg_strerror(err));
         start_abort(load);
     }
@@ -591,7 +589,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
         succeed(load, txn.state);
     } else {
         load->result.err = tg_fail(&load->pipeline.msg, TG_TXN_ABORTED,
-                                   "[ANALYSIS_ERROR]" FROM_LEADER "transaction [%" PRIu64 "] is %s",
+                                   DORIS_ANALYSIS "transaction [%" PRIu64 "] is %s",
                                    load->result.txn, txn_state_name(txn.state));
         start_abort(load);
     }
@@ -764,14 +762,14 @@ static int admit(struct load *load)
 
     if (pipeline->node == 0)
         return tg_fail(&pipeline->msg, TG_BUSY,
-                       "[INTERNAL_ERROR]node has not joined the cluster yet");
+                       DORIS_INTERNAL "node has not joined the cluster yet");
     int err = has_slot(load) ? live_requests_begin(context->live, &pipeline->live) : TG_LIMIT;
     if (err == TG_CLOSED)
-        return tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]node is shutting down");
+        return tg_fail(&pipeline->msg, err, DORIS_INTERNAL "node is shutting down");
     if (err != 0)
         return tg_fail(&pipeline->msg, err,
-                       "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
-                       "raise loads_max");
+                       DORIS_INTERNAL "too many loads are running on this node; retry later or "
+                                      "raise loads_max");
     if (may_be_large &&
         memory_budget_share(context->memory,
                             memory_budget_user(context->memory, fair_share_user(request->user)),

@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/base/failpoint.h"
 #include "common/base/fair_share.h"
 #include "common/format/decompressor.h"
@@ -29,10 +30,10 @@ int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
 {
     if (atomic_load(&pipeline->live.stopped))
         return tg_fail(msg, TG_CANCELED,
-                       "[CANCELLED]the load was stopped: its transaction was aborted or the "
-                       "participant is shutting down");
+                       DORIS_CANCELLED "the load was stopped: its transaction was aborted or the "
+                                       "participant is shutting down");
     if (clock_monotonic_ms(pipeline->context->clock) >= pipeline->deadline_ms)
-        return tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]load timed out after %" PRIu64 " ms",
+        return tg_fail(msg, TG_TIMEOUT, DORIS_TIMEOUT "load timed out after %" PRIu64 " ms",
                        pipeline->options->timeout_ms);
     return 0;
 }
@@ -40,7 +41,7 @@ int load_pipeline_check(struct load_pipeline *pipeline, struct tg_errmsg *msg)
 static int check_worker(struct load_pipeline *pipeline, struct tg_errmsg *msg)
 {
     if (atomic_load(&pipeline->canceled))
-        return tg_fail(msg, TG_CANCELED, "[CANCELLED]sender is gone");
+        return tg_fail(msg, TG_CANCELED, DORIS_CANCELLED "sender is gone");
     return load_pipeline_check(pipeline, msg);
 }
 
@@ -49,24 +50,25 @@ int load_pipeline_no_memory(struct load_pipeline *pipeline)
     const struct tg_errmsg reason = pipeline->msg;
 
     atomic_fetch_add(&pipeline->context->memory_refusals, 1);
-    return tg_fail(&pipeline->msg, TG_NOMEM, "[INTERNAL_ERROR]%.400s", reason.text);
+    return tg_fail(&pipeline->msg, TG_NOMEM, DORIS_INTERNAL "%.400s", reason.text);
 }
 
 static int internal_error(struct load_pipeline *pipeline, int err)
 {
     if (pipeline->tally.auto_values.err == TG_INVALID)
-        return tg_fail(
-            &pipeline->msg, err,
-            "[DATA_QUALITY_ERROR]a row supplies an AUTO_INCREMENT key in the range that the load "
-            "has generated for earlier rows; load the rows that have keys first");
+        return tg_fail(&pipeline->msg, err,
+                       DORIS_DATA_QUALITY
+                       "a row supplies an AUTO_INCREMENT key in the range that the load "
+                       "has generated for earlier rows; load the rows that have keys first");
     if (pipeline->tally.auto_values.err == TG_LIMIT)
         return tg_fail(&pipeline->msg, err,
-                       "[INTERNAL_ERROR]the load has used all %" PRIu64
+                       DORIS_INTERNAL
+                       "the load has used all %" PRIu64
                        " AUTO_INCREMENT values available to it; split the load, or use a table "
                        "with a lower first value",
                        pipeline->plan.auto_end - pipeline->plan.auto_first);
     return tg_fail(
-        &pipeline->msg, err, "[INTERNAL_ERROR]%s",
+        &pipeline->msg, err, DORIS_INTERNAL "%s",
         err == TG_TOO_LARGE
             ? "too many rows for one tablet; split the load or use a table with more buckets"
             : tg_strerror(err));
@@ -132,8 +134,8 @@ int load_check_size(const struct load_context *context, const struct load_option
     if (!json && bytes <= context->body_bytes_max)
         return 0;
     return tg_fail(msg, TG_TOO_LARGE,
-                   "[E-217]%s size %" PRIu64 " exceed BE's conf `%s` %" PRIu64
-                   ". increase it if you are sure this load is reasonable",
+                   DORIS_TOO_LARGE "%s size %" PRIu64 " exceed BE's conf `%s` %" PRIu64
+                                   ". increase it if you are sure this load is reasonable",
                    json ? "json body" : "body", bytes,
                    json ? "streaming_load_json_max_mb" : "streaming_load_max_mb",
                    json ? context->json_body_bytes_max : context->body_bytes_max);
@@ -178,13 +180,14 @@ static int check_quality(struct load_pipeline *pipeline, bool at_end)
         if (ratio > 0 || filtered <= ERROR_LOG_ROWS_MAX)
             return 0;
         return tg_fail(&pipeline->msg, TG_DATA_QUALITY,
-                       "[DATA_QUALITY_ERROR]Encountered unqualified data, stop processing. Please "
+                       DORIS_DATA_QUALITY
+                       "Encountered unqualified data, stop processing. Please "
                        "check if the source data matches the schema, and consider disabling strict "
                        "mode or increasing max_filter_ratio.");
     }
     if (total > 0 && (double)filtered / (double)total > ratio)
         return tg_fail(&pipeline->msg, TG_DATA_QUALITY,
-                       "[DATA_QUALITY_ERROR]too many filtered rows");
+                       DORIS_DATA_QUALITY "too many filtered rows");
     return 0;
 }
 
@@ -201,10 +204,9 @@ static int route(struct load_pipeline *pipeline, const struct field_rows *rows,
         err = tablet_router_add(&pipeline->router, batch, pipeline->partitioner.partitions,
                                 memory_share(pipeline));
     if (err == TG_LIMIT && pipeline->router.touched_count == LOAD_TABLETS_MAX)
-        return tg_fail(
-            &pipeline->msg, TG_TOO_LARGE,
-            "[INTERNAL_ERROR]the load writes more than %d tablets; split it by partition",
-            LOAD_TABLETS_MAX);
+        return tg_fail(&pipeline->msg, TG_TOO_LARGE,
+                       DORIS_INTERNAL "the load writes more than %d tablets; split it by partition",
+                       LOAD_TABLETS_MAX);
     return err;
 }
 
@@ -221,7 +223,8 @@ static int check_complete(struct load_pipeline *pipeline, const struct row_batch
             if (row_rules_omits(&batch->columns[m->target_count], row, t) &&
                 (!deletes || t->rule == RULE_SEQUENCE))
                 return tg_fail(&pipeline->msg, TG_UNSUPPORTED,
-                               "[ANALYSIS_ERROR]a row of the partial update omits column '%s', "
+                               DORIS_ANALYSIS_ONLY
+                               "a row of the partial update omits column '%s', "
                                "which needs feature level 2; upgrade all nodes, or give every row "
                                "the same fields and list them in the header 'columns'",
                                t->name);
@@ -241,7 +244,7 @@ static int consume(void *ctx, const struct field_rows *rows, struct row_batch *b
     if (err == 0 && pipeline->on_loop && pipeline->log.rows > 0) /* the log is a file */
         return TG_BUSY;
     if (err == 0 && rows->broken)
-        return tg_fail(&pipeline->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
+        return tg_fail(&pipeline->msg, TG_DATA_QUALITY, DORIS_DATA_QUALITY "%.400s",
                        rows->bad_count > 0 ? rows->bad[rows->bad_count - 1].reason : "");
     if (err == 0)
         err = adapt_to_memory(pipeline);
@@ -423,7 +426,7 @@ static int set_zones(struct load_pipeline *pipeline)
     if (request->system || request->copy != NULL) /* they convert no times */
         return 0;
     int err = load_options_set_zones(request->options, &pipeline->plan.zones, &reason);
-    return err != 0 ? tg_fail(&pipeline->msg, err, "[INTERNAL_ERROR]%.400s", reason.text) : 0;
+    return err != 0 ? tg_fail(&pipeline->msg, err, DORIS_INTERNAL "%.400s", reason.text) : 0;
 }
 
 static int prepare(struct load_pipeline *pipeline)
@@ -456,8 +459,8 @@ static int scan_keys(struct load_pipeline *pipeline)
     return err == 0
                ? 0
                : tg_fail(&pipeline->msg, TG_BUSY,
-                         "[INTERNAL_ERROR]could not read the AUTO_INCREMENT keys that the table "
-                         "already has: %.300s; retry later",
+                         DORIS_INTERNAL "could not read the AUTO_INCREMENT keys that the table "
+                                        "already has: %.300s; retry later",
                          reason.text[0] != 0 ? reason.text : tg_strerror(err));
 }
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/doris_status.h"
 #include "common/catalog/partition_key.h"
 #include "common/catalog/period.h"
 #include "common/catalog/row_key.h"
@@ -26,9 +27,7 @@ int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg 
     if (names != NULL) {
         p->named = tg_must_calloc(map->count + 1, sizeof *p->named);
         if (partition_map_select(map, names, p->named, &reason) != 0)
-            return tg_fail(msg, TG_INVALID,
-                           "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = %.400s",
-                           reason.text);
+            return tg_fail(msg, TG_INVALID, DORIS_ANALYSIS "%.400s", reason.text);
     }
     return map->kind == PARTITION_NONE ? 0 : partition_index_open(&p->index, map);
 }
@@ -278,8 +277,8 @@ static int find_missing(struct partitioner *p, const struct row_batch *batch, st
         done = create.count == 0 && !p->plan->has_more_partitions;
         if (err == 0 && create.count > 0 && !progress)
             err = tg_fail(msg, TG_REFUSED,
-                          "[ANALYSIS_ERROR]could not create partition %s: it overlaps another "
-                          "partition; add one for the rest of its range",
+                          DORIS_ANALYSIS_ONLY "could not create partition %s: it overlaps another "
+                                              "partition; add one for the rest of its range",
                           create.list[0].name);
         if (err == 0 && !done) {
             err = extend_plan(p, &create);

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/base/cond.h"
+#include "common/base/doris_status.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 
@@ -323,8 +324,8 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
         snprintf(reason, sizeof reason, "%s",
                  err != 0 ? tg_strerror(err) : "its other replicas are lagging");
     return tg_fail(msg, TG_QUORUM,
-                   "[INTERNAL_ERROR]Failed to commit txn %llu, cause tablet %llu succ replica num "
-                   "%u < load required replica num %u. table %llu (%s)",
+                   DORIS_INTERNAL "Failed to commit txn %llu, cause tablet %llu succ replica num "
+                                  "%u < load required replica num %u. table %llu (%s)",
                    (unsigned long long)r->options.plan->txn,
                    (unsigned long long)r->options.plan->tablets[bucket].tablet,
                    count_healthy(r, bucket, sealed_only), quorum_of(r, bucket),
@@ -488,18 +489,18 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
     if (err != 0 || !link_is_healthy(r, link_index))
         return err;
     if (link->piece_count == link->piece_capacity && grow_pieces(link) != 0)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     link->pieces[link->piece_count++] =
         (struct replicate_piece){.tablet = r->options.plan->tablets[bucket].tablet,
                                  .offset = offset,
                                  .len = (uint32_t)content.len};
     buf_append(&link->payload, content.data, content.len);
     if (link->payload.err != 0)
-        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        return tg_fail(msg, TG_NOMEM, DORIS_INTERNAL "out of memory");
     if (link->payload.len < REPLICATOR_MESSAGE_BYTES && link->piece_count < REPLICATE_PIECES_MAX)
         return 0;
     if (r->options.holds_pieces)
-        return tg_fail(msg, TG_BUSY, "[INTERNAL_ERROR]the rows need more than one message");
+        return tg_fail(msg, TG_BUSY, DORIS_INTERNAL "the rows need more than one message");
     send_message(r, link_index, NULL, NULL, 0);
     return 0;
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/base/ascii.h"
+#include "common/base/doris_status.h"
 #include "common/catalog/row_ttl.h"
 #include "common/select/row_buffer.h"
 #include "participant/read/where_prune.h"
@@ -200,17 +201,6 @@ static const char *header(void *data, const char *name)
     return NULL;
 }
 
-/* Skips the status that Stream Load clients expect before a message. */
-static const char *reason_of(const char *message)
-{
-    static const char DETAIL[] = "detailMessage = ";
-    const char *detail = strstr(message, DETAIL), *bracket = strchr(message, ']');
-
-    if (detail != NULL)
-        return detail + strlen(DETAIL);
-    return message[0] == '[' && bracket != NULL ? bracket + 1 : message;
-}
-
 static void report(struct write *w, const struct load_result *result, struct msg_sql_reply *reply)
 {
     switch (result->status) {
@@ -224,7 +214,7 @@ static void report(struct write *w, const struct load_result *result, struct msg
         memcpy(reply->label, result->label, sizeof reply->label);
         break;
     case LOAD_LABEL_EXISTS:
-        dml_fail(w->ctx, TG_LABEL_EXISTS, "%s", reason_of(result->message));
+        dml_fail(w->ctx, TG_LABEL_EXISTS, "%s", doris_reason(result->message));
         break;
     case LOAD_UNKNOWN:
         dml_fail(
@@ -241,7 +231,8 @@ static void report(struct write *w, const struct load_result *result, struct msg
         else if (result->first_error[0] != 0)
             dml_fail(w->ctx, TG_DATA_QUALITY, "nothing was written: %s", result->first_error);
         else
-            dml_fail(w->ctx, TG_TXN_ABORTED, "nothing was written: %s", reason_of(result->message));
+            dml_fail(w->ctx, TG_TXN_ABORTED, "nothing was written: %s",
+                     doris_reason(result->message));
         break;
     }
 }
@@ -262,7 +253,7 @@ static void load(struct write *w, struct msg_sql_reply *reply)
     snprintf(w->version, sizeof w->version, "%" PRIu64, point->version);
     int err = load_options_parse(header, w, w->label, &options, &msg);
     if (err != 0)
-        dml_fail(w->ctx, err, "%s", reason_of(msg.text));
+        dml_fail(w->ctx, err, "%s", doris_reason(msg.text));
     else if (sql_work_load(w->work, request, buf_slice(&w->csv), &result))
         report(w, &result, reply);
     load_options_close(&options);

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The prefixes of Doris's error messages, which its clients match by regular expression:
+ *
+ *     [ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = Duplicate column: id
+ *     [CANCELLED]sender is gone
+ *
+ * A prefix is part of the message, not a code beside it, because the text also travels without its
+ * load: as the abort reason in the log, as the error of a job, and inside other messages. */
+#ifndef TG_COMMON_BASE_DORIS_STATUS_H
+#define TG_COMMON_BASE_DORIS_STATUS_H
+
+#include <string.h>
+
+#define DORIS_DETAIL "detailMessage = "
+/* From Doris's frontend: over HTTP, and relayed by a backend. */
+#define DORIS_FRONTEND "errCode = 2, " DORIS_DETAIL
+#define DORIS_RELAYED  "TStatus: " DORIS_FRONTEND
+
+/* The Message of a load. */
+#define DORIS_ANALYSIS_ONLY   "[ANALYSIS_ERROR]"
+#define DORIS_ANALYSIS        DORIS_ANALYSIS_ONLY DORIS_RELAYED
+#define DORIS_CANCELLED       "[CANCELLED]"
+#define DORIS_DATA_QUALITY    "[DATA_QUALITY_ERROR]"
+#define DORIS_INTERNAL        "[INTERNAL_ERROR]"
+#define DORIS_INVALID         "[INVALID_ARGUMENT]"
+#define DORIS_LABEL_EXISTS    "[LABEL_ALREADY_EXISTS]" DORIS_RELAYED
+#define DORIS_NOT_AUTHORIZED  "[NOT_AUTHORIZED]"
+#define DORIS_NOT_FOUND       "[NOT_FOUND]TStatus: errCode = 7, " DORIS_DETAIL
+#define DORIS_PUBLISH_TIMEOUT "[PUBLISH_TIMEOUT]TStatus: "
+#define DORIS_TIMEOUT         "[TIMEOUT]"
+#define DORIS_TOO_LARGE       "[E-217]"
+
+/* Returns the message after its prefix, if it has one. */
+static inline const char *doris_reason(const char *message)
+{
+    const char *detail = strstr(message, DORIS_DETAIL), *bracket = strchr(message, ']');
+
+    if (detail != NULL)
+        return detail + strlen(DORIS_DETAIL);
+    return message[0] == '[' && bracket != NULL ? bracket + 1 : message;
+}
+
+#endif
