@@ -23,6 +23,7 @@ foreach(source IN LISTS helpers)
   string(REGEX REPLACE "\\.c$" ".h" header "${source}")
   tidegate_link_included(tg_tests_${name} PUBLIC "${source}" "${header}")
 endforeach()
+target_link_options(tg_tests_sim_input INTERFACE -Wl,--wrap=load_body_run,--wrap=load_body_try)
 
 set(TIMEOUT_FACTOR 1)
 if(SANITIZE MATCHES "thread")

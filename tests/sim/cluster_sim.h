@@ -7,12 +7,11 @@
  *
  * The product has no hooks for this. These files take the place of others when the simulator is linked:
  *
- *   fiber_pthread.c   libc: threads, locks and clocks
+ *   fiber_pthread.c   libc: threads, locks, clocks and the number of CPUs
  *   sim_disk_calls.c  libc: writes and syncs
  *   sim_loop.c        common/net/loop.c
  *   sim_link.c        common/rpc/rpc_link.c
  *   sim_rpc.c         common/rpc/rpc_server.c
- *   sim_router.c      participant/ingest/tablet_router.c
  *
  * If the linker reports that one of their functions is defined twice, the product has begun to use
  * another function of the original, which the replacement must then define too. */
@@ -73,6 +72,7 @@ struct cluster_sim_result {
     uint64_t loads, committed, aborted, refused, unknown; /* as seen by clients */
     uint64_t abandoned;                                   /* precommitted, never finished */
     uint64_t loop_writes, worker_writes;                  /* where the row pipeline of a load ran */
+    uint64_t spread_loop_writes;                          /* into several tablets */
     uint64_t visible, versions;                           /* at the end of the run */
     uint64_t leaders, crashes, restarts; /* elections; coordinator and participant crashes */
     uint64_t exits;                      /* restarts caused by the process exiting */

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -43,6 +44,16 @@ int pthread_detach(pthread_t thread)
 {
     (void)thread;
     TG_NOT_REACHED();
+}
+
+/* Two CPUs, so that a seed does the same on every machine. */
+int sched_getaffinity(pid_t pid, size_t size, cpu_set_t *cpus)
+{
+    (void)pid;
+    CPU_ZERO_S(size, cpus);
+    CPU_SET_S(0, size, cpus);
+    CPU_SET_S(1, size, cpus);
+    return 0;
 }
 
 /* ---- mutexes: the first word is the locked flag, and the second counts the waiters ---- */

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/catalog/row_key.h"
 #include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/invariants.h"
 #include "coordinator/state/table_schemas.h"
@@ -37,7 +38,10 @@ void sim_check_close(struct sim_check *check)
         retention_close(&check->tables[i].readable);
         retention_close(&check->tables[i].issued);
     }
-    buf_close(&check->loads);
+    for (struct check_load *load = check->loads, *next; load != NULL; load = next) {
+        next = load->next;
+        free(load);
+    }
     free(check->as_of);
     free(check->hashes);
     free(check);
@@ -87,7 +91,7 @@ int32_t sim_check_first_live_key(const struct sim_check *check, table_id table, 
         return 0;
     const struct check_version *known = &model->versions[version - 1];
     int64_t now_s = (int64_t)((us != 0 ? us : known->time_us) / 1000000) - SIM_CLOCK_EPOCH_S;
-    return known->ttl_s == 0 ? 0 : (int32_t)(now_s - known->ttl_s + 1);
+    return known->ttl_s == 0 ? 0 : (int32_t)(now_s - known->ttl_s + 1) * SIM_KEYS_PER_SECOND;
 }
 
 uint64_t sim_check_read_epoch(const struct sim_check *check)
@@ -109,26 +113,80 @@ enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, vers
 
 /* ---- building the model from applied state ---- */
 
-void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                    const struct load_intent *intent, version_t copied)
+static bool has_key(const struct partition *partition, struct slice key)
 {
-    struct check_load load = {.txn = plan->txn,
-                              .table = plan->table,
-                              .rowset = plan->rowset,
-                              .copied = copied,
-                              .intent = *intent};
-    for (uint32_t i = 0; i < plan->tablet_count; i++)
-        load.tablets |=
-            sim_tablet_bit(sim_check_table(check, plan->table), plan->tablets[i].tablet);
-    load.extra = sim_content_extra(&plan->schema);
-    buf_append(&check->loads, &load, sizeof load);
-    TG_CHECK(check->loads.err == 0);
-    /* Concurrent loads take effect in the order of the log, whichever gets its plan first. */
-    struct check_load *loads = (void *)check->loads.data;
-    size_t at = check->loads.len / sizeof load - 1;
-    for (; at > 0 && loads[at - 1].rowset > load.rowset; at--)
-        loads[at] = loads[at - 1];
-    loads[at] = load;
+    for (uint32_t i = 0; i < partition->range_count; i++)
+        if (slice_compare(buf_slice(&partition->ranges[i].from), key) == 0)
+            return true;
+    return false;
+}
+
+/* Returns 0 if the load may write no partition that has the key. */
+static tablet_id tablet_of(const struct msg_txn_begin_reply *plan, const char *named, int32_t key)
+{
+    struct vector vector;
+    const struct vector *column = &vector;
+    struct buf encoded = BUF_INIT;
+    tablet_id tablet = 0;
+    uint64_t hash;
+
+    vector_init(&vector, (struct column_type){.kind = TYPE_INT});
+    TG_CHECK(vector_append_fixed(&vector, &key) == 0);
+    row_key_hash(&column, 1, 0, 1, &hash);
+    row_key_encode(&column, 1, 0, &encoded);
+    for (uint32_t i = 0; i < plan->partitions.count; i++) {
+        const struct partition *p = &plan->partitions.list[i];
+        if ((plan->partitions.kind == PARTITION_NONE || has_key(p, buf_slice(&encoded))) &&
+            (named == NULL || strcmp(named, p->name) == 0))
+            tablet = plan->tablets[p->first_tablet + row_key_bucket(hash, p->bucket_count)].tablet;
+    }
+    buf_close(&encoded);
+    vector_close(&vector);
+    return tablet;
+}
+
+static void add_row(const struct check_table *model, struct check_load *load, struct sim_row row)
+{
+    const bool replaces =
+        model->key_model == KEY_UNIQUE && !model->has_sequence && row.omitted == 0;
+
+    for (uint32_t i = 0; i < load->row_count; i++)
+        load->rows[i].superseded |= replaces && load->rows[i].key == row.key;
+    load->rows[load->row_count++] = row;
+    load->tablets |= row.tablet;
+}
+
+unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
+                        const struct sim_content *content, const struct load_intent *intent,
+                        version_t copied)
+{
+    const struct check_table *model = sim_check_table(check, plan->table);
+    struct check_load *load = tg_must_malloc(sizeof *load + content->count * sizeof *load->rows);
+    struct check_load **at = &check->loads;
+
+    *load = (struct check_load){.extra = sim_content_extra(&plan->schema),
+                                .txn = plan->txn,
+                                .table = plan->table,
+                                .rowset = plan->rowset,
+                                .copied = copied,
+                                .intent = *intent};
+    for (uint32_t i = 0; i < content->count; i++) {
+        struct sim_row row = content->rows[i];
+        row.tablet = sim_tablet_bit(model, tablet_of(plan, intent->partitions, row.key));
+        row.omitted = content->omitted;
+        row.has_extra = content->extra_width != 0 || content->omitted == 0;
+        /* The others are filtered. The column may be narrower than the client believed. */
+        if (row.tablet != 0 &&
+            (load->extra.id == 0 ||
+             sim_sign_extend((uint64_t)row.extra, load->extra.width) == row.extra))
+            add_row(model, load, row);
+    }
+    /* Concurrent loads take effect in the order of the log, whichever is written first. */
+    while (*at != NULL && (*at)->rowset <= load->rowset)
+        at = &(*at)->next;
+    load->next = *at;
+    *at = load;
+    return (unsigned)__builtin_popcountll(load->tablets);
 }
 
 /* Applies an overwrite to the model, and checks that the load's condition held. */
@@ -142,8 +200,7 @@ static void record_intent(struct sim_check *check, const struct check_load *load
         versions[number - 1].emptied = ~versions[number - 1].dropped;
     }
     for (version_t v = condition->since; condition->has_since && v + 1 < number; v++)
-        for (uint32_t i = 0; i < versions[v].rowset_count && !versions[v].copy; i++)
-            changed |= versions[v].written[i];
+        changed |= versions[v].copy ? 0 : versions[v].written;
     if ((changed & load->tablets) != 0 ||
         (condition->has_version && condition->version + 1 != number))
         sim_net_fail(check->net, "transaction %lu committed although its condition failed",
@@ -157,11 +214,8 @@ static void note_copy(struct sim_check *check, const struct check_load *load, ve
     uint64_t source =
         versions[number - 1].dropped & ~(number > 1 ? versions[number - 2].dropped : 0);
     uint64_t changed = 0;
-    for (version_t v = load->copied; v + 1 < number; v++) {
-        changed |= versions[v].emptied;
-        for (uint32_t i = 0; i < versions[v].rowset_count; i++)
-            changed |= versions[v].written[i];
-    }
+    for (version_t v = load->copied; v + 1 < number; v++)
+        changed |= versions[v].emptied | versions[v].written;
     if (source == 0 || (changed & source) != 0)
         sim_net_fail(check->net,
                      "version %lu replaces the tablets %lx with a stale copy of version %lu",
@@ -172,28 +226,28 @@ static void note_copy(struct sim_check *check, const struct check_load *load, ve
         MAX(check->net->rebucket_at_us, check->net->world.now_us + SIM_REBUCKET_PAUSE_US);
 }
 
-static void record_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
-                           struct check_version *version)
+static void record_loads(struct sim_check *check, const struct txn *txn, table_id table,
+                         struct check_version *version)
 {
-    const struct check_load *loads = (const void *)check->loads.data;
     uint32_t logged = 0;
-    for (size_t i = 0; i < check->loads.len / sizeof *loads; i++)
-        if (loads[i].txn == txn->id && loads[i].table == table) {
-            TG_CHECK(version->rowset_count < SIM_VERSION_LOADS_MAX);
-            version->load_extras[version->rowset_count] = loads[i].extra;
-            version->written[version->rowset_count] = loads[i].tablets;
-            version->rowsets[version->rowset_count++] = loads[i].rowset;
-            record_intent(check, &loads[i], txn_table_version(txn, table));
-            if (loads[i].intent.staged != 0)
-                note_copy(check, &loads[i], txn_table_version(txn, table));
-            check->net->result->partial_updates += sim_check_table(check, table)->merge_on_write &&
-                                                   sim_content_omitted(loads[i].rowset) != 0;
-        }
+    for (const struct check_load *load = check->loads; load != NULL; load = load->next) {
+        if (load->txn != txn->id || load->table != table)
+            continue;
+        TG_CHECK(version->load_count < SIM_VERSION_LOADS_MAX);
+        version->loads[version->load_count++] = load;
+        version->written |= load->tablets;
+        for (uint32_t i = 0; i < load->row_count; i++)
+            version->bulk |= sim_content_is_bulk(&load->rows[i]) ? load->rows[i].tablet : 0;
+        record_intent(check, load, txn_table_version(txn, table));
+        if (load->intent.staged != 0)
+            note_copy(check, load, txn_table_version(txn, table));
+        check->net->result->partial_updates += load->row_count > 0 && load->rows[0].omitted != 0;
+    }
     for (uint32_t i = 0; i < txn->load_count; i++)
         logged += txn->loads[i].table == table;
-    if (logged != version->rowset_count)
+    if (logged != version->load_count)
         sim_net_fail(check->net, "transaction %lu has %u loads into table %lu, expected %u",
-                     txn->id, logged, table, version->rowset_count);
+                     txn->id, logged, table, version->load_count);
 }
 
 static void record_partitions(const struct table *table, struct check_table *model,
@@ -220,8 +274,7 @@ static uint64_t tablets_written(const struct check_table *model, version_t after
 {
     uint64_t written = 0;
     for (version_t v = after; v < last; v++)
-        for (uint32_t i = 0; i < model->versions[v].rowset_count; i++)
-            written |= model->versions[v].written[i];
+        written |= model->versions[v].written;
     return written;
 }
 
@@ -261,11 +314,9 @@ static void record_version(struct sim_check *check, const struct state *state,
         sim_net_fail(check->net, "%s: version %lu has no transaction", table->name,
                      (unsigned long)number);
     else if (!version->truncate)
-        record_rowsets(check, txn, table->id, version);
-    for (uint32_t i = 0; i < version->rowset_count; i++)
-        if ((version->written[i] & version->dropped) != 0)
-            sim_net_fail(check->net, "%s: version %lu writes a dropped partition", table->name,
-                         number);
+        record_loads(check, txn, table->id, version);
+    if ((version->written & version->dropped) != 0)
+        sim_net_fail(check->net, "%s: version %lu writes a dropped partition", table->name, number);
     model->count++;
 }
 

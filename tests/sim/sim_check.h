@@ -8,6 +8,7 @@
 
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_txn.h"
+#include "tests/sim/sim_content.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
@@ -36,9 +37,10 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
 /* Records a load. If its transaction commits, its rows must become visible. `copied` is the version
- * that a rebucketing read. */
-void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                    const struct load_intent *intent, version_t copied);
+ * that a rebucketing read. Returns the number of tablets that must get rows. */
+unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
+                        const struct sim_content *content, const struct load_intent *intent,
+                        version_t copied);
 /* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
 void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
                              bool changes);

@@ -15,12 +15,11 @@ enum {
 struct check_version {
     uint64_t time_us;
     txn_id txn;
-    struct sim_extra extra, load_extras[SIM_VERSION_LOADS_MAX];
-    uint32_t rowset_count;
-    rowset_id rowsets[SIM_VERSION_LOADS_MAX]; /* in load order */
-    uint64_t written[SIM_VERSION_LOADS_MAX];  /* tablet masks, like the following */
-    uint64_t emptied, dropped;
-    uint64_t listed_dropped; /* by a feed that ends here */
+    struct sim_extra extra;
+    uint32_t load_count;
+    const struct check_load *loads[SIM_VERSION_LOADS_MAX]; /* in order */
+    uint64_t written, bulk, emptied, dropped;              /* tablet masks */
+    uint64_t listed_dropped;                               /* by a feed that ends here */
     uint32_t ttl_s;
     bool copy;     /* of a rebucketing */
     bool truncate; /* the whole table */
@@ -59,6 +58,9 @@ struct check_load {
     uint64_t tablets;
     version_t copied;
     struct load_intent intent; /* its text is static */
+    struct check_load *next;
+    uint32_t row_count;
+    struct sim_row rows[]; /* that were not filtered, in the order of the input */
 };
 
 struct check_as_of {
@@ -77,7 +79,7 @@ struct sim_check {
     struct check_table tables[CHECK_TABLES_MAX];
     struct sim_floors floors;   /* acknowledged or read */
     struct sim_floors reported; /* acknowledged */
-    struct buf loads;           /* struct check_load, in the order that clients began them */
+    struct check_load *loads;   /* in the order of their rowset ids */
     uint32_t as_of_count, as_of_capacity;
     struct check_as_of *as_of;
     rowset_id next_rowset; /* maximum over all applied states */

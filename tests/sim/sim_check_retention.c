@@ -69,8 +69,7 @@ static version_t last_change(const struct check_table *model, const struct table
     for (version_t v = tablet_required_version(tablet, at); v > 0; v--) {
         const struct check_version *version = &model->versions[v - 1];
         uint64_t changed = version->emptied;
-        for (uint32_t i = 0; i < version->rowset_count; i++)
-            changed |= version->written[i];
+        changed |= version->written;
         if ((changed & sim_tablet_bit(model, tablet->id)) != 0)
             return v;
     }

@@ -22,14 +22,6 @@ static const struct sim_row *row_at(const struct buf *rows, size_t i)
     return i < count_of(rows) ? (const struct sim_row *)(const void *)rows->data + i : &end;
 }
 
-static bool is_bulk(const struct check_version *version, uint64_t tablet)
-{
-    for (uint32_t i = 0; i < version->rowset_count; i++)
-        if ((version->written[i] & tablet) != 0 && sim_content_is_bulk(version->rowsets[i]))
-            return true;
-    return false;
-}
-
 /* The final reads also ask dropped tablets for later versions, which no client does. If a restore has
  * dropped the partition and narrowed the column, that version's type does not hold their values. */
 static uint32_t readable_width(const struct check_table *model, const struct sim_query *query)
@@ -47,23 +39,20 @@ static void append_version(const struct check_table *model, const struct sim_que
     const struct check_version *version = &model->versions[number - 1];
     uint32_t extra = model->versions[MAX(query->version, query->columns_of) - 1].extra.id;
     uint32_t width = readable_width(model, query);
-    for (uint32_t i = 0; i < version->rowset_count; i++) {
-        if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
-            continue;
-        struct sim_row rows[SIM_ROWSET_ROWS_MAX];
-        uint32_t count =
-            sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
-        for (struct sim_row *row = rows; row < rows + count; row++) {
-            row->version = number;
-            row->omitted = model->merge_on_write ? sim_content_omitted(version->rowsets[i]) : 0;
-            row->has_extra = version->load_extras[i].id == extra;
-            if (extra != 0)
-                row->extra =
-                    row->has_extra
-                        ? sim_sign_extend(row->id, MIN(version->load_extras[i].width, width))
-                        : SIM_EXTRA_DEFAULT;
-            if (row->key >= MAX(query->from, query->first_live) && row->key < query->to)
-                buf_append(out, row, sizeof *row);
+    uint64_t tablet = sim_tablet_bit(model, query->tablet);
+    for (uint32_t i = 0; i < version->load_count; i++) {
+        const struct check_load *load = version->loads[i];
+        for (const struct sim_row *at = load->rows; at < load->rows + load->row_count; at++) {
+            if (at->tablet != tablet || at->key < MAX(query->from, query->first_live) ||
+                at->key >= query->to)
+                continue;
+            struct sim_row row = *at;
+            row.version = number;
+            row.has_extra &= load->extra.id == extra;
+            row.extra = extra == 0      ? 0
+                        : row.has_extra ? sim_sign_extend((uint64_t)row.extra, width)
+                                        : SIM_EXTRA_DEFAULT;
+            buf_append(out, &row, sizeof row);
         }
     }
 }
@@ -91,10 +80,15 @@ static struct sim_row combine(const struct check_table *model, struct sim_row ol
 static void append_by_key(const struct check_table *model, const struct sim_query *query,
                           const struct buf *log, struct buf *out)
 {
+    const struct sim_row *rows = (const void *)log->data;
+    const size_t count = count_of(log);
+    uint64_t keys = 0;
+    for (size_t i = 0; i < count; i++)
+        keys |= UINT64_C(1) << rows[i].key;
     for (int32_t key = query->from; key < query->to; key++) {
         struct sim_row image = {.key = -1};
-        for (size_t i = 0, count = count_of(log); i < count; i++) {
-            const struct sim_row *row = row_at(log, i);
+        for (size_t i = 0; i < count && (keys >> key & 1) != 0; i++) {
+            const struct sim_row *row = &rows[i];
             if (row->key != key)
                 continue;
             if (model->key_model == KEY_DUPLICATE)
@@ -118,13 +112,22 @@ static bool is_undone(const struct check_table *model, uint64_t tablet, version_
     return at < v;
 }
 
+/* Whether the query reads this version's rows as they are stored. */
+static bool is_sequential(const struct check_table *model, const struct sim_query *query,
+                          version_t version)
+{
+    return query->changes ||
+           (model->key_model == KEY_DUPLICATE && !query->in_key_order &&
+            version > query->clustered &&
+            (model->versions[version - 1].bulk & sim_tablet_bit(model, query->tablet)) != 0);
+}
+
 /* Versions that were declared lost count only up to `lost_kept`. */
 static void expect_rows(const struct check_table *model, const struct sim_query *query,
                         version_t lost_kept, struct buf *out)
 {
     struct buf log = BUF_INIT;
     uint64_t tablet = sim_tablet_bit(model, query->tablet);
-    bool unordered = model->key_model == KEY_DUPLICATE && !query->in_key_order;
     for (version_t v = query->changes ? query->after + 1 : 1; v <= query->version; v++) {
         const struct check_version *version = &model->versions[v - 1];
         if (!query->changes && (version->restore || is_undone(model, tablet, v, query->version)))
@@ -134,11 +137,7 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
             buf_clear(out);
         }
         if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
-            append_version(model, query, v,
-                           query->changes ||
-                                   (unordered && v > query->clustered && is_bulk(version, tablet))
-                               ? out
-                               : &log);
+            append_version(model, query, v, is_sequential(model, query, v) ? out : &log);
     }
     append_by_key(model, query, &log, out);
     buf_close(&log);
@@ -156,26 +155,58 @@ static void keep_ids_from(int64_t id_min, struct buf *rows)
 
 struct mismatch {
     size_t at;
-    struct sim_row expected;
+    struct sim_row expected, got;
 };
+
+/* Changes and bulk versions are read as they are stored, which depends on where a load's segments end.
+ * This puts the rows of each such version in key order. It is stable. */
+static void sort_versions(struct buf *list)
+{
+    struct sim_row *rows = (void *)list->data;
+    for (size_t i = 1, count = count_of(list); i < count; i++) {
+        const struct sim_row row = rows[i];
+        size_t at = i;
+        for (; at > 0 && row.version != 0 && rows[at - 1].version == row.version &&
+               rows[at - 1].key > row.key;
+             at--)
+            rows[at] = rows[at - 1];
+        rows[at] = row;
+    }
+}
+
+static bool is_same(const struct sim_query *query, const struct sim_row *a, const struct sim_row *b)
+{
+    return a->key == b->key && a->id == b->id && a->extra == b->extra && a->deleted == b->deleted &&
+           (!query->with_filler || a->filler_bytes == b->filler_bytes) &&
+           (!query->changes || a->version == b->version);
+}
 
 static bool matches(const struct check_table *model, const struct sim_query *query,
                     version_t lost_kept, const struct buf *rows, struct mismatch *mismatch)
 {
-    struct buf expected = BUF_INIT;
+    struct buf expected = BUF_INIT, got = BUF_INIT;
     bool same = true;
     expect_rows(model, query, lost_kept, &expected);
     if (query->id_min != 0)
         keep_ids_from(query->id_min, &expected);
-    for (size_t i = 0; same && i <= count_of(rows); i++) {
-        const struct sim_row *a = row_at(&expected, i), *b = row_at(rows, i);
-        same = a->key == b->key && a->id == b->id && a->extra == b->extra &&
-               a->deleted == b->deleted &&
-               (!query->with_filler || a->filler_bytes == b->filler_bytes) &&
-               (!query->changes || a->version == b->version);
-        *mismatch = (struct mismatch){i, *a};
+    buf_append(&got, rows->data, rows->len);
+    for (size_t i = 0; !query->changes && i < MIN(count_of(&expected), count_of(&got)); i++) {
+        const version_t version = row_at(&expected, i)->version;
+        if (is_sequential(model, query, version))
+            ((struct sim_row *)(void *)got.data)[i].version = version;
+    }
+    sort_versions(&expected);
+    sort_versions(&got);
+    for (size_t i = 0, at = 0; same && i <= count_of(&expected); i++) {
+        const struct sim_row *row = row_at(&expected, i);
+        *mismatch = (struct mismatch){at, *row, *row_at(&got, at)};
+        if (is_same(query, row, row_at(&got, at)))
+            at++;
+        else
+            same = query->changes && row->superseded;
     }
     buf_close(&expected);
+    buf_close(&got);
     return same;
 }
 
@@ -196,7 +227,7 @@ void sim_check_rows(struct sim_check *check, const char *who, const struct sim_q
     for (version_t v = 1; v <= query->version && !check->ended; v++)
         if (sim_check_is_lost(model, query->tablet, v) && matches(model, query, v, rows, &ignored))
             return;
-    const struct sim_row *got = row_at(rows, first.at);
+    const struct sim_row *got = &first.got;
     sim_net_fail(check->net,
                  "%s: %s of %s tablet %lu at version %lu (after %lu), row %zu: expected key %d id "
                  "%lx extra %ld of version %lu, got key %d id %lx extra %ld",

@@ -12,14 +12,18 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_txn.h"
 #include "tests/sim/sim_call.h"
-#include "tests/sim/sim_router.h"
+#include "tests/sim/sim_input.h"
+#include "tests/sim/sim_setup.h"
 
 enum {
     SIM_TXN_TIMEOUT_MS = 4000,
     SIM_THINK_US_MAX = 500 * 1000,
     SIM_DISCONNECT_PERMILLE = 100, /* SIM_FAILS before it writes */
     SIM_SLOW_PERMILLE = 30,        /* bodies that arrive late */
-    SIM_PREFETCH_PERMILLE = 500,   /* loads that may run on the loop */
+    SIM_PREFETCH_PERMILLE = 750,   /* loads of one body that may run on the loop */
+    SIM_FILES_PERMILLE = 150,      /* loads of several files */
+    SIM_PARTIAL_PERMILLE = 500,    /* in a merge-on-write table */
+    SIM_NO_EXTRA_PERMILLE = 100,   /* loads that omit that column */
     SIM_REPEAT_PERMILLE = 350,     /* another load into the same table */
     SIM_OVERWRITE_PERMILLE = 40,
     SIM_CONDITION_PERMILLE = 100,
@@ -45,9 +49,10 @@ struct sim_load {
     struct loop_call start;
     char table_name[NAME_BYTES];
     struct load_options options;
-    struct load_source body;
+    struct buf columns; /* the header */
+    struct sim_input input;
     struct load *handle;
-    bool planned; /* the checker has its plan */
+    unsigned tablets; /* that it has written */
 };
 
 struct sim_clients {
@@ -98,6 +103,13 @@ static void load_retry(struct sim_load *load)
     sim_world_after(world, sim_world_below(world, SIM_THINK_US_MAX), on_retry, retry, free);
 }
 
+static void load_free(struct sim_load *load)
+{
+    sim_input_close(&load->input);
+    buf_close(&load->columns);
+    free(load);
+}
+
 static void load_end(struct sim_load *load)
 {
     struct sim_clients *clients = load->clients;
@@ -108,7 +120,7 @@ static void load_end(struct sim_load *load)
         load_retry(load);
     DL_DELETE(clients->loads, load);
     clients->in_flight--;
-    free(load);
+    load_free(load);
 }
 
 static void load_record_outcome(struct sim_load *load, enum sim_outcome reported)
@@ -136,36 +148,14 @@ static void load_record_commit(struct sim_load *load, enum txn_state state)
 
 /* ---- one load; these run on the participant ---- */
 
-static void on_planned(void *data, const struct msg_txn_begin_reply *plan)
+static void on_written(void *data, const struct msg_txn_begin_reply *plan)
 {
     struct sim_load *load = data;
     load->history->txn = plan->txn;
-    if (!load->planned) /* a worker repeats what the loop gave up */
-        sim_check_load(load->clients->check, plan, &load->intent, load->copied);
-    load->planned = true;
-}
-
-/* The router ignores the row (sim_router.h). It makes the load depend on its schema, so that the leader
- * may have it check an altered one. t0 gets none, because it may have no partition for it. */
-static struct slice body_of(const struct sim_load *load)
-{
-    return slice_str(load->table == 0 ? "" : "0\t0\n");
-}
-
-static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
-                     size_t *n, struct tg_errmsg *msg)
-{
-    const struct sim_load *load = source->ctx;
-    struct sim_world *world = &load->clients->net->world;
-    (void)deadline_ms;
-    if (sim_world_chance(world, SIM_SLOW_PERMILLE))
-        fiber_sleep(sim_world_below(world, SIM_THINK_US_MAX));
-    if (load->history->kind == SIM_FAILS && sim_world_chance(world, SIM_DISCONNECT_PERMILLE))
-        return tg_fail(msg, TG_CLOSED, "simulated disconnect");
-    *n = MIN(cap, body_of(load).len - source->received);
-    memcpy(out, body_of(load).data + source->received, *n);
-    source->received += *n;
-    return 0;
+    load->tablets = sim_check_load(load->clients->check, plan, &load->input.content, &load->intent,
+                                   load->copied);
+    if (load_is_plain(load))
+        load_note_commit(load);
 }
 
 static void accept_body(struct load_source *source)
@@ -182,21 +172,19 @@ static void prefetch_body(void *data)
 
 static bool peek_body(void *data, struct slice *body)
 {
-    *body = body_of(data);
+    *body = buf_slice(&((struct sim_load *)data)->input.text);
     return true;
 }
 
 /* The rowsets are sealed, and the load is about to report them. */
-static int on_written(void *data, const struct load_result *result, struct job_batch *batch,
-                      struct tg_errmsg *msg)
+static int on_sealed(void *data, const struct load_result *result, struct job_batch *batch,
+                     struct tg_errmsg *msg)
 {
     struct sim_load *load = data;
     (void)result;
     if (load->history->kind == SIM_FAILS)
         return tg_fail(msg, TG_CANCELED, "simulated failure");
     if (load_is_plain(load))
-        load_note_commit(load);
-    if (load_is_plain(load) && load->batch != NULL)
         record_copy(job_batch_record, load->batch, batch);
     return 0;
 }
@@ -242,7 +230,8 @@ static void on_loaded(void *data, const struct load_result *result)
     sim_world_trace(&load->clients->net->world, "loaded label=%s status=%s err=%d",
                     load->history->label, load_status_name(result->status), result->err);
     load->clients->net->result->loop_writes += result->on_loop;
-    load->clients->net->result->worker_writes += load->planned && !result->on_loop;
+    load->clients->net->result->spread_loop_writes += result->on_loop && load->tablets > 1;
+    load->clients->net->result->worker_writes += load->tablets > 0 && !result->on_loop;
     load->running = false;
     load_options_close(&load->options);
     if (result->txn != 0)
@@ -258,10 +247,46 @@ static void on_loaded(void *data, const struct load_result *result)
     load_end(load);
 }
 
+/* Rows without a partition, or too wide for a column that was altered meanwhile, are filtered. */
 static const char *find_header(void *ctx, const char *name)
 {
-    (void)ctx;
-    return strcmp(name, "columns") == 0 ? "k,id" : NULL;
+    struct sim_load *load = ctx;
+    if (strcmp(name, "columns") == 0)
+        return buf_cstr(&load->columns);
+    if (strcmp(name, "partitions") == 0)
+        return load->intent.partitions;
+    if (strcmp(name, "partial_columns") == 0)
+        return load->input.content.omitted != 0 ? "true" : NULL;
+    if (strcmp(name, "strict_mode") == 0)
+        return "true";
+    return strcmp(name, "max_filter_ratio") == 0 ? "1" : NULL;
+}
+
+static void make_input(struct sim_load *load)
+{
+    struct sim_net *net = load->clients->net;
+    struct sim_world *world = &net->world;
+    const struct table *table = sim_check_find_table(load->clients->check, load->table);
+    struct sim_input *input = &load->input;
+    struct sim_content *content = &input->content;
+
+    *content = sim_setup_content(net, load->table);
+    if (table != NULL && !sim_world_chance(world, SIM_NO_EXTRA_PERMILLE))
+        content->extra_width = sim_content_extra(&table->schema).width;
+    if (content->merge_on_write && !load->intent.overwrite && load->intent.staged == 0 &&
+        sim_world_chance(world, SIM_PARTIAL_PERMILLE))
+        content->omitted = sim_world_below(world, 2) == 0 ? SIM_ID : SIM_FILLER;
+    sim_content_generate(content, world);
+    buf_clear(&load->columns);
+    sim_content_columns(content, &load->columns);
+    input->world = world;
+    input->disconnects =
+        load->history->kind == SIM_FAILS && sim_world_chance(world, SIM_DISCONNECT_PERMILLE);
+    input->written = on_written;
+    input->data = load;
+    sim_input_open(input, sim_world_chance(world, SIM_FILES_PERMILLE)
+                              ? (uint32_t)sim_world_between(world, 2, SIM_FILES_MAX)
+                              : 1);
 }
 
 static void start_load(struct loop_call *call)
@@ -269,7 +294,8 @@ static void start_load(struct loop_call *call)
     struct sim_load *load = call->data;
     struct load_options *options = &load->options;
     struct tg_errmsg msg;
-    TG_CHECK(load_options_parse(find_header, NULL, "", options, &msg) == 0);
+    make_input(load);
+    TG_CHECK(load_options_parse(find_header, load, "", options, &msg) == 0);
     options->join = load->history->kind == SIM_MULTI ? load->history->txn : 0;
     options->two_phase_commit = !load_is_plain(load);
     options->timeout_ms = load_timeout_ms(load);
@@ -278,25 +304,25 @@ static void start_load(struct loop_call *call)
         snprintf(options->label, sizeof options->label, "%s%s", load->history->label,
                  load->renamed ? "_twin" : "");
     snprintf(load->table_name, sizeof load->table_name, "t%u", load->table);
-    load->body = (struct load_source){.read = read_body, .ctx = load};
-    load->planned = false;
+    load->tablets = 0;
     struct sim_world *world = &load->clients->net->world;
-    const bool prefetches = sim_world_chance(world, SIM_PREFETCH_PERMILLE);
-    if (sim_world_below(world, 2) == 0) /* as with Expect: 100-continue */
-        load->body.accept = accept_body;
-    load->handle =
-        load_start(&load->clients->participants[load->ingest].core.loads,
-                   &(struct load_request){.db = "db",
-                                          .table = load->table_name,
-                                          .user = "root",
-                                          .options = options,
-                                          .source = &load->body,
-                                          .size_hint = 1, /* small, which keeps its buffers small */
-                                          .prefetch = prefetches ? prefetch_body : NULL,
-                                          .peek = prefetches ? peek_body : NULL,
-                                          .attach = on_written,
-                                          .done = on_loaded,
-                                          .data = load});
+    const bool is_body = load->input.file_count == 1;
+    const bool prefetches = is_body && sim_world_chance(world, SIM_PREFETCH_PERMILLE);
+    const bool attaches = load->history->kind == SIM_FAILS || load->batch != NULL;
+    if (is_body && sim_world_below(world, 2) == 0) /* as with Expect: 100-continue */
+        load->input.source.accept = accept_body;
+    load->handle = load_start(&load->clients->participants[load->ingest].core.loads,
+                              &(struct load_request){.db = "db",
+                                                     .table = load->table_name,
+                                                     .user = "root",
+                                                     .options = options,
+                                                     .source = &load->input.source,
+                                                     .size_hint = load->input.text.len,
+                                                     .prefetch = prefetches ? prefetch_body : NULL,
+                                                     .peek = prefetches ? peek_body : NULL,
+                                                     .attach = attaches ? on_sealed : NULL,
+                                                     .done = on_loaded,
+                                                     .data = load});
 }
 
 /* ---- starting a load ---- */
@@ -541,7 +567,6 @@ struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator
         participants[i].died = on_participant_died;
         participants[i].data = clients;
     }
-    sim_router_on_plan(on_planned);
     return clients;
 }
 
@@ -549,7 +574,7 @@ void sim_clients_close(struct sim_clients *clients)
 {
     for (struct sim_load *load = clients->loads, *next; load != NULL; load = next) {
         next = load->next;
-        free(load);
+        load_free(load);
     }
     free(clients->history);
     free(clients);

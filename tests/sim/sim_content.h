@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The rows of simulated loads. They derive from the tablet and rowset ids, so the checker can
- * regenerate them. Most rowsets are small; some span extents of both size classes. */
+/* The rows of simulated loads: generating them, printing them as CSV, and decoding what reads return.
+ * Most loads are small; some have a row that spans extents of both size classes. */
 #ifndef TG_TESTS_SIM_SIM_CONTENT_H
 #define TG_TESTS_SIM_SIM_CONTENT_H
 
@@ -8,17 +8,17 @@
 
 #include "common/base/buf.h"
 #include "common/catalog/schema.h"
-#include "common/proto/msg_replicate.h"
 #include "common/types/vector.h"
+#include "tests/lib/sim_world.h"
 
-#define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING, seen DATETIME"
+#define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL DEFAULT 5, filler STRING, seen DATETIME"
 #define SIM_AGGREGATES_SQL \
     "k INT NOT NULL, id BIGINT SUM NOT NULL, filler STRING REPLACE_IF_NOT_NULL, seen DATETIME MAX"
 /* The stored columns. DUPLICATE tables lack the delete sign. ALTER TABLE adds, widens and drops the
- * extra column, which holds as many bytes of the loaded id as fit. `seen` is for row TTL: it is `k`
- * seconds after the start of the run. */
+ * extra column, which holds as many bytes of the loaded id as fit. `seen` is for row TTL: it is
+ * k / SIM_KEYS_PER_SECOND seconds after the start of the run. */
 enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_SEEN, SIM_EXTRA, SIM_DELETE_SIGN, SIM_COLUMNS };
-enum { SIM_EXTRA_DEFAULT = -7 };
+enum { SIM_ID_DEFAULT = 5, SIM_EXTRA_DEFAULT = -7 };
 
 static inline uint32_t sim_column_at(const struct schema *schema, uint32_t index)
 {
@@ -36,8 +36,9 @@ static inline int64_t sim_sign_extend(uint64_t value, uint32_t width)
 }
 
 enum {
-    SIM_KEYS = 12, /* few, so that loads overwrite each other */
-    SIM_ROWSET_ROWS_MAX = 16,
+    SIM_KEYS = 36, /* few, so that loads overwrite each other */
+    SIM_KEYS_PER_SECOND = 3,
+    SIM_LOAD_ROWS_MAX = 48,
     SIM_ID_SPARE_BITS = 12 /* so that the sum of many ids fits in BIGINT */
 };
 
@@ -46,27 +47,38 @@ struct sim_row {
     bool deleted;
     uint64_t id; /* distinguishes all rows, and determines the filler's bytes */
     uint32_t filler_bytes;
-    uint32_t segment;
     int64_t extra;
-    bool has_extra;    /* only in the model: its load had that column */
-    uint32_t omitted;  /* likewise: see sim_content_omitted */
     version_t version; /* read back only by the change feed */
+    /* Only in the model. */
+    uint64_t tablet;  /* its bit */
+    bool has_extra;   /* its load set that column */
+    uint32_t omitted; /* by its load */
+    bool superseded;  /* by a later row of its load, so that it need not be stored */
 };
 
-/* Generates a rowset's rows in stored order and returns their count. */
-uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model model,
-                          struct sim_row rows[SIM_ROWSET_ROWS_MAX]);
-/* Whether the rowset is large enough for compaction to leave it in a DUPLICATE table's changelog. */
-bool sim_content_is_bulk(rowset_id rowset);
-/* In a merge-on-write table, the column that the load omits, or 0 unless it is a partial update. The
- * generated values then serve as the defaults. */
-uint32_t sim_content_omitted(rowset_id rowset);
-/* Gives a load's copy of the schema the rules of that load. */
-void sim_content_set_rules(struct schema *schema, rowset_id rowset);
+/* The rows of one load, in the order of its input. */
+struct sim_content {
+    /* Set by the caller. */
+    enum key_model key_model;
+    bool merge_on_write;
+    uint32_t extra_width; /* 0 if the input lacks that column */
+    uint32_t omitted;     /* SIM_ID or SIM_FILLER for a partial update, or else 0 */
+
+    bool is_large;
+    uint32_t count;
+    struct sim_row rows[SIM_LOAD_ROWS_MAX];
+};
+
+void sim_content_generate(struct sim_content *content, struct sim_world *world);
+/* Appends the header `columns`. */
+void sim_content_columns(const struct sim_content *content, struct buf *out);
+/* Appends a line of CSV. */
+void sim_content_print(const struct sim_content *content, const struct sim_row *row,
+                       struct buf *out);
+/* Whether the row is large enough for compaction to leave its version in a DUPLICATE tablet's changelog. */
+bool sim_content_is_bulk(const struct sim_row *row);
 /* Reads a row from one vector per column; those without rows give 0. */
 struct sim_row sim_content_row(const struct vector vectors[SIM_COLUMNS], uint32_t at);
-/* Appends the encoded rowset that `meta` identifies, and completes `meta`. The caller closes it. */
-void sim_content_make(const struct schema *schema, struct rowset_meta *meta, struct buf *out);
 /* Appends a struct sim_row for each row of a block; absent columns are 0. Returns false if a filler
  * does not belong to its row. */
 bool sim_content_decode(const struct schema *schema, struct slice bytes, struct buf *rows);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every simulated tablet has the same keys, so each gets a difference of its own. */
+/* The model is per tablet, so each gets a difference of its own. */
 #include "tests/sim/sim_diff.h"
 
 #include <stdlib.h>

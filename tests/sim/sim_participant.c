@@ -171,6 +171,7 @@ static void *process_main(void *data)
                         tg_err_name(err));
         fiber_exit_process(1);
     }
+    participant->core.loads.errors = NULL; /* they would be written past the simulated disk */
     participant->resolver = point_resolver_open(env.loop, participant->core.coordinators);
     participant->up = true;
     sim_world_trace(&net->world, "up participant=%u", participant->node);

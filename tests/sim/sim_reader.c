@@ -767,7 +767,8 @@ static void create_again(struct statement *statement)
     struct buf text = BUF_INIT;
     statement->create = false;
     if (statement->partition)
-        buf_append_str(&text, "ALTER TABLE t0 ADD PARTITION IF NOT EXISTS p1 VALUES IN (1)");
+        buf_append_str(&text,
+                       "ALTER TABLE t0 ADD PARTITION IF NOT EXISTS p1 VALUES IN " SIM_P1_KEYS);
     else
         sim_setup_create_text(readers->net, SIM_TABLES - 1, &text);
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);

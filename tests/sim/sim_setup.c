@@ -9,7 +9,6 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
-#include "tests/sim/sim_content.h"
 
 enum { SETUP_US_MAX = 30 * 1000 * 1000, SETUP_STEP_US = 10 * 1000 };
 
@@ -100,6 +99,13 @@ static struct table_kind table_kind_of(uint64_t seed, unsigned number)
     return (seed / 3 + number) % 2 == 0 ? keyed[seed % 7] : (struct table_kind){KEY_DUPLICATE, ""};
 }
 
+struct sim_content sim_setup_content(const struct sim_net *net, unsigned number)
+{
+    const struct table_kind kind = table_kind_of(net->options->seed, number);
+    return (struct sim_content){.key_model = kind.model,
+                                .merge_on_write = strstr(kind.properties, MERGE_ON_WRITE) != NULL};
+}
+
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
 {
     struct table_kind kind = table_kind_of(net->options->seed, number);
@@ -111,8 +117,8 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
                "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s",
                number, kind.model == KEY_AGGREGATE ? SIM_AGGREGATES_SQL : SIM_COLUMNS_SQL,
                key_model_name(kind.model),
-               partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN (0) BUCKETS 2, "
-                             "PARTITION p1 VALUES IN (1))"
+               partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN " SIM_P0_KEYS
+                             " BUCKETS 2, PARTITION p1 VALUES IN " SIM_P1_KEYS ")"
                            : "",
                partitioned ? 1 : SIM_BUCKETS, single ? 1 : 3,
                all ? ", \"write_quorum\" = \"all\"" : "");

@@ -7,9 +7,13 @@
 
 #include "common/proto/msg_query.h"
 #include "tests/sim/sim_call.h"
+#include "tests/sim/sim_content.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
+
+#define SIM_P0_KEYS "(0,1,3,4,6,7,9,10,12,13,15,16,18,19,21,22,24,25,27,28,30,31,33,34)"
+#define SIM_P1_KEYS "(2,5,8,11,14,17,20,23,26,29,32,35)"
 
 struct sim_setup {
     struct sim_net *net;
@@ -25,6 +29,8 @@ void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
 bool sim_setup_prepare(struct sim_setup *setup);
 /* Whether t0 has the partitions p0 and p1. The latter is dropped and added again. */
 bool sim_setup_has_partitions(const struct sim_net *net);
+/* Content without rows, for a load into table `number`. */
+struct sim_content sim_setup_content(const struct sim_net *net, unsigned number);
 /* Appends the CREATE TABLE statement for table `number`. */
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text);
 /* Sends a statement to the leader. Takes ownership of `text`. */

@@ -27,7 +27,7 @@ static void test_without_faults(void **state)
         fail_msg("%s", result.failure);
     assert_true(result.committed > 10);
     assert_true(result.aborted > 5);
-    assert_true(result.loop_writes > 5 && result.worker_writes > 5);
+    assert_true(result.spread_loop_writes > 20 && result.worker_writes > 5);
     assert_true(result.moved_back > 0);
     assert_int_equal(result.leaders, 1);
 }

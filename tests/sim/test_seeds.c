@@ -143,8 +143,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->loads, all->committed, all->aborted, all->refused, all->unknown, all->abandoned,
            all->visible, all->reads, all->as_of, all->pulls, all->refused_reads, all->states,
            all->statements);
-    printf("row pipelines: %lu on the loop, %lu on a worker\n", all->loop_writes,
-           all->worker_writes);
+    printf("row pipelines: %lu on the loop (%lu into several tablets), %lu on a worker\n",
+           all->loop_writes, all->spread_loop_writes, all->worker_writes);
     printf("compaction: %lu flushes, %lu merges, %lu corrupt runs (%lu discards); %lu rows "
            "checked, %lu requests read runs (%lu history), %lu resumed on another replica\n",
            all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,

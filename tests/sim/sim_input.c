@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A load_source over generated rows. */
+#include "tests/sim/sim_input.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/base/check.h"
+#include "participant/ingest/load_pipeline.h"
+#include "tests/sim/fiber.h"
+
+enum { SLOW_PERMILLE = 30, SLOW_US_MAX = 500 * 1000 };
+
+static int read_text(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                     size_t *n, struct tg_errmsg *msg)
+{
+    struct sim_input *input = source->ctx;
+    const size_t end = source == &input->file ? input->ends[input->next_file - 1] : input->text.len;
+    (void)deadline_ms;
+    if (sim_world_chance(input->world, SLOW_PERMILLE))
+        fiber_sleep(sim_world_below(input->world, SLOW_US_MAX));
+    if (input->disconnects)
+        return tg_fail(msg, TG_CLOSED, "simulated disconnect");
+    *n = MIN(cap, end - input->source.received);
+    memcpy(out, input->text.data + input->source.received, *n);
+    input->source.received += *n;
+    return 0;
+}
+
+static int next_file(struct load_source *source, struct load_file *file, struct tg_errmsg *msg)
+{
+    struct sim_input *input = source->ctx;
+    (void)msg;
+    file->name = "file";
+    if (input->next_file < input->file_count) {
+        file->body = &input->file;
+        file->size_hint = input->ends[input->next_file++] - source->received;
+    }
+    return 0;
+}
+
+void sim_input_open(struct sim_input *input, uint32_t file_count)
+{
+    const struct sim_content *content = &input->content;
+    TG_CHECK(file_count <= SIM_FILES_MAX);
+    input->file_count = content->is_large ? 1 : MIN(file_count, content->count);
+    input->next_file = 0;
+    input->source = input->file = (struct load_source){.read = read_text, .ctx = input};
+    if (input->file_count > 1)
+        input->source.next_file = next_file;
+    buf_clear(&input->text);
+    for (uint32_t i = 0; i < content->count; i++) {
+        sim_content_print(content, &content->rows[i], &input->text);
+        input->ends[i * input->file_count / content->count] = input->text.len;
+    }
+    TG_CHECK(input->text.err == 0);
+}
+
+void sim_input_close(struct sim_input *input)
+{
+    buf_close(&input->text);
+}
+
+/* ---- around the row pipeline ---- */
+
+int __real_load_body_run(struct load_pipeline *pipeline);
+bool __real_load_body_try(struct load_pipeline *pipeline, struct slice body);
+int __wrap_load_body_run(struct load_pipeline *pipeline);
+bool __wrap_load_body_try(struct load_pipeline *pipeline, struct slice body);
+
+int __wrap_load_body_run(struct load_pipeline *pipeline)
+{
+    const struct sim_input *input = pipeline->request->source->ctx;
+    struct memory_budget *memory = pipeline->context->memory;
+    const uint64_t taken = input->file_count > 1 ? memory_budget_available(memory) : 0;
+
+    memory_budget_force(memory, taken);
+    const int err = __real_load_body_run(pipeline);
+    memory_budget_release(memory, taken);
+    if (err == 0)
+        input->written(input->data, &pipeline->plan);
+    return err;
+}
+
+bool __wrap_load_body_try(struct load_pipeline *pipeline, struct slice body)
+{
+    const struct sim_input *input = pipeline->request->source->ctx;
+    const bool written = __real_load_body_try(pipeline, body);
+
+    if (written)
+        input->written(input->data, &pipeline->plan);
+    return written;
+}
