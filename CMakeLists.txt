@@ -111,12 +111,12 @@ tidegate_module(participant          USES participant/api participant/compact pa
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------
-tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
+tidegate_module(client               USES common/operation FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
 tidegate_module(client/import        USES client common/arrow common/format)
 tidegate_module(client/backup        USES client/import common/arrow common/s3
                                      FOREIGN dep_zstd dep_crypto)
-tidegate_module(client/cli           USES client/backup client/local_cluster common/operation FOREIGN dep_edit)
+tidegate_module(client/cli           USES client/backup client/local_cluster FOREIGN dep_edit)
 tidegate_program(tidegate client/cli)
 
 include(Install)

@@ -10,6 +10,7 @@
 
 #include "common/base/address.h"
 #include "common/base/clock.h"
+#include "common/operation/operation.h"
 
 static void sleep_step(void)
 {
@@ -23,53 +24,57 @@ uint64_t coordinator_admin_id(const char *id)
     return id != NULL ? strtoull(id, NULL, 10) : 0;
 }
 
-static int add_target(const char *text, struct buf *target, struct tg_errmsg *msg)
+static int bind_entry(const char *entry, struct op_args *args, struct tg_errmsg *msg)
 {
-    char host[ADDRESS_BYTES];
+    static const char *const names[] = {"raft", "rpc", "http"};
+    char host[ADDRESS_BYTES], text[ADDRESS_BYTES + 16], end;
     unsigned long id;
-    unsigned raft;
-    unsigned rpc;
-    unsigned http;
-    char end;
+    unsigned ports[3];
 
-    bool ipv6 = strchr(text, '[') != NULL;
-    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%5u:%5u:%5u%c" : "%lu=%254[^:]:%5u:%5u:%5u%c", &id, host,
-               &raft, &rpc, &http, &end) != 5 ||
-        raft > 65535 || rpc > 65535 || http > 65535)
-        return tg_fail(msg, TG_INVALID, "'%s' is not ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT", text);
-    if (ipv6)
-        memcpy(host + strlen(host), "]", 2);
-    buf_printf(target, "?id=%lu&raft=", id);
-    client_url_encode(host, target);
-    buf_printf(target, "%%3A%u&rpc=", raft);
-    client_url_encode(host, target);
-    buf_printf(target, "%%3A%u&http=", rpc);
-    client_url_encode(host, target);
-    buf_printf(target, "%%3A%u", http);
+    bool ipv6 = strchr(entry, '[') != NULL;
+    if (sscanf(entry, ipv6 ? "%lu=%254[^]]]:%5u:%5u:%5u%c" : "%lu=%254[^:]:%5u:%5u:%5u%c", &id,
+               host, &ports[0], &ports[1], &ports[2], &end) != 5 ||
+        ports[0] > 65535 || ports[1] > 65535 || ports[2] > 65535)
+        return tg_fail(msg, TG_INVALID, "'%s' is not ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT", entry);
+    snprintf(text, sizeof text, "%lu", id);
+    int err = op_args_put(args, "id", text, msg);
+    for (size_t i = 0; i < 3 && err == 0; i++) {
+        snprintf(text, sizeof text, "%s%s:%u", host, ipv6 ? "]" : "", ports[i]);
+        err = op_args_put(args, names[i], text, msg);
+    }
+    return err;
+}
+
+static int bind_change(const char *verb, const char *id, struct op_args *args,
+                       struct tg_errmsg *msg)
+{
+    const int err = op_args_put(args, "action", verb, msg);
+
+    if (err != 0 || id == NULL)
+        return err;
+    if (strcmp(verb, "add") == 0 || strcmp(verb, "set-address") == 0)
+        return bind_entry(id, args, msg);
+    if (coordinator_admin_id(id) == 0 || op_args_put(args, "id", id, msg) != 0)
+        return tg_fail(msg, TG_INVALID,
+                       "'%s' is not a coordinator ID; see tidegate coordinator list", id);
     return 0;
 }
 
 int coordinator_admin(struct client *client, const char *verb, const char *id,
                       struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
 {
+    const bool list = strcmp(verb, "list") == 0;
     struct buf target = BUF_INIT;
-    bool list = strcmp(verb, "list") == 0;
-    int err = 0;
+    struct op_args args;
 
     *doc = NULL;
-    buf_append_str(&target, "/api/coordinators");
-    if (!list)
-        buf_printf(&target, "/%s", verb);
-    if (strcmp(verb, "add") == 0 || strcmp(verb, "set-address") == 0)
-        err = add_target(id, &target, msg);
-    else if (!list && id != NULL &&
-             (coordinator_admin_id(id) == 0 || id[strspn(id, "0123456789")] != '\0'))
-        err = tg_fail(msg, TG_INVALID,
-                      "'%s' is not a coordinator ID; see tidegate coordinator list", id);
-    else if (!list && id != NULL)
-        buf_printf(&target, "?id=%" PRIu64, coordinator_admin_id(id));
-    if (err == 0)
-        err = client_call(client, list ? "GET" : "POST", buf_cstr(&target), doc, data, msg);
+    op_args_init(&args, operation_of_kind(list ? QUERY_COORDINATOR_LIST : QUERY_COORDINATOR_CHANGE),
+                 OP_FLAGS);
+    int err = list ? 0 : bind_change(verb, id, &args, msg);
+    if (err != 0)
+        return err;
+    op_args_url(&args, "", "", &target);
+    err = client_call(client, args.op->method, buf_cstr(&target), doc, data, msg);
     buf_close(&target);
     return err;
 }

@@ -2,7 +2,6 @@
 /* tidegate node: lists, adds and removes participants. */
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "client/cli/cli.h"
@@ -67,23 +66,6 @@ static void print_state(const struct json_value *data)
     printf("participant %.*s is %.*s\n", MEMBER(data, "id"), MEMBER(data, "state"));
 }
 
-static int run_admin_command(const struct cli_connect *connect, const char *verb, const char *id,
-                             bool as_json)
-{
-    struct buf target = BUF_INIT;
-    char *end;
-    unsigned long node = strtoul(id, &end, 10);
-
-    if (id[0] < '0' || id[0] > '9' || *end != '\0' || node == 0 || node > UINT32_MAX) {
-        struct tg_errmsg msg;
-
-        tg_fail(&msg, TG_INVALID, "invalid participant ID '%s'", id);
-        return cli_failed(&msg);
-    }
-    buf_printf(&target, "/api/nodes/%lu/%s", node, verb);
-    return cli_call(connect, "POST", &target, as_json ? NULL : print_state);
-}
-
 /* ---- add ---- */
 
 static int run_add(const char *dir, const struct string_list *options)
@@ -112,12 +94,6 @@ static int run_add(const char *dir, const struct string_list *options)
     return CLI_OK;
 }
 
-static bool is_admin_command(const char *word)
-{
-    return strcmp(word, "decommission") == 0 || strcmp(word, "recommission") == 0 ||
-           strcmp(word, "drop") == 0;
-}
-
 int cli_node(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
@@ -142,22 +118,29 @@ int cli_node(int argc, char **argv)
         "                are rebuilt elsewhere",
         flags, sizeof flags / sizeof flags[0]};
     struct cli_args args;
+    struct op_args request;
+    struct tg_errmsg msg;
     struct buf target = BUF_INIT;
     int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
     const char *verb = args.count > 0 ? args.items[0] : "";
-    bool needs_id = is_admin_command(verb);
-    if (!needs_id && strcmp(verb, "list") != 0 && strcmp(verb, "add") != 0)
+    const bool needs_id = strcmp(verb, "list") != 0 && strcmp(verb, "add") != 0;
+    const struct operation *op = operation_of_kind(needs_id ? QUERY_NODE_CHANGE : QUERY_NODES);
+    op_args_init(&request, op, OP_FLAGS);
+    if (needs_id && op_args_put(&request, "action", verb, &msg) != 0)
         return cli_usage_error(&usage, "expected list, add, decommission, recommission or drop");
     if (args.count != (needs_id ? 2 : 1))
         return cli_usage_error(&usage,
                                needs_id ? "a participant ID is required" : "too many arguments");
     if (strcmp(verb, "add") == 0)
         return run_add(dir, &options);
-    if (needs_id)
-        return run_admin_command(&connect, verb, args.items[1], as_json);
-    buf_append_str(&target, "/api/nodes");
-    return cli_call(&connect, "GET", &target, as_json ? NULL : print_list);
+    if (needs_id && op_args_put(&request, "id", args.items[1], &msg) != 0)
+        return cli_failed(&msg);
+    op_args_url(&request, "", "", &target);
+    return cli_call(&connect, op->method, &target,
+                    as_json    ? NULL
+                    : needs_id ? print_state
+                               : print_list);
 }

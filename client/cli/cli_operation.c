@@ -63,28 +63,67 @@ static void print_restore(const struct json_value *data)
     printf("\n");
 }
 
+static void print_key(const struct json_value *keys, const char *name)
+{
+    const struct json_value *key = json_value_get(keys, name);
+
+    if (key != NULL)
+        printf("\"%.*s\"", (int)json_value_text(key).len, (const char *)json_value_text(key).data);
+    else
+        printf("the %s", name);
+}
+
+static void print_loss(const struct json_value *tablet)
+{
+    const struct json_value *keys = json_value_get(tablet, "keys");
+    uint64_t id = client_json_uint(tablet, "tablet");
+    uint64_t kept = client_json_uint(tablet, "kept_version");
+    uint64_t bulk = client_json_uint(tablet, "first_bulk_version");
+    uint64_t changes = client_json_uint(tablet, "changes_through");
+
+    if (kept < client_json_uint(tablet, "last_version"))
+        printf("tablet %lu: data after version %lu is lost\n", id, kept);
+    if (keys != NULL) {
+        printf("tablet %lu: rows with keys from ", id);
+        print_key(keys, "first");
+        printf(" to ");
+        print_key(keys, "last");
+        printf(" are lost\n");
+    }
+    if (bulk != 0)
+        printf("tablet %lu: rows of corrupt bulk loads in versions %lu to %lu are lost\n", id, bulk,
+               client_json_uint(tablet, "last_bulk_version"));
+    if (changes != 0)
+        printf("tablet %lu: the change feed up to version %lu is lost\n", id, changes);
+    printf("tablet %lu: loads can resume once it is repaired\n", id);
+}
+
+static void print_lost(const struct json_value *data)
+{
+    struct json_iter iter;
+    const struct json_value *tablet;
+
+    json_iter_init(&iter, json_value_get(data, "tablets"));
+    while (json_iter_element(&iter, &tablet)) {
+        if (json_value_bool(json_value_get(tablet, "lost")))
+            print_loss(tablet);
+        else
+            printf("tablet %lu: nothing is lost; it will be repaired\n",
+                   client_json_uint(tablet, "tablet"));
+    }
+}
+
 /* For output that a row's `line` cannot describe. */
 static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
     [QUERY_COMPACT] = print_action,
     [QUERY_CLUSTERING] = print_action,
     [QUERY_CLEAN] = print_clean,
-    [QUERY_RESTORE] = print_restore};
-
-/* Prints the text before the next {name} and skips both. Returns false at the end. */
-static bool next_placeholder(const char **pattern, char name[NAME_BYTES], struct buf *out)
-{
-    const size_t len = strcspn(*pattern, "{");
-
-    buf_append(out, *pattern, len);
-    if (sscanf(*pattern + len, "{%64[^}]", name) != 1)
-        return false;
-    *pattern += len + strlen(name) + 2;
-    return true;
-}
+    [QUERY_RESTORE] = print_restore,
+    [QUERY_DECLARE_LOST] = print_lost};
 
 static void append_line(const char *line, const struct json_value *row, struct buf *out)
 {
-    for (char name[NAME_BYTES]; next_placeholder(&line, name, out);)
+    for (char name[NAME_BYTES]; op_next_placeholder(&line, name, out);)
         buf_printf(out, "%.*s", MEMBER(row, name));
     buf_append_u8(out, '\n');
 }
@@ -128,18 +167,13 @@ struct request {
 static int send_request(struct client *client, const struct request *request)
 {
     const struct operation *op = request->args.op;
-    const char *pattern = op->path;
     struct buf target = BUF_INIT;
     struct http_reply reply = {0};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
     struct tg_errmsg msg = {{0}};
 
-    for (char name[NAME_BYTES]; next_placeholder(&pattern, name, &target);)
-        client_url_encode(strcmp(name, "db") == 0 ? request->connect.db : request->table, &target);
-    for (size_t i = 0; i < OP_PARAMETERS_MAX; i++)
-        if (request->args.values[i].given)
-            cli_parameter(&target, op->parameters[i].name, request->args.values[i].text);
+    op_args_url(&request->args, request->connect.db, request->table, &target);
     const char *path = buf_cstr(&target);
     int err = path != NULL ? client_request(client, op->method, path, NULL, NULL, 0, &reply, &msg)
                            : tg_fail(&msg, TG_NOMEM, "out of memory");
@@ -205,9 +239,14 @@ static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, 
     const struct operation *op = request->args.op;
     struct tg_errmsg msg;
 
-    if (strstr(op->path, "{table}") != NULL &&
-        !cli_take_table(args, at, &request->connect, &request->table))
+    if (op->help.usage != NULL && strstr(op->help.usage, "DB TABLE") != NULL &&
+        args->count == at + 2) {
+        request->connect.db = args->items[at++];
+        request->table = args->items[at++];
+    } else if (strstr(op->path, "{table}") != NULL &&
+               !cli_take_table(args, at, &request->connect, &request->table)) {
         return cli_usage_error(usage, "expected either DB.TABLE, or --db and --table");
+    }
     if (strstr(op->path, "{db}") != NULL && request->connect.db[0] == '\0')
         return cli_usage_error(usage, "--db is required");
     for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {

@@ -20,7 +20,6 @@ static const struct {
     {"cert", cli_cert, "create or list the certificates for TLS"},
     {"coordinator", cli_coordinator, "list, add or drop coordinators, or transfer leadership"},
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
-    {"declare-lost", cli_declare_lost, "accept the loss of data that has no remaining replica"},
     {"sql", cli_sql, "run statements or a script, or prompt for statements"},
     {"load", cli_load, "load files into a table, or create a table from them"},
     {"txn", cli_txn, "begin, precommit, commit, abort or inspect a transaction"},

@@ -10,10 +10,13 @@
 #include "common/access/users.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
+#include "common/base/percent.h"
 #include "common/base/time_text.h"
 
 const struct operation op_table[] = {
 #define OPERATION(name, number, type, handler, ...) {.kind = QUERY_##name, __VA_ARGS__},
+#define RPC_OPERATION(name, number, sender, ...) \
+    {.kind = QUERY_##name, .has_rpc = true, __VA_ARGS__},
 #include "common/proto/operation_list.h"
     {.kind = 0}};
 
@@ -70,15 +73,21 @@ static bool parse_number(const struct op_parameter *p, struct op_value *value)
 
 static bool parse_choice(const char *choices, struct op_value *value)
 {
+    value->number = 0;
     for (size_t len; *choices != '\0'; choices += len + strspn(choices + len, ", ")) {
         len = strcspn(choices, ",");
         if (ascii_equal_nocase(slice_of(choices, len), value->text)) {
             memcpy(value->text, choices, len);
-            value->number = strcmp(value->text, "true") == 0;
             return true;
         }
+        value->number++;
     }
     return false;
+}
+
+size_t op_text_max(const struct op_parameter *p)
+{
+    return p->type == OP_TEXT ? p->max : NAME_BYTES - 1;
 }
 
 int op_args_set(struct op_args *args, const struct op_parameter *p, const char *text,
@@ -89,7 +98,7 @@ int op_args_set(struct op_args *args, const struct op_parameter *p, const char *
     struct op_value *value = &args->values[p - args->op->parameters];
     const char *choices = p->type == OP_SWITCH ? "true, false" : p->choices;
     const char *noun = args->syntax == OP_URL ? "parameter " : "";
-    const size_t len = strlen(text), max = p->type == OP_TEXT ? p->max : NAME_BYTES - 1;
+    const size_t len = strlen(text), max = op_text_max(p);
     char name[NAME_BYTES];
 
     op_spell(p, args->syntax, name);
@@ -106,6 +115,8 @@ int op_args_set(struct op_args *args, const struct op_parameter *p, const char *
                        p->min, p->max);
     if (choices != NULL && !parse_choice(choices, value))
         return tg_fail(msg, TG_INVALID, "invalid %s '%s'; expected one of %s", name, text, choices);
+    if (p->type == OP_SWITCH)
+        value->number = strcmp(value->text, "true") == 0;
     if (p->type == OP_TIME && time_text_parse(text, &value->number, msg) != 0)
         return tg_wrap(msg, TG_INVALID, "%s%s", noun, name);
     if (p->type == OP_NAME && (len == 0 || strspn(text, NAME_CHARS) < len))
@@ -114,6 +125,11 @@ int op_args_set(struct op_args *args, const struct op_parameter *p, const char *
     if (p->type == OP_TEXT && len < p->min)
         return tg_fail(msg, TG_INVALID, "%s%s must not be empty", noun, name);
     return 0;
+}
+
+int op_args_put(struct op_args *args, const char *name, const char *text, struct tg_errmsg *msg)
+{
+    return op_args_set(args, op_parameter(args->op, slice_str(name)), text, msg);
 }
 
 int op_args_check(const struct op_args *args, struct tg_errmsg *msg)
@@ -136,4 +152,41 @@ int op_args_check(const struct op_args *args, struct tg_errmsg *msg)
     return names[0] == '\0' || chosen == 1
                ? 0
                : tg_fail(msg, TG_INVALID, "exactly one of %s is required", names);
+}
+
+bool op_next_placeholder(const char **pattern, char name[NAME_BYTES], struct buf *out)
+{
+    const size_t len = strcspn(*pattern, "{");
+
+    buf_append(out, *pattern, len);
+    if (sscanf(*pattern + len, "{%64[^}]", name) != 1)
+        return false;
+    *pattern += len + strlen(name) + 2;
+    return true;
+}
+
+void op_args_url(const struct op_args *args, const char *db, const char *table, struct buf *out)
+{
+    const char *pattern = args->op->path;
+    bool in_path[OP_PARAMETERS_MAX] = {false};
+    char separator = '?';
+
+    for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
+        const char *text = strcmp(name, "db") == 0 ? db : table;
+
+        if (strcmp(name, "db") != 0 && strcmp(name, "table") != 0) {
+            const struct op_value *value = op_arg(args, name);
+
+            in_path[value - args->values] = true;
+            text = value->text;
+        }
+        percent_encode(slice_str(text), "", out);
+    }
+    for (size_t i = 0; i < OP_PARAMETERS_MAX; i++) {
+        if (!args->values[i].given || in_path[i])
+            continue;
+        buf_printf(out, "%c%s=", separator, args->op->parameters[i].name);
+        percent_encode(slice_str(args->values[i].text), "", out);
+        separator = '&';
+    }
 }

@@ -7,12 +7,13 @@
 #ifndef TG_COMMON_OPERATION_OPERATION_H
 #define TG_COMMON_OPERATION_OPERATION_H
 
+#include "common/base/address.h"
 #include "common/operation/result.h"
 #include "common/proto/msg_query.h"
 
 enum {
     OP_PARAMETERS_MAX = 8,
-    OP_TEXT_BYTES = 256,
+    OP_TEXT_BYTES = ADDRESS_BYTES,
     OP_WAIT_MS_MAX = 20000 /* below the timeout of the coordinator that forwards the request */
 };
 
@@ -22,7 +23,7 @@ enum op_type {
     OP_TIME,   /* as in time_text_parse(), to microseconds */
     OP_TEXT,   /* of min..max bytes */
     OP_NAME,   /* letters, digits and -_.: */
-    OP_CHOICE  /* one of `choices`, in any case */
+    OP_CHOICE  /* one of `choices`, in any case; its number is its position, from 0 */
 };
 
 enum op_rule {
@@ -61,6 +62,7 @@ struct operation {
     uint32_t level;
     uint32_t need;    /* on its {table} or {db}; see common/access/users.h */
     bool writes_rows; /* a MySQL client would expect ROLLBACK to undo it */
+    bool has_rpc;     /* an RPC_OPERATION; only its path may have {parameter}s */
 
     const char *method, *path, *other_path;
     bool takes_body;       /* instead of parameters; the handler finds it in call->text */
@@ -96,7 +98,7 @@ enum op_syntax { OP_URL, OP_SQL, OP_FLAGS };
 
 struct op_value {
     bool given;
-    uint64_t number;          /* OP_NUMBER, OP_SWITCH and OP_TIME */
+    uint64_t number;          /* except for OP_TEXT and OP_NAME */
     char text[OP_TEXT_BYTES]; /* "" if not given; a choice is spelled as in `choices` */
 };
 
@@ -110,8 +112,17 @@ void op_args_init(struct op_args *args, const struct operation *op, enum op_synt
 /* Sets one of args->op->parameters. Returns 0 or TG_INVALID. */
 int op_args_set(struct op_args *args, const struct op_parameter *parameter, const char *text,
                 struct tg_errmsg *msg);
+/* The same, by the parameter's name. */
+int op_args_put(struct op_args *args, const char *name, const char *text, struct tg_errmsg *msg);
 /* Checks the rules once all parameters are set. Returns 0 or TG_INVALID. */
 int op_args_check(const struct op_args *args, struct tg_errmsg *msg);
+
+/* The most bytes that the text of a parameter may have. */
+size_t op_text_max(const struct op_parameter *parameter);
+/* Appends the path and the query string that request the operation with these arguments. */
+void op_args_url(const struct op_args *args, const char *db, const char *table, struct buf *out);
+/* Appends the text before the pattern's next {name} and skips both. Returns false at the end. */
+bool op_next_placeholder(const char **pattern, char name[NAME_BYTES], struct buf *out);
 
 /* The operation must have a parameter of this name; test_openapi.py checks the handlers for that. */
 const struct op_parameter *op_parameter(const struct operation *op, struct slice name);

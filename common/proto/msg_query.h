@@ -20,6 +20,7 @@ enum query_kind {
         22, /* poll; the reply holds an encoded struct users, or nothing if it is unchanged */
 /* db, table; text: the query string of the URL, or the body. */
 #define OPERATION(name, number, ...) QUERY_##name = number,
+#define RPC_OPERATION                OPERATION
 #include "common/proto/operation_list.h"
     QUERY_KIND_END = 128
 };

@@ -8,9 +8,18 @@
  * A new one is higher than all here and in msg_query.h. The handler is a query_<type> in
  * coordinator/ops, which runs on the leader once its state is current. The other members are
  * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
- * the file, which therefore has no guard. */
+ * the file, which therefore has no guard.
+ *
+ *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
+ *
+ * is for the operations that 0.1.0 coordinators send and expect as RPCs of their own. The coordinator
+ * that has the connection binds the parameters, and the sender in coordinator/api/api_admin.c makes
+ * the RPC from them. They have no statement. A new operation never needs this form. */
 #ifndef OPERATION
 #define OPERATION(...)
+#endif
+#ifndef RPC_OPERATION
+#define RPC_OPERATION(...)
 #endif
 /* clang-format off */
 
@@ -47,7 +56,7 @@ OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
          .choices = "commit, deltacommit, rollback, clean, savepoint, restore, compaction, "
                     "logcompaction, clustering, replacecommit, indexing, archive"},
         {"state", "STATE", OP_CHOICE, .choices = "REQUESTED, INFLIGHT, COMPLETED"},
-        {"label", "LABEL", OP_TEXT, .max = OP_TEXT_BYTES - 1},
+        {"label", "LABEL", OP_TEXT, .max = 255},
         {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = 100},
         {"version", "VERSION", OP_NUMBER, .min = 1, .max = UINT64_MAX},
         {"cursor", "CURSOR", OP_TEXT, .max = 23}},
@@ -263,4 +272,40 @@ OPERATION(DESCRIBE, 33, lister, op_describe, .level = 1, .need = NEED_ANY,
         {"Field", NULL, RESULT_TEXT}, {"Type", NULL, RESULT_TEXT}, {"Null", NULL, RESULT_TEXT},
         {"Key", NULL, RESULT_TEXT}, {"Default", NULL, RESULT_TEXT}, {"Extra", NULL, RESULT_TEXT}})
 
+/* ---- Nodes and lost data ---- */
+
+RPC_OPERATION(NODE_CHANGE, 34, api_change_node, .level = 1, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/nodes/{id}/{action}",
+    .parameters = {
+        {"action", NULL, OP_CHOICE, .choices = "decommission, recommission, drop"},
+        {"id", NULL, OP_NUMBER, .min = 1, .max = UINT32_MAX}})
+
+RPC_OPERATION(COORDINATOR_LIST, 35, api_list_coordinators, .level = 1, .need = PRIV_ADMIN,
+    .method = "GET", .path = "/api/coordinators")
+
+RPC_OPERATION(COORDINATOR_CHANGE, 36, api_change_coordinator, .level = 1, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/coordinators/{action}",
+    .parameters = {
+        {"action", NULL, OP_CHOICE, .choices = "add, set-address, drop, transfer"},
+        {"id", NULL, OP_NUMBER, .max = UINT32_MAX},
+        {"raft", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1},
+        {"rpc", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1},
+        {"http", NULL, OP_TEXT, .max = ADDRESS_BYTES - 1}})
+
+RPC_OPERATION(DECLARE_LOST, 37, api_declare_lost, .level = 1, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/{db}/{table}/_declare_lost",
+    .command = "declare-lost",
+    .help = {"DB TABLE [--tablet N] [--force]",
+        "accept the loss of data that has no remaining replica",
+        "Last resort for a tablet without a healthy replica. Permanently discards the rows that\n"
+        "no replica has, so that blocked and future transactions can complete, and prints\n"
+        "what was lost. Fails while a replica is healthy, is being repaired, or is on a\n"
+        "participant that is merely unreachable."},
+    .parameters = {
+        {"tablet", NULL, OP_NUMBER, .min = 1, .max = UINT64_MAX,
+         .flag = {"N", "this tablet only (default: all)"}},
+        {"force", NULL, OP_SWITCH,
+         .flag = {NULL, "proceed even if unreachable participants may have the data"}}})
+
 #undef OPERATION
+#undef RPC_OPERATION

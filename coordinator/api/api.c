@@ -226,8 +226,8 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
     return false;
 }
 
-/* These follow the routes of the operations, and the first match wins. A database may be named "nodes",
- * "coordinators" or "query". */
+/* The first match wins, and a database may be named "nodes", "coordinators" or "query". So the routes of
+ * the operations come before these, except those such as /api/nodes/{id}/{action}. */
 static const struct http_route routes[] = {
     {"GET", "/", get_root, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/metrics", get_metrics, HTTP_ANY_BODY, NEED_NOTHING},
@@ -246,13 +246,9 @@ static const struct http_route routes[] = {
      PRIV_SELECT | VERSIONED | DORIS},
     {"POST", "/api/{db}/{table}/_stream_load", put_stream_load, HTTP_ANY_BODY, PRIV_LOAD | DORIS},
     {"POST", "/api/{db}/{table}/_load", post_load, HTTP_ANY_BODY, PRIV_LOAD},
-    {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/_cancel", post_cancel, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
-    {"GET", "/api/coordinators", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/state", get_state, HTTP_NO_BODY, PRIV_ADMIN},
-    {"POST", "/api/coordinators/{action}", api_coordinators, HTTP_NO_BODY, PRIV_ADMIN},
     {"GET", "/api/nodes/{id}/_load_error_log", api_forward_error_log, HTTP_NO_BODY, NEED_NOTHING},
-    {"POST", "/api/nodes/{id}/{action}", api_node_admin, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/query/{catalog}/{db}", post_query, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
     {"POST", "/api/query/{catalog}", post_query, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
     {"PUT", "/api/{db}/_stream_load_2pc", put_2pc, HTTP_ANY_BODY, NEED_LOAD_IN_DB | DORIS},
@@ -280,9 +276,10 @@ static size_t route_count;
 
 static void collect_routes(void)
 {
-    route_count = api_operation_routes(all_routes);
+    route_count = api_operation_routes(all_routes, false);
     memcpy(all_routes + route_count, routes, sizeof routes);
     route_count += sizeof routes / sizeof routes[0];
+    route_count += api_operation_routes(all_routes + route_count, true);
 }
 
 void api_handle(void *ctx, struct http_exchange *exchange)

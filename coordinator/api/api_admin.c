@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Admin routes: URL to request record, and reply record to JSON. */
+/* Admin routes: parameters to request record, and reply record to JSON. */
 #include "coordinator/api/api_admin.h"
 
 #include <stdlib.h>
@@ -78,48 +78,42 @@ static void on_coordinators(struct api_request *request, const struct rpc_reply 
     api_respond_json(request, &json);
 }
 
-static void parse_address(struct http_query *query, const char *name, char out[ADDRESS_BYTES])
+void api_list_coordinators(struct api_request *request, const struct op_args *args)
+{
+    const struct msg_coordinator message = {.action = COORDINATOR_ADMIN_LIST};
+
+    (void)args;
+    api_request_call(request, MSG_COORDINATOR, &message, COORDINATORS_CALL_MS, on_coordinators);
+}
+
+static void copy_address(struct http_query *query, bool is_needed, const char *name,
+                         const struct op_value *value, char out[ADDRESS_BYTES])
 {
     char host[HOST_BYTES];
     uint16_t port;
 
-    if (!http_query_text(query, name, out, ADDRESS_BYTES) ||
-        address_split(out, host, &port, NULL) != 0)
+    memcpy(out, value->text, ADDRESS_BYTES);
+    if (is_needed && address_split(out, host, &port, NULL) != 0)
         http_query_fail(query, "parameter %s must be host:port", name);
+    else if (!is_needed && value->given)
+        http_query_fail(query, "unknown parameter '%s'; expected one of id", name);
 }
 
-static void parse_coordinator_action(struct http_query *query, const char *action,
-                                     struct msg_coordinator *message)
+void api_change_coordinator(struct api_request *request, const struct op_args *args)
 {
-    if (strcmp(action, "add") == 0)
-        message->action = COORDINATOR_ADMIN_ADD;
-    else if (strcmp(action, "set-address") == 0)
-        message->action = COORDINATOR_ADMIN_SET_ADDRESS;
-    else if (strcmp(action, "drop") == 0)
-        message->action = COORDINATOR_ADMIN_DROP;
-    else if (strcmp(action, "transfer") == 0)
-        message->action = COORDINATOR_ADMIN_TRANSFER;
-    else
-        http_query_fail(query, "unknown action '%s'; expected add, set-address, drop or transfer",
-                        action);
-    message->id = http_query_uint(query, "id", 0, UINT32_MAX, 0);
-    if (message->id == 0 && message->action != COORDINATOR_ADMIN_TRANSFER)
-        http_query_fail(query, "parameter id is required and must not be 0");
-    if (message->action == COORDINATOR_ADMIN_ADD ||
-        message->action == COORDINATOR_ADMIN_SET_ADDRESS) {
-        parse_address(query, "raft", message->raft);
-        parse_address(query, "rpc", message->rpc);
-        parse_address(query, "http", message->http);
-    }
-}
+    static const enum coordinator_admin actions[] = {
+        COORDINATOR_ADMIN_ADD, COORDINATOR_ADMIN_SET_ADDRESS, COORDINATOR_ADMIN_DROP,
+        COORDINATOR_ADMIN_TRANSFER};
+    struct msg_coordinator message = {.action = actions[op_arg(args, "action")->number],
+                                      .id = op_arg(args, "id")->number};
+    const bool has_addresses =
+        message.action == COORDINATOR_ADMIN_ADD || message.action == COORDINATOR_ADMIN_SET_ADDRESS;
 
-void api_coordinators(void *ctx, struct http_exchange *exchange, const struct http_params *params)
-{
-    struct api_request *request = api_request_accept(ctx, exchange);
-    struct msg_coordinator message = {.action = COORDINATOR_ADMIN_LIST};
-
-    if (params->count > 0)
-        parse_coordinator_action(&request->query, params->value[0], &message);
+    if (message.id == 0 && message.action != COORDINATOR_ADMIN_TRANSFER)
+        http_query_fail(&request->query, "parameter id is required and must not be 0");
+    copy_address(&request->query, has_addresses, "raft", op_arg(args, "raft"), message.raft);
+    copy_address(&request->query, has_addresses, "rpc", op_arg(args, "rpc"), message.rpc);
+    copy_address(&request->query, has_addresses, "http", op_arg(args, "http"), message.http);
     if (api_request_check_params(request))
         api_request_call(request, MSG_COORDINATOR, &message, COORDINATORS_CALL_MS, on_coordinators);
 }
@@ -200,26 +194,14 @@ static void on_node_admin(struct api_request *request, const struct rpc_reply *r
     api_respond_json(request, &json);
 }
 
-void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+void api_change_node(struct api_request *request, const struct op_args *args)
 {
-    struct api_request *request = api_request_accept(ctx, exchange);
-    const char *action = params->value[1];
-    struct msg_node_admin message = {0};
+    static const enum node_action actions[] = {NODE_DECOMMISSION, NODE_RECOMMISSION, NODE_DROP};
+    const struct msg_node_admin message = {.action = actions[op_arg(args, "action")->number],
+                                           .node = (node_id)op_arg(args, "id")->number};
 
-    if (strcmp(action, "decommission") == 0)
-        message.action = NODE_DECOMMISSION;
-    else if (strcmp(action, "recommission") == 0)
-        message.action = NODE_RECOMMISSION;
-    else if (strcmp(action, "drop") == 0)
-        message.action = NODE_DROP;
-    else
-        http_query_fail(&request->query,
-                        "unknown action '%s'; expected decommission, recommission or drop", action);
-    message.node = (node_id)http_query_parse_uint(&request->query, "participant id",
-                                                  params->value[0], 1, UINT32_MAX);
-    if (api_request_check_params(request))
-        api_request_call(request, MSG_NODE_ADMIN, &message,
-                         request->frontend->options.call_timeout_ms, on_node_admin);
+    api_request_call(request, MSG_NODE_ADMIN, &message, request->frontend->options.call_timeout_ms,
+                     on_node_admin);
 }
 
 /* Clients of the plain port cannot use the participants' TLS ports. They are sent back to the address
@@ -328,16 +310,13 @@ static void on_declare_lost(struct api_request *request, const struct rpc_reply 
     msg_declare_lost_reply_close(&reply);
 }
 
-void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+void api_declare_lost(struct api_request *request, const struct op_args *args)
 {
-    struct api_request *request = api_request_accept(ctx, exchange);
-    struct msg_declare_lost message = {0};
+    struct msg_declare_lost message = {.tablet = op_arg(args, "tablet")->number,
+                                       .force = op_arg(args, "force")->number != 0};
 
-    message.tablet = http_query_uint(&request->query, "tablet", 1, UINT64_MAX, 0);
-    message.force = http_query_bool(&request->query, "force", false);
-    if (api_request_check_params(request) &&
-        api_request_copy_name(request, message.db, sizeof message.db, params->value[0]) &&
-        api_request_copy_name(request, message.table, sizeof message.table, params->value[1]))
-        api_request_call(request, MSG_DECLARE_LOST, &message,
-                         request->frontend->options.call_timeout_ms, on_declare_lost);
+    memcpy(message.db, request->operation.db, sizeof message.db);
+    memcpy(message.table, request->operation.table, sizeof message.table);
+    api_request_call(request, MSG_DECLARE_LOST, &message,
+                     request->frontend->options.call_timeout_ms, on_declare_lost);
 }

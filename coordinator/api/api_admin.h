@@ -1,17 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Routes that map to typed admin RPCs. Each is an http_route handler; ctx is the frontend. */
+/* Routes that map to typed admin RPCs. */
 #ifndef TG_COORDINATOR_API_API_ADMIN_H
 #define TG_COORDINATOR_API_API_ADMIN_H
 
+#include "common/operation/operation.h"
 #include "coordinator/api/api_request.h"
 
-/* GET /api/coordinators and POST /api/coordinators/{action} */
-void api_coordinators(void *ctx, struct http_exchange *exchange, const struct http_params *params);
-/* POST /api/nodes/{id}/{action} */
-void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http_params *params);
-/* POST /api/{db}/{table}/_declare_lost */
-void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct http_params *params);
-/* GET /api/backends */
+/* Makes the RPC of an operation and responds. request->operation holds the database and the table. */
+typedef void api_sender(struct api_request *request, const struct op_args *args);
+#define RPC_OPERATION(name, number, sender, ...) api_sender sender;
+#include "common/proto/operation_list.h"
+
+/* GET /api/backends. This and the next are http_route handlers; ctx is the frontend. */
 void api_backends(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 /* SHOW FRONTENDS in the format that Spark's doris.fe.auto.fetch reads. */
 void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_params *params);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The query string goes to the leader as it is, as from participants and from 0.1.0 coordinators. The
- * leader binds it, and responds with JSON that is passed on unread. */
+ * leader binds it, and responds with JSON that is passed on unread. Only an RPC_OPERATION is bound
+ * here. */
 #include "coordinator/api/api_operation.h"
 
 #include <stdio.h>
@@ -8,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/operation/operation.h"
+#include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_request.h"
 
 static void on_reply(struct api_request *request, const struct rpc_reply *response)
@@ -57,6 +59,34 @@ static void send_with_doris_errors(struct api_request *request, const struct ope
     api_request_query(request, op->kind, db, table, "", slice_str(has_parameters ? query : ""));
 }
 
+static void send_rpc(struct api_request *request, const struct operation *op,
+                     const struct http_params *params, const char *query)
+{
+    static api_sender *const senders[QUERY_KIND_END] = {
+#define RPC_OPERATION(name, number, sender, ...) [number] = sender,
+#include "common/proto/operation_list.h"
+    };
+    struct msg_query *names = &request->operation;
+    struct tg_errmsg msg;
+    struct op_args args;
+    int err = 0;
+
+    op_args_init(&args, op, OP_URL);
+    for (const struct op_parameter *p = op->parameters; p->name != NULL && err == 0; p++) {
+        char placeholder[NAME_BYTES];
+
+        snprintf(placeholder, sizeof placeholder, "{%s}", p->name);
+        if (strstr(op->path, placeholder) != NULL)
+            err = op_args_set(&args, p, http_param(params, placeholder), &msg);
+    }
+    if (err != 0 || query_bind_url(&args, query, &msg) != 0)
+        api_respond_error(request, 403, msg.text);
+    else if (api_request_copy_name(request, names->db, NAME_BYTES, http_param(params, "{db}")) &&
+             api_request_copy_name(request, names->table, NAME_BYTES,
+                                   http_param(params, "{table}")))
+        senders[op->kind](request, &args);
+}
+
 static const struct operation *find(const char *method, const char *pattern)
 {
     const struct operation *op = op_table;
@@ -83,6 +113,8 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     memcpy(message->user, params->user, sizeof message->user);
     if (state_require_level(frontend_state(ctx), op->level, op->path, &msg) != 0) {
         api_respond_failure(request, TG_UNSUPPORTED, msg.text);
+    } else if (op->has_rpc) {
+        send_rpc(request, op, params, http->query);
     } else if (op->has_doris_errors) {
         send_with_doris_errors(request, op, db, table, http->query);
     } else if (op->writes_rows && (http_request_raw_header(http, "if_version") != NULL ||
@@ -101,15 +133,16 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     }
 }
 
-size_t api_operation_routes(struct http_route routes[API_OPERATION_ROUTES_MAX])
+size_t api_operation_routes(struct http_route *routes, bool ends_in_placeholder)
 {
     size_t count = 0;
 
     for (const struct operation *op = op_table; op->kind != 0; op++) {
         const enum http_route_body body = op->takes_body ? HTTP_ANY_BODY : HTTP_NO_BODY;
 
-        if (op->path != NULL)
-            routes[count++] = (struct http_route){op->method, op->path, handle, body, op->need};
+        if (op->path == NULL || (op->path[strlen(op->path) - 1] == '}') != ends_in_placeholder)
+            continue;
+        routes[count++] = (struct http_route){op->method, op->path, handle, body, op->need};
         if (op->other_path != NULL)
             routes[count++] =
                 (struct http_route){op->method, op->other_path, handle, body, op->need};

@@ -8,7 +8,8 @@
 
 enum { API_OPERATION_ROUTES_MAX = 2 * QUERY_KIND_END };
 
-/* Writes their routes, whose ctx is a struct frontend. Returns how many there are. */
-size_t api_operation_routes(struct http_route routes[API_OPERATION_ROUTES_MAX]);
+/* Writes the routes whose path ends in a placeholder, or the others, and returns how many there are.
+ * Their ctx is a struct frontend. */
+size_t api_operation_routes(struct http_route *routes, bool ends_in_placeholder);
 
 #endif

@@ -98,20 +98,19 @@ static void start_handler(struct query_call *call, enum query_kind kind)
     query_after_barrier(call, run_handler);
 }
 
-/* The route has checked the privilege. */
-static int bind_url(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
+int query_bind_url(struct op_args *args, const char *query_string, struct tg_errmsg *msg)
 {
-    struct http_query query = {.text = op->takes_body ? "" : (const char *)call->text.data};
+    struct http_query query = {.text = query_string};
     char text[OP_TEXT_BYTES];
     int err = 0;
 
-    op_args_init(&call->args, op, OP_URL);
-    for (const struct op_parameter *p = op->parameters; p->name != NULL && err == 0; p++)
-        if (http_query_text(&query, p->name, text, sizeof text))
-            err = op_args_set(&call->args, p, text, msg);
+    for (const struct op_parameter *p = args->op->parameters; p->name != NULL && err == 0; p++)
+        if (!args->values[p - args->op->parameters].given &&
+            http_query_text(&query, p->name, text, op_text_max(p) + 1))
+            err = op_args_set(args, p, text, msg);
     if (err == 0 && http_query_finish(&query) != 0)
         err = tg_fail(msg, query.err, "%s", query.msg.text);
-    return err != 0 ? err : op_args_check(&call->args, msg);
+    return err != 0 ? err : op_args_check(args, msg);
 }
 
 static int bind_sql(struct query_call *call, const struct operation *op, struct tg_errmsg *msg)
@@ -151,8 +150,11 @@ static int start(struct query_call *call, const struct msg_query *message, struc
 
     if (kind == QUERY_STATEMENT) {
         err = start_statement(call, msg);
-    } else if (op != NULL && op->path != NULL) {
-        if ((err = bind_url(call, op, msg)) == 0)
+    } else if (op != NULL && op->path != NULL && !op->has_rpc) {
+        /* The route has checked the privilege. */
+        op_args_init(&call->args, op, OP_URL);
+        err = query_bind_url(&call->args, op->takes_body ? "" : (const char *)call->text.data, msg);
+        if (err == 0)
             start_handler(call, kind);
     } else if (op == NULL && handlers[kind].printer != NULL) {
         start_handler(call, kind);

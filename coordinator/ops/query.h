@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
+#include "common/operation/operation.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
 #include "coordinator/archive/archive_store.h"
@@ -48,11 +49,14 @@ typedef void query_done(void *data, int err, const char *error, struct slice hea
 /* Copies the message and the context. What the context points to must outlive the query. */
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data);
-/* The same for two requests that are not operations: 0.1.0 coordinators send and expect their messages,
- * so a row could only be a second path. That also holds for MSG_COORDINATOR. */
+/* The same for the messages of two RPC_OPERATIONs. */
 void query_node_admin(const struct query_context *context, const struct msg_node_admin *message,
                       query_done *done, void *data);
 void query_declare_lost(const struct query_context *context, const struct msg_declare_lost *message,
                         query_done *done, void *data);
+
+/* Sets the parameters that are not set yet from a query string, and checks them all. Returns 0 or
+ * TG_INVALID. */
+int query_bind_url(struct op_args *args, const char *query_string, struct tg_errmsg *msg);
 
 #endif

@@ -51,7 +51,7 @@ def test_safeguard_in_the_wrong_place(c):
 
 
 def test_flags_that_would_be_ignored(c, tmp_path):
-    assert "invalid tablet" in tool(c, "declare-lost d t --tablet 0", status=1)
+    assert "invalid --tablet" in tool(c, "declare-lost d t --tablet 0", status=1)
     assert "invalid --keep '0'" in tool(c, "clean d.t --keep 0", status=1)
     assert "hold drop has no --ttl" in tool(c, "hold drop d.t h --ttl 1", status=2)
     assert "mutually exclusive" in tool(c, "txn abort -D d -l a --txn 1", status=2)

@@ -149,7 +149,7 @@ def test_unsafe_changes_are_rejected(cluster):
         http="127.0.0.1:3",
     )
     admin(c, "add", error="not 4", id=4, raft="127.0.0.1:1", rpc=other.rpc, http="127.0.0.1:3")
-    admin(c, "dance", error="expected add, set-address, drop or transfer")
+    admin(c, "dance", error="expected one of add, set-address, drop, transfer")
     admin(c, "drop", id=dead.id)
     wait_until("it is removed", lambda: len(c.members()) == 2)
     # A coordinator that was dropped while down finds out and exits.

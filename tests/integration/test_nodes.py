@@ -357,7 +357,7 @@ def test_unsafe_drop_is_rejected(cluster):
     assert "replication_num 3" in admin(c, "decommission", 1, fails=True)
     assert "is alive" in admin(c, "drop", 1, fails=True)
     assert "no participant 9" in admin(c, "drop", 9, fails=True)
-    assert "unknown action" in admin(c, "paint", 1, fails=True)
+    assert "invalid action" in admin(c, "paint", 1, fails=True)
     c.sql("DROP TABLE u", "d")
     c.create_table("one", "k INT", buckets=3, replicas=1)
     c.load_ok("one", b"".join(b"%d\n" % k for k in range(50)))

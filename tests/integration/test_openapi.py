@@ -68,7 +68,7 @@ def members(schema):
 def test_parameters_and_columns_of_operations():
     described = {(method, path): op for role, method, path, op in operations() if role[0] == "c"}
     for name, row in routes.operations().items():
-        parameters = re.findall(PARAMETER, row)
+        parameters = [p for p in re.findall(PARAMETER, row) if f"/{{{p[0]}}}" not in row]
         parameters += [("db", ""), ("table", "")] if ".has_filters" in row else []
         columns = re.findall(r'"(\w+)", RESULT_', row) + re.findall(r'\.list = "(\w+)"', row)
         for route in routes.of_operation(row):
@@ -77,6 +77,9 @@ def test_parameters_and_columns_of_operations():
             assert {p["name"]: p.get("required", False) for p in query} == {
                 parameter: "OP_REQUIRED" in rest for parameter, rest in parameters
             }, name
+            for p in op.get("parameters", []):
+                if choices := re.search(rf'\{{"{p["name"]}", NULL, OP_CHOICE, [^"]*"(.*?)"', row):
+                    assert p["schema"]["enum"] == choices[1].split(", "), name
             assert set(columns) <= members(op["responses"]["200"]), name
             assert ("requestBody" in op) == route.takes_body, name
 
@@ -84,8 +87,10 @@ def test_parameters_and_columns_of_operations():
 def test_handlers_read_exactly_their_parameters():
     """Reading a parameter that the row lacks stops the leader. One that is not read is ignored."""
     bodies = {}  # by (file, name); the file is None unless the function is static
-    for path in (tide.SOURCE / "coordinator/ops").glob("*.c"):
+    senders = tide.SOURCE / "coordinator/api/api_admin.c"
+    for path in senders, *(tide.SOURCE / "coordinator/ops").glob("*.c"):
         text = re.sub(r"/\*.*?\*/", "", path.read_text(), flags=re.S)
+        text = text.replace("op_arg(args,", "query_arg(call,") if path == senders else text
         assert not re.search(r'query_arg\((?!call, "\w+"\))|\bop_arg\(', text), path
         found = re.findall(r"^(\w[^(;\n]*?)(\w+)\([^{;]*\)\n\{(.*?)^\}", text, re.S | re.M)
         for start, name, body in found:
@@ -102,7 +107,7 @@ def test_handlers_read_exactly_their_parameters():
         return names
 
     for name, row in routes.operations().items():
-        handler = row.split(",")[2].strip()
+        handler = re.search(r"(\w+), \.level", row)[1]
         assert reads((None, handler), set()) == dict(re.findall(PARAMETER, row)).keys(), name
 
 

@@ -26,7 +26,7 @@ def operations():
     text = (ROOT / "common/proto/operation_list.h").read_text().replace("\\\n", "")
     for name, value in re.findall(r"^#define (\w+) (.*)", text, re.M):
         text = re.sub(rf"\b{name}\b", value, text)
-    return dict(re.findall(r"^OPERATION\((\w+),(.*?)\)\n\n", text, re.S | re.M))
+    return dict(re.findall(r"^(?:RPC_)?OPERATION\((\w+),(.*?)\)\n\n", text, re.S | re.M))
 
 
 def of_operation(row):

@@ -14,7 +14,7 @@
 #include "common/access/users.h"
 #include "common/proto/msg_register.h"
 
-static const enum query_kind LEVEL_1_KIND_MAX = QUERY_DESCRIBE; /* 0.1.0 can execute these */
+static const enum query_kind LEVEL_1_KIND_MAX = QUERY_DECLARE_LOST; /* 0.1.0 can execute these */
 
 static bool has_placeholder(const char *pattern, const char *name)
 {
@@ -41,7 +41,8 @@ static void test_rows_are_consistent(void **state)
         const char *operands = op->sql.keywords != NULL ? op->sql.operands : "";
         const char *line = op->line != NULL ? op->line : "";
         size_t in_sql = has_placeholder(operands, "db") + has_placeholder(operands, "table");
-        size_t in_line = 0;
+        const char *path = op->path != NULL ? op->path : "";
+        size_t in_path = has_placeholder(path, "db") + has_placeholder(path, "table"), in_line = 0;
 
         assert_int_not_equal(op->need, 0);
         assert_in_range(op->level, op->kind <= LEVEL_1_KIND_MAX ? 1 : 2, FEATURE_LEVEL_MAX);
@@ -54,6 +55,7 @@ static void test_rows_are_consistent(void **state)
         assert_null(op->parameters[OP_PARAMETERS_MAX].name);
         for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
             in_sql += has_placeholder(operands, p->name);
+            in_path += op->has_rpc && has_placeholder(path, p->name);
             assert_true(p->type != OP_TEXT || (p->max > 0 && p->max < OP_TEXT_BYTES));
             assert_true(p->type != OP_NUMBER || p->min < p->max);
             assert_true((p->type == OP_CHOICE) == (p->choices != NULL));
@@ -62,9 +64,8 @@ static void test_rows_are_consistent(void **state)
             in_line += c->member != NULL && has_placeholder(line, c->member);
         assert_int_equal(in_sql, count_char(operands, '{'));
         assert_int_equal(in_line, count_char(line, '{'));
-        if (op->path != NULL)
-            assert_int_equal(count_char(op->path, '{'),
-                             has_placeholder(op->path, "db") + has_placeholder(op->path, "table"));
+        assert_int_equal(in_path, count_char(path, '{'));
+        assert_false(op->has_rpc && op->sql.keywords != NULL);
     }
 }
 

@@ -327,10 +327,10 @@ static void test_invalid_parameters(void **state)
     static const struct {
         const char *method, *target, *error;
     } cases[] = {
-        {"POST", "/api/nodes/4294967298/drop", "invalid participant id"},
-        {"POST", "/api/nodes/-4294967294/drop", "invalid participant id"},
-        {"POST", "/api/nodes/2x/drop", "invalid participant id"},
-        {"POST", "/api/nodes/2/paint", "unknown action 'paint'"},
+        {"POST", "/api/nodes/4294967298/drop", "invalid id"},
+        {"POST", "/api/nodes/-4294967294/drop", "invalid id"},
+        {"POST", "/api/nodes/2x/drop", "invalid id"},
+        {"POST", "/api/nodes/2/paint", "invalid action 'paint'"},
         {"POST", "/api/nodes/2/drop?dry_run=true", "unknown parameter 'dry_run'"},
         {"POST", "/api/d/t/_declare_lost?tablet=abc", "invalid tablet"},
         {"POST", "/api/d/t/_declare_lost?tablet=", "invalid tablet"},
@@ -341,6 +341,8 @@ static void test_invalid_parameters(void **state)
         {"POST", "/api/d/t/_declare_lost?force=trueish", "invalid force"},
         {"POST", "/api/coordinators/drop?id=2x", "invalid id"},
         {"POST", "/api/coordinators/drop", "id is required"},
+        {"POST", "/api/coordinators/drop?id=2&rpc=h:2", "unknown parameter 'rpc'"},
+        {"POST", "/api/nodes/2/drop?id=3", "unknown parameter 'id'"},
         {"POST", "/api/coordinators/transfer?id=two", "invalid id"},
         {"POST", "/api/coordinators/transfer?to=2", "unknown parameter"},
         {"POST", "/api/coordinators/add?id=4&raft=h:1&rpc=h&http=h:3", "rpc must be host:port"},
