@@ -62,12 +62,7 @@ def test_rolling_upgrade(cluster):
             assert node.metric("tidegate_feature_level") == level + 1
 
         for node in (p1, c1):
-            node.stop()
-            offset = node.log_size()
-            node.programs = old
-            node.start(wait=False)
-            assert node.wait_exit() > 0
-            assert re.search("at feature level|incompatible version", node.log(offset))
+            assert re.search("at feature level|incompatible version", node.refuses(old))
             restart(node, new)
 
     # A participant that stops aborts the loads that it is receiving.

@@ -357,6 +357,15 @@ class Node:
         wait_until(f"{self} exits", lambda: not self.alive(), seconds, every=0.01)
         return self.child.returncode if self.child else None
 
+    def refuses(self, programs):
+        """Restarts with other programs, which must exit with an error. Returns what they logged."""
+        self.stop()
+        offset = self.log_size()
+        self.programs = programs
+        self.start(wait=False)
+        assert self.wait_exit() > 0
+        return self.log(offset)
+
     def ready(self):
         path = "/api/health" if self.role == "participant" else "/api/bootstrap"
         try:

@@ -255,12 +255,9 @@ def test_rolling_upgrade(release, cluster, s3, broker):
         check_new_database("raised", c3)
 
         for node in (p2, c2):
-            node.stop()
-            offset = node.log_size()
-            node.programs = old
-            node.start(wait=False)
-            assert node.wait_exit() > 0
-            assert re.search("at feature level|incompatible version|store format", node.log(offset))
+            assert re.search(
+                "at feature level|incompatible version|store format", node.refuses(old)
+            )
             restart(node, new)
 
     # A participant that stops aborts the loads that it is receiving.
@@ -277,12 +274,7 @@ def test_rolling_upgrade(release, cluster, s3, broker):
     # The release must not open a store in which it would take new blocks for corrupt ones. Only p2 has
     # registered since the level rose.
     for node in (p1, p2):
-        node.stop()
-        offset = node.log_size()
-        node.programs = old
-        node.start(wait=False)
-        assert node.wait_exit() > 0
-        assert "store format 6 is not supported" in node.log(offset)
+        assert "store format 6 is not supported" in node.refuses(old)
 
 
 def test_jobs_on_a_new_participant_report_to_an_old_leader(release, cluster, s3, broker):
@@ -354,7 +346,12 @@ ROUTES = [
     ("GET", "_transactions?db=d"),
     ("GET", "nodes?id=1"),
     ("POST", "d/t/_declare_lost"),
+    ("POST", "d/t/_declare_lost?tablet=999&force=true"),
     ("POST", "nodes/1/recommission"),
+    ("POST", "nodes/1/decommission"),
+    ("POST", "nodes/9/drop"),
+    ("POST", "coordinators/transfer?id=9"),
+    ("POST", "coordinators/set-address?id=9&raft=h:1&rpc=h:2&http=h:3"),
 ]
 
 
@@ -388,7 +385,7 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.load_ok("t", b"1\ta\n", {"label": label})
     c.sql("CREATE SAVEPOINT kept ON d.t VERSION 1")
     expected = responses(old)
-    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 5
+    assert sum('"code":0' in r for r in expected) == len(STATEMENTS) + len(ROUTES) - 10
 
     new.stop()
     new.programs = tide.BIN
@@ -397,6 +394,19 @@ def test_statements_and_operations_between_versions(release, cluster):
         c.make_leader(leader)
         for node in old, new:
             assert responses(node) == expected, f"{node} with leader {leader}"
+
+    def members_seen_by(node):
+        listing = tide.request(node.http, "GET", "/api/coordinators").json()
+        return listing["code"] == 0 and [one["id"] for one in listing["data"]["coordinators"]]
+
+    # Coordinators can be replaced through either version, whichever leads.
+    for leader, node in (old, new), (new, old):
+        c.make_leader(leader)
+        c.tool("add-coordinator")
+        added = max(c.members())
+        assert tide.wait_until("it is listed", lambda node=node: members_seen_by(node))[-1] == added
+        tide.run(f"{node.programs}/tidegate", "coordinator", "drop", added, "--url", node.http)
+        assert sorted(c.members()) == [1, 2, 3]
 
 
 def test_cluster_stopped_by_an_unreadable_command_starts(release, cluster):
