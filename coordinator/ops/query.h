@@ -9,7 +9,6 @@
 
 #include "common/base/buf.h"
 #include "common/base/clock.h"
-#include "common/operation/operation.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
 #include "coordinator/archive/archive_store.h"
@@ -54,6 +53,8 @@ void query_node_admin(const struct query_context *context, const struct msg_node
                       query_done *done, void *data);
 void query_declare_lost(const struct query_context *context, const struct msg_declare_lost *message,
                         query_done *done, void *data);
+
+struct op_args; /* the simulator cannot include its header beside those of a participant */
 
 /* Sets the parameters that are not set yet from a query string, and checks them all. Returns 0 or
  * TG_INVALID. */
