@@ -65,6 +65,7 @@ static void print_table(const struct database *db, const struct table *table,
     json_member_uint(out, "buckets", table->default_buckets);
     json_member_uint(out, "replication", table->replication);
     json_member_uint(out, "version", table->visible);
+    json_member_uint(out, "published", table_published(table));
     json_member_uint(out, "committed", table->committed);
     json_member_uint(out, "rows", table->row_estimate);
     json_member_uint(out, "replicas_behind", count_replicas(table, tablet_lagging));

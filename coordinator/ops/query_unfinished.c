@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/_transactions: the transactions of all databases that are neither visible nor aborted. */
+/* /api/_transactions: the transactions of all databases that are neither published nor aborted. */
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/txn_access.h"
 
-enum { UNFINISHED_MAX = 1000 };
+enum {
+    UNFINISHED_MAX = 1000,
+    PUBLISH_LATE_MS =
+        1000 /* until then, a visible transaction is probably just waiting for its batch */
+};
 
 static uint64_t time_in_state_ms(const struct query_call *call, const struct txn *txn)
 {
@@ -48,13 +52,19 @@ static void print_txn(const struct query_call *call, const struct database *db,
     json_writer_object_end(out);
 }
 
+static bool needs_nothing(const struct query_call *call, const struct txn *txn)
+{
+    return txn->state == TXN_VISIBLE && (txn_is_published(txn, &query_state(call)->catalog) ||
+                                         time_in_state_ms(call, txn) < PUBLISH_LATE_MS);
+}
+
 static void print_list(const struct query_call *call, const struct txn_list *list, uint64_t *count,
                        struct json_writer *out)
 {
     for (const struct txn *txn = list->first; txn != NULL; txn = txn->next) {
         const struct database *db = catalog_database_by_id(&query_state(call)->catalog, txn->db);
 
-        if (db == NULL || db->id == SYSTEM_DB_ID || txn->state == TXN_VISIBLE)
+        if (db == NULL || db->id == SYSTEM_DB_ID || needs_nothing(call, txn))
             continue;
         if (txn_allows(query_state(call), txn, call->user, PRIV_ALL) && (*count)++ < UNFINISHED_MAX)
             print_txn(call, db, txn, out);

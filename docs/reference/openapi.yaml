@@ -274,6 +274,7 @@ paths:
       operationId: listTransactions
       tags: [Loads]
       summary: List up to 1,000 unfinished transactions
+      description: Includes VISIBLE ones that are still not published after a second.
       x-requires: [LOGIN]
       responses:
         '200':
@@ -2225,6 +2226,7 @@ components:
         buckets: {type: integer, format: int64}
         replication: {type: integer, format: int64}
         version: {type: integer, format: int64}
+        published: {type: integer, format: int64, description: The last version that a quorum has bound}
         committed: {type: integer, format: int64}
         rows: {type: integer, format: int64}
         replicas_behind: {type: integer, format: int64}

@@ -25,9 +25,11 @@ def c(cluster):
 def paused(nodes):
     for node in nodes:
         node.signal(signal.SIGSTOP)
-    yield
-    for node in nodes:
-        node.signal(signal.SIGCONT)
+    try:
+        yield
+    finally:
+        for node in nodes:
+            node.signal(signal.SIGCONT)
 
 
 def test_gc_under_load(c):
@@ -66,6 +68,10 @@ def test_coordinator_outage_drops_nothing(c):
 def test_unseen_commit_kept(c):
     """Transactions commit while all participants are unreachable. The first usually does before the
     leader notices, and is then visible although no replica has bound it."""
+
+    def unpublished():
+        return [txn["label"] for txn in c.status("/api/_transactions")["transactions"]]
+
     first = c.precommit("t", "\n".join(ROWS[:1]), {"label": "a"})
     second = c.precommit("t", "\n".join(ROWS[1:]), {"label": "b"})
     with paused(c.participants):
@@ -74,6 +80,8 @@ def test_unseen_commit_kept(c):
         assert c.end_txn(second, "commit")["status"] == "Success"
         assert c.load_state("b") == "COMMITTED"
         assert c.leader().metric("tidegate_transaction_unpublished_seconds") > 0
+        tide.wait_until("both are listed", lambda: unpublished() == ["a", "b"])
+        assert c.status("/api/cluster")["cluster"]["tables"][0]["published"] == 0
     c.wait_online(3)
     c.wait_load_state("b", "VISIBLE")
     assert c.leader().metric("tidegate_transaction_unpublished_seconds") == 0

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Transactions that are neither visible nor aborted: stuck ones first, then the oldest.
+// Transactions that are neither published nor aborted: stuck ones first, then the oldest.
 import { badge, confirmAction, empty, facts, h, heading, muted, notice } from "./dom.js";
 import { count, duration, time } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
@@ -8,9 +8,11 @@ import { fullName, tableLink } from "./tables.js";
 const PUBLISH_STUCK_MS = 30_000;
 const CLIENT_STUCK_MS = 600_000;
 
+const isCommitted = (state) => state === "COMMITTED" || state === "VISIBLE";
+
 /** Why a transaction needs attention, or false. */
 export function stuckReason({ state, state_ms, failed, running_loads }) {
-  if (state === "COMMITTED") {
+  if (isCommitted(state)) {
     return state_ms > PUBLISH_STUCK_MS && "Waits for a quorum of replicas; check the participants.";
   }
   if (failed) return "One of its loads failed, so it can only be aborted.";
@@ -51,7 +53,7 @@ export function transactionsPage(view) {
     ["State", state],
     ["Time in state", (txn) => duration(txn.state_ms * 1000), "number"],
     ["Rows", (txn) => count(txn.rows), "number"],
-    ["", (txn) => txn.state !== "COMMITTED" && abortButton(view, txn), "number"],
+    ["", (txn) => !isCommitted(txn.state) && abortButton(view, txn), "number"],
   ];
   const text = (txn) =>
     [txn.txn, txn.label, txn.user, txn.state, ...tablesOf(txn).map(fullName)].join(" ");
