@@ -154,7 +154,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(UINT(uint64_t)), last_us)                                                             \
     F(ADDED(RECORD(table_zones)), zones)    /* the current ones, whichever version is read */     \
     F(ADDED(RECORD(read_ranges)), ranges)   /* partitions outside them are omitted */             \
-    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
+    /* If not 0, replicas may still be waiting for the binds of this version and later ones. */   \
+    F(ADDED(UINT(version_t)), first_unpublished)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

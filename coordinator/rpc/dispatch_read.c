@@ -5,7 +5,7 @@
  * the closed timestamp waits for a batch that closes that time, which makes it repeatable.
  *
  * A version may be visible before any replica has bound it (rule 23). The leader then holds the resolved
- * point until replicas can serve it. A follower does not know when they can, so it sends the client to
+ * point while replicas bind it. A follower cannot make them do that, so it sends the client to
  * the leader, or resolves a local read of the latest version to the published one. */
 #include <stdio.h>
 #include <stdlib.h>

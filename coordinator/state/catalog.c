@@ -539,11 +539,18 @@ uint8_t tablet_awaited(const struct tablet *tablet, version_t version)
     return awaited;
 }
 
-uint8_t tablet_publish_targets(const struct tablet *tablet)
+uint8_t tablet_publish_targets(const struct tablet *tablet, version_t version)
 {
     uint8_t all = tablet_all(tablet);
-    uint8_t healthy = (uint8_t)(all & ~tablet_lagging(tablet));
-    return healthy != 0 ? healthy : all;
+    unsigned targets = all & (unsigned)~tablet_lagging(tablet);
+    if (targets == 0)
+        return all;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
+        const struct replica *replica = &tablet->replicas[i];
+        if (replica->lagging && !replica->joining && version < replica->first_missing)
+            targets |= 1u << i;
+    }
+    return (uint8_t)(targets & all);
 }
 
 static uint32_t majority(const struct tablet *tablet)

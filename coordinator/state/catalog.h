@@ -247,9 +247,10 @@ bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_i
 /* Slot of the node, -1 if it has no replica of this tablet. */
 int tablet_slot(const struct tablet *tablet, node_id node);
 
-/* Slots to publish to: the healthy ones, or all if none is healthy, because a version must be bound
- * somewhere before it can be cloned. */
-uint8_t tablet_publish_targets(const struct tablet *tablet);
+/* Slots to publish to: the healthy ones, and lagging ones that lack only later versions, which may serve
+ * reads of this one. All if none is healthy, because a version must be bound somewhere before it can be
+ * cloned. */
+uint8_t tablet_publish_targets(const struct tablet *tablet, version_t version);
 /* A replica can serve a read at `at` once its last bound version is at least this. It is the latest
  * version <= at that touched the tablet, or 0. If that has been forgotten it is `at` itself, which a
  * later visible version of the tablet exceeds. */

@@ -400,6 +400,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     } else {
         reply->after = MIN(table->retention.horizon, reply->version);
     }
+    if (reply->version > table_published(table))
+        reply->first_unpublished = table_published(table) + 1;
     reply->read_epoch = state->read_epoch;
     reply->feature_level = state->feature_level;
     reply->zones = state_table_zones(state, table);

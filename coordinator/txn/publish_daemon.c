@@ -50,7 +50,6 @@ struct peer {
     uint64_t retry_ms;
     uint64_t sent_ms, sent_seq; /* of the last request */
     uint64_t failed_seq;        /* of the last completed one, unless it bound everything */
-    uint64_t hung_epoch;        /* of the last completed one if it timed out, otherwise 0 */
 };
 
 /* The transactions of a TXN_VISIBLE that is being built. */
@@ -211,7 +210,7 @@ static void record_status(struct publish_daemon *d, node_id node, const struct p
         progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
     } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
                (status == PUBLISH_LAGGING && !predecessor_is_pending(d, bind, (unsigned)slot))) {
-        if (!tablet->replicas[slot].lagging)
+        if (!tablet->replicas[slot].lagging || bind->version < tablet->replicas[slot].first_missing)
             propose_lagging(d, bind->tablet, node, bind->txn);
     }
 }
@@ -282,7 +281,6 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
         log_debug("publish", "request_failed node=%u error=%s", peer->node, tg_err_name(err));
     }
     peer->failed_seq = ok ? 0 : peer->sent_seq;
-    peer->hung_epoch = err == TG_TIMEOUT ? peer->sent.epoch : 0;
     if (!ok) {
         peer->not_before_ms = daemon_now_ms(daemon) + peer->retry_ms;
         peer->retry_ms = MIN(peer->retry_ms * 2, PUBLISH_RETRY_MS_MAX);
@@ -513,10 +511,10 @@ static void send_requests(struct publish_daemon *d)
 
 /* ---- Reads ---- */
 
-/* The replicas that binds are sent to, except those that are down. */
+/* The replicas that new binds are sent to, except those that are down. */
 static unsigned live_targets(const struct health *health, const struct tablet *tablet, uint64_t now)
 {
-    unsigned slots = tablet_publish_targets(tablet);
+    unsigned slots = tablet_publish_targets(tablet, UINT64_MAX);
 
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if (!health_is_alive(health, tablet->replicas[i].node, now))
@@ -524,21 +522,10 @@ static unsigned live_targets(const struct health *health, const struct tablet *t
     return slots;
 }
 
-static bool hears_participants(const struct daemon *daemon, uint64_t now)
-{
-    const struct participants *participants = &daemon_state(daemon)->participants;
-
-    for (uint32_t i = 0; i < participants->count; i++)
-        if (health_is_alive(daemon->context->health, participants->list[i].node, now))
-            return true;
-    return false;
-}
-
-/* Whether the read should wait for another replica of a tablet that lacks a majority. One live replica
- * with the bind can serve it, so it then waits only for replicas that respond well. Without any, each
- * must fail after the read has arrived, because an earlier failure may predate a restart. A request
- * takes longer to time out than a read can wait, so a replica that timed out fails by being slow again.
- * Sets *send if a request has become due. */
+/* Whether the read should wait for another replica of a tablet that lacks a majority. It never waits for a
+ * slow one, because it may need only other tablets. If no live replica has the bind, those that failed
+ * before the read arrived are asked again, because they may have restarted. Sets *send if a request has
+ * become due. */
 static bool awaits_replica(struct publish_daemon *d, const struct held_read *held,
                            const struct tablet *tablet, uint8_t bound, bool *send)
 {
@@ -546,19 +533,14 @@ static bool awaits_replica(struct publish_daemon *d, const struct held_read *hel
     unsigned targets = live_targets(d->base.context->health, tablet, now);
     bool waits = false;
 
-    /* A participant sent the read. So if all seem down, this leader has been paused or cut off. */
-    if (targets == 0)
-        return !hears_participants(&d->base, now);
     for (unsigned slots = targets & ~(unsigned)bound; slots != 0; slots &= slots - 1) {
         struct peer *peer = peer_of(d, tablet->replicas[__builtin_ctz(slots)].node);
 
-        if (peer == NULL)
+        if (peer == NULL || (peer->sent.bind_count > 0 && now - peer->sent_ms >= PUBLISH_SLOW_MS))
             continue;
-        bool is_slow = peer->sent.bind_count > 0 && now - peer->sent_ms >= PUBLISH_SLOW_MS;
-        bool is_hung = is_slow && peer->hung_epoch == peer->sent.epoch;
         if ((targets & bound) != 0) {
-            waits |= peer->failed_seq == 0 && !is_slow;
-        } else if (peer->failed_seq <= held->after_seq && !is_hung) {
+            waits |= peer->failed_seq == 0;
+        } else if (peer->failed_seq <= held->after_seq) {
             *send |= now < peer->not_before_ms;
             peer->not_before_ms = 0;
             waits = true;

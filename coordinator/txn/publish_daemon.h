@@ -11,13 +11,13 @@ enum {
     PUBLISH_RPC_MS = 10000,
     PUBLISH_RETRY_MS_MIN = 50,
     PUBLISH_RETRY_MS_MAX = 1000,
-    PUBLISH_BATCH_MS = 100,   /* between batches of binds that nobody waits for */
-    PUBLISH_BATCH_TXNS = 256, /* so many are sent, or logged, without delay */
-    PUBLISH_CONFIRM_MS = 50,  /* how long such binds wait to share a log entry */
-    PUBLISH_SLOW_MS = 250,    /* then a read does not wait for a replica if another has bound */
-    PUBLISH_READS_MAX = 4096, /* that wait */
-    PUBLISH_READ_BYTES_MAX = 64 << 20,              /* of all those; the first may be larger */
-    PUBLISH_VISIBLE_MAX = 1024,                     /* transactions per command */
+    PUBLISH_BATCH_MS = 100,            /* between batches of binds that nobody waits for */
+    PUBLISH_BATCH_TXNS = 256,          /* so many are sent, or logged, without delay */
+    PUBLISH_CONFIRM_MS = 50,           /* how long such binds wait to share a log entry */
+    PUBLISH_SLOW_MS = 250,             /* then reads are not held for a replica */
+    PUBLISH_READS_MAX = 4096,          /* that wait */
+    PUBLISH_READ_BYTES_MAX = 64 << 20, /* of all those; the first may be larger */
+    PUBLISH_VISIBLE_MAX = 1024,        /* transactions per command */
     PUBLISH_VISIBLE_BYTES_MAX = BATCH_BYTES_MAX / 2 /* bytes per command */
 };
 
@@ -49,8 +49,8 @@ struct publish_read {
 };
 
 /* Publishes the versions at once, and waits until a majority of each tablet has bound them, or all of
- * its replicas that respond. So success does not mean that any has: replicas check that (rule 1). Only
- * on the leader. */
+ * its replicas that respond in time. So success does not mean that any has: replicas check that (rule 1),
+ * and the reader waits for the tablets that it needs. Only on the leader. */
 void publish_daemon_await(struct daemon *daemon, const struct publish_read *read);
 
 #endif

@@ -71,8 +71,9 @@ bool publish_message_add(const struct state *state, const struct txn *txn, const
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct tablet *tablet = live_tablet(state, txn, &txn->publish[i]);
         int slot = tablet != NULL ? tablet_slot(tablet, message->node) : -1;
+        version_t version = txn->tables[txn->publish[i].table_index].version;
 
-        if (slot < 0 || ((tablet_publish_targets(tablet) & ~bound[i]) >> slot & 1) == 0)
+        if (slot < 0 || ((tablet_publish_targets(tablet, version) & ~bound[i]) >> slot & 1) == 0)
             continue;
         uint32_t rowsets = count_rowsets(txn, tablet->id);
         if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *capacity)

@@ -3,13 +3,18 @@
 #include "participant/read/tablet_source.h"
 
 #include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "participant/block/rowset_block.h"
 #include "participant/index/tablet_scan.h"
 #include "participant/read/tablet_reader.h"
+
+enum { BIND_PAUSE_MS_MAX = 100 };
 
 static bool is_unresponsive(const struct unresponsive_nodes *unresponsive, node_id node)
 {
@@ -272,8 +277,10 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
     struct tg_errmsg reason = {{0}};
     struct tg_errmsg expired = {{0}};
     bool is_expired = false;
+    const bool is_repeated = source->awaits_bind;
     int err = TG_UNREACHABLE;
 
+    source->awaits_bind = false;
     TG_CHECK(max > 0); /* zero rows would be taken for the end of the tablet */
     *rows = 0;
     clear(source, out, versions);
@@ -301,10 +308,13 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
             return tg_fail(msg, TG_CANCELED, "read was canceled");
         if (err == TG_BUSY && source->context->peers == NULL)
             return err; /* an attempt that must not wait, which the caller repeats */
-        log_warn("read", "replica_failed tablet=%lu node=%u error=%s reason=%s",
-                 source->tablet->tablet, node, tg_err_name(err), log_quote(reason.text));
+        if (!is_repeated)
+            log_warn("read", "replica_failed tablet=%lu node=%u error=%s reason=%s",
+                     source->tablet->tablet, node, tg_err_name(err), log_quote(reason.text));
         if (is_final(err))
             break;
+        source->awaits_bind |= err == TG_BEHIND && source->point->first_unpublished != 0 &&
+                               source->message.required_version >= source->point->first_unpublished;
         if (err == TG_EXPIRED) { /* the pin was lost, but other replicas may not have cleaned yet */
             is_expired = true;
             expired = reason;
@@ -321,11 +331,34 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
                    reason.text[0] != 0 ? reason.text : tg_strerror(err));
 }
 
+/* The leader holds a read only briefly, because it does not know which tablets the read needs. */
+static int next_when_bound(struct tablet_source *source, uint32_t max, struct vector *out,
+                           struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+{
+    uint64_t until_ms = 0;
+
+    for (unsigned pause_ms = 1;; pause_ms = MIN(2 * pause_ms, BIND_PAUSE_MS_MAX)) {
+        int err = next_from_any(source, max, out, versions, rows, msg);
+
+        if (err == TG_UNREACHABLE && source->awaits_bind && source->context->peers != NULL) {
+            uint64_t now_ms = clock_monotonic_ms(clock_system());
+
+            until_ms = until_ms != 0 ? until_ms : now_ms + TABLE_READER_BIND_MS;
+            if (now_ms < until_ms) {
+                usleep(pause_ms * 1000);
+                continue;
+            }
+        }
+        source->awaits_bind = false;
+        return err;
+    }
+}
+
 int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     do {
-        int err = next_from_any(source, max, out, versions, rows, msg);
+        int err = next_when_bound(source, max, out, versions, rows, msg);
 
         if (err == 0 && source->examined_max != 0 &&
             source->stats->rows_examined > source->examined_max)

@@ -18,7 +18,8 @@ struct tablet_source {
     struct read_stats *stats; /* may be NULL */
     uint64_t examined_max;
     bool begun;
-    uint8_t replica;               /* index in tablet->replicas being read */
+    bool awaits_bind; /* in the last round, a replica lacked a version that is not published */
+    uint8_t replica;  /* index in tablet->replicas being read */
     struct tablet_scan *cursor;    /* open while the replica is this node */
     struct block_decoder *decoder; /* created on first use */
     bool done;
@@ -33,7 +34,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
 void tablet_source_close(struct tablet_source *source);
 /* Frees the cursor and the decoder. The next call resumes from the position. */
 void tablet_source_suspend(struct tablet_source *source);
-/* Replaces out with up to max rows; *rows is 0 at the end. Errors: TG_UNREACHABLE (no replica could
+/* Replaces out with up to max rows; *rows is 0 at the end. Waits up to TABLE_READER_BIND_MS for a replica
+ * to get an unpublished version, unless the context has no peers. Errors: TG_UNREACHABLE (no replica could
  * serve it), TG_CORRUPT (from the last replica tried), TG_EXPIRED (from any), TG_CANCELED, or one that failover cannot
  * fix, such as TG_INVALID or TG_NOMEM. */
 int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,

@@ -17,6 +17,7 @@ struct publish_call {
     struct clock *clock;
     struct msg_publish message;
     struct msg_publish_reply reply;
+    uint64_t pending; /* the number of its pending binds */
     publish_done done;
     void *data;
 };
@@ -93,6 +94,8 @@ static void on_bound(void *data, int err)
             first = i;
         tablet_set_note_visible(call->set, bind->tablet, bind->visible);
     }
+    if (err == 0)
+        pending_binds_clear(tablet_set_pending(call->set), call->pending);
     if (refused > 0)
         log_refused(call, first, refused);
     end_call(call, err);
@@ -120,6 +123,7 @@ void publish_apply(struct store *store, struct tablet_set *set, struct clock *cl
     }
     memset(call->reply.status, PUBLISH_FAILED, count);
     call->reply.count = count;
+    call->pending = pending_binds_set(tablet_set_pending(set), call->message.binds, count);
     int err = version_store_bind(store, call->message.binds, count, clock_wall_us(clock),
                                  publish_decide, call->reply.status, on_bound, call);
     if (err != 0)

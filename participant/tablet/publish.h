@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Publishing binds staged rowsets to the versions assigned by the leader. It is idempotent and
- * takes one LMDB transaction. Readers see a version only after it is durable. */
+ * takes one LMDB transaction. Until that is durable, only reads that require the version see it
+ * (pending_binds.h). */
 #ifndef TG_PARTICIPANT_TABLET_PUBLISH_H
 #define TG_PARTICIPANT_TABLET_PUBLISH_H
 

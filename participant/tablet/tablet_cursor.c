@@ -23,9 +23,10 @@ enum { WRITTEN_ROWSETS_MAX = 256 };
 struct tablet_cursor {
     struct store *store;
     struct tablet_set *tablets;
-    struct msg_read_tablet request; /* a shallow copy, except for the position */
-    struct tablet_state state;      /* pins the runs */
-    struct buf sequential, merged;  /* struct merge_input of the phases not yet opened */
+    struct msg_read_tablet request;  /* a shallow copy, except for the position */
+    struct tablet_state state;       /* pins the runs */
+    struct memory_charge map_charge; /* if its map has pending binds */
+    struct buf sequential, merged;   /* struct merge_input of the phases not yet opened */
     struct merge_cursor *phase;
     struct merge_cursor *written; /* the keys to return; NULL for all */
     struct block_filter *filter;
@@ -523,6 +524,23 @@ static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
     return start(c, msg);
 }
 
+static int take_state(struct tablet_cursor *c)
+{
+    const struct msg_read_tablet *r = &c->request;
+
+    tablet_set_state(c->tablets, r->tablet, &c->state);
+    if (version_map_last(&c->state.map) >= r->required_version)
+        return 0;
+    int err = pending_binds_extend(tablet_set_pending(c->tablets), c->store, r->tablet,
+                                   r->required_version, &c->state.map, &c->map_charge);
+    if (err != 0 || version_map_last(&c->state.map) >= r->required_version)
+        return err;
+    /* The binds may have become durable since the state was taken. */
+    tablet_state_close(&c->state);
+    tablet_set_state(c->tablets, r->tablet, &c->state);
+    return 0;
+}
+
 int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
                        const struct msg_read_tablet *request, struct tablet_cursor **cursor,
                        struct tg_errmsg *msg)
@@ -540,11 +558,12 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
         .store = store, .tablets = tablets, .request = *request, .filter = filter, .raw = raw};
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
-    tablet_set_state(tablets, request->tablet, &c->state);
+    int err = take_state(c);
     if (request->mode == READ_TABLET_ROWS && request->version > c->state.manifest->flushed &&
         !c->state.tail_read)
         tablet_set_note_tail_read(tablets, request->tablet, true);
-    int err = check_retained(c, msg);
+    if (err == 0)
+        err = check_retained(c, msg);
     if (err == 0)
         err = recover(c, start(c, msg), msg);
     if (err != 0)
@@ -562,6 +581,7 @@ void tablet_cursor_close(struct tablet_cursor *c)
     merge_cursor_close(c->written);
     changelog_close(&c->changes);
     tablet_state_close(&c->state);
+    memory_charge_set(&c->map_charge, 0);
     buf_close(&c->sequential);
     buf_close(&c->merged);
     buf_close(&c->request.position);

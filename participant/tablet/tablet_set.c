@@ -3,7 +3,7 @@
  * them while reads, which can take hours, are running, and neither side may wait for the other. A reader
  * therefore takes a tablet_state: a snapshot of the map and a reference to the immutable manifest.
  *
- * A version or a run becomes readable only after it is durable. Compaction deletes no run and no
+ * A version or a run is added only after it is durable. Compaction deletes no run and no
  * changelog entry that an open state needs. A new manifest takes effect in these steps:
  *
  *   1. The compactor writes new parts, which no manifest lists yet.
@@ -74,6 +74,7 @@ struct tablet_set {
     struct store *store;
     struct part_registry parts;
     struct window_cache *windows;
+    struct pending_binds *pending;
     pthread_mutex_t commit_lock; /* serializes writes of manifests; taken before `lock` */
     pthread_rwlock_t lock;       /* protects everything below */
     struct tablet *tablets;      /* ascending by id */
@@ -349,6 +350,7 @@ int tablet_set_open(struct store *store, struct tablet_set **set)
     pthread_mutex_init(&self->commit_lock, NULL);
     self->store = store;
     self->windows = window_cache_open(store != NULL ? store_memory(store) : NULL);
+    self->pending = pending_binds_open();
     atomic_init(&self->parts.next_id, RUN_PART_ID_MIN);
     int err = store == NULL ? 0 : version_store_each(store, load_version, self);
     if (err == 0 && store != NULL)
@@ -378,6 +380,7 @@ void tablet_set_close(struct tablet_set *set)
         free(pin);
     }
     window_cache_close(set->windows);
+    pending_binds_close(set->pending);
     buf_close(&set->changed);
     pthread_mutex_destroy(&set->commit_lock);
     free(set->tablets);
@@ -393,6 +396,11 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
     if (found != NULL)
         version_map_snapshot(&found->map, snapshot);
     pthread_rwlock_unlock(&set->lock);
+}
+
+struct pending_binds *tablet_set_pending(struct tablet_set *set)
+{
+    return set->pending;
 }
 
 void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
@@ -612,6 +620,7 @@ int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss
 
     if (loss_generation == 0)
         return 0;
+    pending_binds_clear(set->pending, 0);
     pthread_rwlock_wrlock(&set->lock);
     int err = 0;
     find_or_insert(set, tablet);

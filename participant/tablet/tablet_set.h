@@ -6,6 +6,7 @@
 
 #include "participant/store/changelog_store.h"
 #include "participant/tablet/manifest.h"
+#include "participant/tablet/pending_binds.h"
 #include "participant/tablet/version_map.h"
 #include "participant/tablet/window_cache.h"
 
@@ -24,6 +25,9 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
 
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);
+
+/* tablet_set_note_loss clears them, because they may include versions that were declared lost. */
+struct pending_binds *tablet_set_pending(struct tablet_set *set);
 
 /* Removes a dropped tablet. Snapshots stay valid. */
 void tablet_set_remove(struct tablet_set *set, tablet_id tablet);

@@ -244,15 +244,17 @@ static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
     return wanted < max ? (uint32_t)wanted : max;
 }
 
-/* Replaces the map's log with a larger copy. */
-static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets)
+static size_t log_bytes(uint32_t versions, uint32_t rowsets)
+{
+    return sizeof(struct version_log) + versions * sizeof(struct version_entry) +
+           rowsets * sizeof(struct version_rowset) + chain_count(versions) * sizeof(struct digest);
+}
+
+/* Replaces the map's log with a copy of the given capacity. */
+static int copy_log(struct version_map *map, uint32_t versions, uint32_t rowsets)
 {
     struct version_log *old = map->log;
-    versions = next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
-    rowsets = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
-    size_t bytes = sizeof *old + versions * sizeof *old->versions + rowsets * sizeof *old->rowsets +
-                   chain_count(versions) * sizeof *old->chains;
-    struct version_log *log = malloc(bytes);
+    struct version_log *log = malloc(log_bytes(versions, rowsets));
     if (log == NULL)
         return TG_NOMEM;
     *log =
@@ -267,6 +269,16 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
     }
     release(old);
     map->log = log;
+    return 0;
+}
+
+int version_map_detach(struct version_map *map, uint32_t room, struct memory_charge *charge)
+{
+    uint32_t versions = map->version_count + room, rowsets = map->rowset_count + room;
+    if (!memory_charge_set(charge, log_bytes(versions, rowsets)) ||
+        copy_log(map, versions, rowsets) != 0)
+        return TG_NOMEM;
+    map->is_snapshot = false;
     return 0;
 }
 
@@ -314,7 +326,9 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     uint32_t rowsets = map->rowset_count + bind->rowset_count;
     if (map->log == NULL || versions > map->log->version_capacity ||
         rowsets > map->log->rowset_capacity) {
-        int err = grow_log(map, versions, rowsets);
+        int err =
+            copy_log(map, next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX),
+                     next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX));
         if (err != 0)
             return err;
     }

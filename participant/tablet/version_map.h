@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/base/memory_account.h"
 #include "participant/store/pack_store.h"
 
 enum { VERSION_MAP_VERSIONS_MAX = 1 << 26, VERSION_MAP_ROWSETS_MAX = 1 << 26 };
@@ -35,6 +36,9 @@ void version_map_close(struct version_map *map);
 /* Takes a read-only snapshot in constant time, unaffected by later appends. The caller closes
  * it. */
 void version_map_snapshot(const struct version_map *map, struct version_map *snapshot);
+/* Makes a snapshot a map of its own, with room for as many more versions and rowsets. Sets the charge to
+ * its size. Returns 0 or TG_NOMEM. */
+int version_map_detach(struct version_map *map, uint32_t room, struct memory_charge *charge);
 
 version_t version_map_last(const struct version_map *map); /* 0 if none */
 /* The last version up to `version`, which must not be below the checkpoint. */

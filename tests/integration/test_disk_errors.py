@@ -139,6 +139,26 @@ def test_enospc_is_recoverable(cluster):
     assert len(c.scan("t", "&columns=k")) == rows
 
 
+def test_visible_commit_is_read_while_no_replica_can_write(cluster):
+    c = cluster(1, 1, coordinator=["participant_lease_ms=120000"])  # it must count as reachable
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", key="UNIQUE", buckets=2)
+    node = c.participants[0]
+    rows = [str(k) for k in range(1, 7)]
+    c.load_ok("t", "1\n")
+    txns = [c.precommit("t", "\n".join(part)) for part in (rows[:4], rows[2:])]
+    c.wait_published()
+    with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", data_files(node)[0]):
+        for txn in txns:
+            c.commit(txn)
+        assert c.read("t") == rows
+        assert c.read("t", "_get?key=6") == ["6"]
+        assert c.read("t", "_scan?order=key&version=2") == rows[:4]
+        assert c.status("/api/cluster")["cluster"]["tables"][0]["published"] == 1
+    c.wait_published()
+    assert c.read("t") == rows
+
+
 def test_unreadable_raft_directory_is_fatal(cluster):
     c = cluster(1, 1)
     node = c.coordinators[0]

@@ -297,7 +297,7 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     assert_false(tablet->chain_known); /* the chain at version 1 is not stored */
     const struct txn *txn = txn_table_find(&b->state.txns, kept);
     assert_int_equal(txn->publish[0].prev, 1);
-    assert_int_equal(tablet_publish_targets(tablet), 7);
+    assert_int_equal(tablet_publish_targets(tablet, UINT64_MAX), 7);
     /* The first verified replica defines the chain. */
     static const struct digest chain = {{9}};
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);

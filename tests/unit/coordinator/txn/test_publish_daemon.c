@@ -634,42 +634,43 @@ static void test_read_ignores_bind_of_dead_replica(void **state)
     assert_answers(f, 1, 0);
 }
 
-/* Their disks hang, but they send heartbeats. A request takes longer to fail than a read may wait, and
- * the read may need only other tablets. */
-static void test_read_does_not_wait_for_hung_replicas(void **state)
+/* They are frozen, or their disks hang. The read may need only other tablets. */
+static void test_read_is_not_held_for_slow_replicas(void **state)
 {
     struct fixture *f = *state;
 
     load_visibly(f);
-    tick(f, PUBLISH_RPC_MS);
-    for (node_id node = 1; node <= 3; node++)
-        respond(f, node, TG_TIMEOUT, 0);
     read_latest(f, 0);
-    assert_answers(f, 0, 0); /* they may have recovered */
-    tick(f, PUBLISH_SLOW_MS);
-    assert_answers(f, 1, 0);
-
-    respond(f, 1, TG_CLOSED, 0); /* it restarts */
-    read_latest(f, 0);
-    tick(f, PUBLISH_SLOW_MS);
+    tick(f, PUBLISH_SLOW_MS - 1);
     assert_answers(f, 0, 0);
-    respond(f, 1, 0, PUBLISH_BOUND);
+    tick(f, 1);
+    assert_answers(f, 1, 0);
+    read_latest(f, 0);
     assert_answers(f, 1, 0);
 }
 
-/* The leader resumes after a pause, and has not read the heartbeats yet. */
-static void test_paused_leader_keeps_holding_reads(void **state)
+/* Read points list it for the versions before the one that it missed. */
+static void test_lagging_replica_binds_earlier_versions(void **state)
 {
     struct fixture *f = *state;
+    const struct table *table = coordinator_scene_table(&f->scene, "t");
 
     load_visibly(f);
-    read_latest(f, 0);
-    tick(f, LEASE_MS + 1);
-    assert_answers(f, 1, TG_BUSY);
-    read_latest(f, 0);
-    assert_answers(f, 0, 0);
     bind_all(f);
-    assert_answers(f, 1, 0);
+    load_visibly(f);
+    struct command command = {.type = COMMAND_REPLICA_LAGGING,
+                              .lagging = {.node = 3, .txn = load_visibly(f)}};
+    for (unsigned i = 0; i < 2; i++) {
+        command.lagging.tablet = table->tablets[i]->id;
+        assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
+    }
+    tick(f, PUBLISH_BATCH_MS);
+    struct call call = take(f, 3);
+    assert_int_equal(call.message.bind_count, 2);
+    assert_int_equal(call.message.binds[1].version, 2);
+    respond_to_call(f, &call, 0, PUBLISH_MISSING);
+    tick(f, PUBLISH_RETRY_MS_MAX);
+    assert_false(has_call(f, 3)); /* it is known to lack that one too */
 }
 
 static void test_held_reads_are_bounded(void **state)
@@ -680,7 +681,8 @@ static void test_held_reads_are_bounded(void **state)
     for (int i = 0; i <= PUBLISH_READS_MAX; i++)
         read_latest(f, 0);
     assert_answers(f, 1, TG_BUSY);
-    tick(f, HOLD_MS);
+    fake_clock_advance_ms(&f->scene.clock, HOLD_MS);
+    respond(f, 1, TG_CLOSED, 0); /* it was sent before the reads, so they need another */
     assert_answers(f, PUBLISH_READS_MAX, TG_BUSY);
     read_latest(f, PUBLISH_READ_BYTES_MAX + 1);
     assert_answers(f, 0, 0);
@@ -752,8 +754,8 @@ int main(void)
         TEST(test_one_surviving_replica_serves_read),
         TEST(test_read_retries_failed_replicas_once),
         TEST(test_read_ignores_bind_of_dead_replica),
-        TEST(test_read_does_not_wait_for_hung_replicas),
-        TEST(test_paused_leader_keeps_holding_reads),
+        TEST(test_read_is_not_held_for_slow_replicas),
+        TEST(test_lagging_replica_binds_earlier_versions),
         TEST(test_held_reads_are_bounded),
         TEST(test_new_leader_publishes_visible_versions),
         TEST(test_move_while_unbound),

@@ -9,7 +9,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "common/base/log.h"
 #include "common/base/random.h"
 #include "common/catalog/row_key.h"
 #include "tests/lib/read_node.h"
@@ -20,6 +22,7 @@ struct fixture {
     struct loop_thread thread;
     struct read_node nodes[2];
     struct read_table table;
+    version_t first_unpublished;
 };
 
 static int open_fixture(void **state, bool unique, uint32_t tablets)
@@ -104,6 +107,7 @@ static int run(struct fixture *f, unsigned reader, version_t version, version_t 
     uint32_t ids[] = {f->table.schema.columns[0].id, f->table.schema.columns[1].id};
 
     read_table_point(&f->table, version, after, &point);
+    point.first_unpublished = f->first_unpublished;
     read.point = &point;
     read.columns = ids;
     read.column_count = 2;
@@ -360,6 +364,53 @@ static void test_no_fallback_to_older_version(void **state)
     buf_close(&t.text);
 }
 
+struct late_bind {
+    struct fixture *fixture;
+    atomic_uint refusals;
+};
+
+static void count_refusals(void *data, enum log_level level, const char *line)
+{
+    struct late_bind *late = data;
+
+    (void)level;
+    if (strstr(line, "replica_failed") != NULL)
+        atomic_fetch_add(&late->refusals, 1);
+}
+
+static void *bind_late(void *data)
+{
+    struct late_bind *late = data;
+    struct read_table table = late->fixture->table;
+
+    while (atomic_load(&late->refusals) < 2)
+        usleep(1000);
+    table.version--;
+    read_table_load(&table, &(struct made_row){1, "new", false}, 1, 10, 2);
+    return NULL;
+}
+
+/* Both replicas refuse the read. Then one of them binds the version. */
+static void test_read_waits_for_unpublished_version(void **state)
+{
+    struct fixture *f = *state;
+    struct late_bind late = {.fixture = f};
+    struct taking t = {.rows = 0};
+    struct tg_errmsg msg = {{0}};
+    pthread_t thread;
+
+    read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
+    f->first_unpublished = 1;
+    log_set_sink(count_refusals, &late);
+    assert_int_equal(pthread_create(&thread, NULL, bind_late, &late), 0);
+    int err = run(f, 0, 1, 0, ORDERED, &t, &msg);
+    pthread_join(thread, NULL);
+    log_set_sink(NULL, NULL);
+    assert_int_equal(err, 0);
+    assert_string_equal(buf_cstr(&t.text), "1=new;");
+    buf_close(&t.text);
+}
+
 static void test_unreachable_node_failover(void **state)
 {
     struct fixture *f = *state;
@@ -583,6 +634,7 @@ int main(void)
         TEST(test_skipped_changes_are_a_prefix),
         TEST(test_lagging_replica_failover),
         TEST(test_no_fallback_to_older_version),
+        TEST(test_read_waits_for_unpublished_version),
         TEST(test_unreachable_node_failover),
         TEST(test_local_corruption_failover),
         TEST(test_all_replicas_corrupt),

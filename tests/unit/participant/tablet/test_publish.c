@@ -108,6 +108,45 @@ static void test_status_per_bind(void **state)
     tablet_set_close(set);
 }
 
+/* The last version that a read of the tablet can have. */
+static version_t readable(struct fixture *fixture, struct tablet_set *set, tablet_id tablet)
+{
+    struct version_map map;
+    struct memory_charge charge = {0};
+    tablet_set_snapshot(set, tablet, &map);
+    assert_int_equal(pending_binds_extend(tablet_set_pending(set), fixture->store, tablet,
+                                          UINT64_MAX, &map, &charge),
+                     0);
+    version_t last = version_map_last(&map);
+    version_map_close(&map);
+    memory_charge_set(&charge, 0);
+    return last;
+}
+
+static void test_pending_binds_are_checked_like_durable_ones(void **state)
+{
+    struct fixture *fixture = *state;
+    struct tablet_set *set = open_set(fixture);
+    struct publish_wait wait;
+    struct publish_rowset bound = put(fixture, 10, 1, 1), good = put(fixture, 11, 2, 1);
+    struct publish_rowset gap = put(fixture, 11, 2, 2), wrong = put(fixture, 11, 2, 3);
+    struct publish_rowset missing = {.rowset = 77};
+    wrong.digest.bytes[3] ^= 1;
+    struct publish_bind binds[] = {
+        publish_bind_of(1, 4, 0, 10, &bound), publish_bind_of(1, 5, 4, 11, &good),
+        publish_bind_of(2, 5, 4, 11, &gap), publish_bind_of(3, 5, 0, 11, &wrong),
+        publish_bind_of(1, 6, 5, 12, &missing)};
+    publish_and_wait(fixture, set, binds, 1, &wait);
+    pending_binds_set(tablet_set_pending(set), binds, 5);
+    assert_int_equal(readable(fixture, set, 1), 5);
+    assert_int_equal(readable(fixture, set, 2), 0);
+    assert_int_equal(readable(fixture, set, 3), 0);
+    assert_int_equal(tablet_set_last(set, 1), 4);
+    assert_int_equal(tablet_set_note_loss(set, 1, 1), 0);
+    assert_int_equal(readable(fixture, set, 1), 4);
+    tablet_set_close(set);
+}
+
 static void count_refusals(void *data, enum log_level level, const char *line)
 {
     unsigned *lines = data;
@@ -262,6 +301,7 @@ int main(void)
         TEST(test_chain_survives_restart),
         TEST(test_publish_idempotent),
         TEST(test_status_per_bind),
+        TEST(test_pending_binds_are_checked_like_durable_ones),
         TEST(test_rejections_log_rate_limited),
         TEST(test_truncate_replaces_versions),
         TEST(test_dropped_tablet_rejects_binds),
