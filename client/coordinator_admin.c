@@ -6,18 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+#include <unistd.h>
 
 #include "common/base/address.h"
 #include "common/base/clock.h"
 #include "common/operation/operation.h"
-
-static void sleep_step(void)
-{
-    struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
-
-    nanosleep(&pause, NULL);
-}
 
 uint64_t coordinator_admin_id(const char *id)
 {
@@ -115,7 +108,7 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
         json_doc_close(doc);
         if (done)
             return 0;
-        sleep_step();
+        usleep(COORDINATOR_ADMIN_STEP_MS * 1000);
     } while (clock_monotonic_ms(clock_system()) < until);
     return tg_fail(msg, TG_TIMEOUT,
                    "the command was accepted but did not complete within %" PRIu64

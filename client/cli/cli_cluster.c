@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/cli/cli.h"
@@ -14,6 +13,7 @@
 #include "client/local_cluster/cluster_members.h"
 #include "client/local_cluster/cluster_node.h"
 #include "client/local_cluster/cluster_watch.h"
+#include "common/base/clock.h"
 #include "common/base/random.h"
 
 enum { AUTO_START_STEPS = 200, NODES_DEFAULT = 3, DROPPED_STEPS = 30 };
@@ -31,10 +31,7 @@ struct cluster_call {
 
 static double seconds_now(void)
 {
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+    return (double)clock_monotonic_us(clock_system()) / 1e6;
 }
 
 /* ---- start ---- */
@@ -239,14 +236,13 @@ static void prune_dropped_coordinators(struct cluster *cluster)
  * that. */
 static bool prune_if_dropped(struct cluster *cluster, int node_index, unsigned *started)
 {
-    const struct timespec step = {.tv_nsec = 100000000L};
     struct cluster_node *node = &cluster->nodes[node_index];
     unsigned before = (1u << node_index) - 1;
     struct cluster_view view;
 
     cluster_watch_poll(cluster, &view);
     for (int i = 0; i < DROPPED_STEPS && !cluster_view_lacks(&view, node); i++) {
-        nanosleep(&step, NULL);
+        usleep(100 * 1000);
         cluster_watch_poll(cluster, &view);
     }
     if (!cluster_view_lacks(&view, node))

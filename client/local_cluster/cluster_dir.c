@@ -15,7 +15,6 @@
 #include <sys/file.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/certificates.h"
@@ -31,7 +30,6 @@ enum { LOCK_WAIT_MS = 30000, LOCK_STEP_MS = 20, SECRET_BYTES = 24 };
 static int take_lock(struct cluster *cluster, struct tg_errmsg *msg)
 {
     char path[CLUSTER_PATH_BYTES];
-    const struct timespec step = {.tv_nsec = LOCK_STEP_MS * 1000000L};
 
     snprintf(path, sizeof path, "%s/lock", cluster->dir);
     cluster->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -40,7 +38,7 @@ static int take_lock(struct cluster *cluster, struct tg_errmsg *msg)
     for (int waited = 0; flock(cluster->lock_fd, LOCK_EX | LOCK_NB) != 0; waited += LOCK_STEP_MS) {
         if (waited >= LOCK_WAIT_MS)
             return tg_fail(msg, TG_BUSY, "%s is locked by another tidegate command", cluster->dir);
-        nanosleep(&step, NULL);
+        usleep(LOCK_STEP_MS * 1000);
     }
     return 0;
 }

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
+#include <unistd.h>
 
 #include "client/coordinator_admin.h"
 #include "client/local_cluster/cluster_json.h"
@@ -175,14 +175,13 @@ static int request_add(struct client *client, const struct cluster_node *node,
     snprintf(text, sizeof text, "%u=127.0.0.1:%u:%u:%u", node->id, node->raft_port, node->rpc_port,
              node->http_port);
     for (int i = 0; i < COORDINATOR_ADMIN_RETRY_MS / COORDINATOR_ADMIN_STEP_MS && err != 0; i++) {
-        struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
         struct json_doc *doc = NULL;
         const struct json_value *data = NULL;
 
         err = coordinator_admin(client, "add", text, &doc, &data, msg);
         json_doc_close(doc);
         if (err != 0)
-            nanosleep(&pause, NULL);
+            usleep(COORDINATOR_ADMIN_STEP_MS * 1000);
     }
     return err != 0 ? err : coordinator_admin_wait(client, "add", text, 0, CLUSTER_MEMBER_MS, msg);
 }

@@ -12,7 +12,6 @@
 #include <string.h>
 #include <sys/pidfd.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "client/local_cluster/cluster_json.h"
@@ -68,7 +67,6 @@ static bool has_argument(const char *line, ssize_t n, const char *argument)
 
 static bool is_node_process(const struct cluster *cluster, const struct cluster_node *node)
 {
-    const struct timespec step = {.tv_nsec = 1000000L};
     char conf[CLUSTER_PATH_BYTES];
     char line[PROC_FILE_BYTES];
     ssize_t n = 0;
@@ -77,7 +75,7 @@ static bool is_node_process(const struct cluster *cluster, const struct cluster_
     /* During exec, the executable is visible before the arguments are. */
     for (int i = 0; i < EXEC_STEPS_MAX && n == 0; i++) {
         if (i > 0)
-            nanosleep(&step, NULL);
+            usleep(1000);
         if (node->pid <= 1 || !has_program(node->pid, program_of(node)))
             return false;
         n = read_proc(node->pid, "cmdline", line);

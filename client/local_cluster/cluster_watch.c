@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
-#include <time.h>
+#include <unistd.h>
 
 #include "client/client.h"
 #include "client/local_cluster/cluster_node.h"
@@ -183,7 +183,6 @@ static int find_unready(const struct cluster *cluster, const struct cluster_node
 int cluster_watch_wait(const struct cluster *cluster, const struct cluster_node *only, int *culprit,
                        struct tg_errmsg *msg)
 {
-    const struct timespec step = {.tv_nsec = CLUSTER_STEP_MS * 1000000L};
     uint64_t until = clock_monotonic_ms(clock_system()) + CLUSTER_WAIT_MS;
 
     for (;;) {
@@ -197,6 +196,6 @@ int cluster_watch_wait(const struct cluster *cluster, const struct cluster_node 
         if (clock_monotonic_ms(clock_system()) >= until)
             return tg_fail(msg, TG_TIMEOUT, "%s is not ready after %d s",
                            cluster->nodes[*culprit].name, CLUSTER_WAIT_MS / 1000);
-        nanosleep(&step, NULL);
+        usleep(CLUSTER_STEP_MS * 1000);
     }
 }

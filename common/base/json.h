@@ -131,5 +131,7 @@ void json_writer_raw(struct json_writer *writer, struct slice json); /* already 
 void json_member_str(struct json_writer *writer, const char *key, const char *text);
 void json_member_uint(struct json_writer *writer, const char *key, uint64_t value);
 void json_member_bool(struct json_writer *writer, const char *key, bool value);
+void json_member_array(struct json_writer *writer, const char *key);
+void json_member_object(struct json_writer *writer, const char *key);
 
 #endif

@@ -205,3 +205,15 @@ void json_member_bool(struct json_writer *writer, const char *key, bool value)
     json_writer_key(writer, key);
     json_writer_bool(writer, value);
 }
+
+void json_member_array(struct json_writer *writer, const char *key)
+{
+    json_writer_key(writer, key);
+    json_writer_array(writer);
+}
+
+void json_member_object(struct json_writer *writer, const char *key)
+{
+    json_writer_key(writer, key);
+    json_writer_object(writer);
+}

@@ -62,8 +62,3 @@ int uuid_parse(const char *text, struct uuid *uuid)
     *uuid = parsed;
     return 0;
 }
-
-bool uuid_equal(const struct uuid *a, const struct uuid *b)
-{
-    return memcmp(a->bytes, b->bytes, sizeof a->bytes) == 0;
-}

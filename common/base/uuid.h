@@ -21,6 +21,5 @@ void uuid_print(const struct uuid *uuid, char out[UUID_TEXT_SIZE]);
 void uuid_generate(struct random_source *random, char out[UUID_TEXT_SIZE]);
 /* Accepts any version, in either case, without surrounding text. Returns 0 or TG_INVALID. */
 int uuid_parse(const char *text, struct uuid *uuid);
-bool uuid_equal(const struct uuid *a, const struct uuid *b);
 
 #endif

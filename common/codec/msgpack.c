@@ -127,12 +127,6 @@ void mp_bin(struct buf *buf, const void *data, size_t len)
     buf_append(buf, data, len);
 }
 
-void mp_double(struct buf *buf, double value)
-{
-    msgpack_packer packer = packer_of(buf);
-    msgpack_pack_double(&packer, value);
-}
-
 static uint8_t peek(const struct cursor *cursor)
 {
     return cursor_left(cursor) == 0 ? MP_NEVER : cursor->data[cursor->at];
@@ -248,16 +242,6 @@ bool mp_read_bool(struct cursor *cursor)
     if (tag != MP_TRUE && tag != MP_FALSE)
         cursor_fail(cursor, TG_CORRUPT);
     return cursor->err == 0 && tag == MP_TRUE;
-}
-
-double mp_read_double(struct cursor *cursor)
-{
-    if (cursor_u8(cursor) != MP_FLOAT64)
-        cursor_fail(cursor, TG_CORRUPT);
-    uint64_t bits = cursor_u64be(cursor);
-    double value;
-    memcpy(&value, &bits, sizeof value);
-    return cursor->err != 0 ? 0 : value;
 }
 
 bool mp_read_nil(struct cursor *cursor)

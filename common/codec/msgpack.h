@@ -19,7 +19,6 @@ void mp_nil(struct buf *buf);
 void mp_str(struct buf *buf, const char *text); /* NULL writes "" */
 void mp_str_slice(struct buf *buf, struct slice text);
 void mp_bin(struct buf *buf, const void *data, size_t len);
-void mp_double(struct buf *buf, double value);
 
 /* Readers set a sticky TG_CORRUPT in the cursor and return zero values from then on. mp_skip
  * accepts at most MP_DEPTH_MAX levels of nesting. */
@@ -34,7 +33,6 @@ uint64_t mp_read_uint(struct cursor *cursor);
 uint64_t mp_read_uint_max(struct cursor *cursor, uint64_t max);
 int64_t mp_read_int(struct cursor *cursor);
 bool mp_read_bool(struct cursor *cursor);
-double mp_read_double(struct cursor *cursor);
 /* If the next item is nil, consumes it and returns true. */
 bool mp_read_nil(struct cursor *cursor);
 /* The result points into the cursor's input. Fails if it is longer than max. */

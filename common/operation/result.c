@@ -193,8 +193,7 @@ static void print_rows(struct result_reader *in, size_t max, struct json_writer 
 {
     struct slice text;
 
-    json_writer_key(out, "meta");
-    json_writer_array(out);
+    json_member_array(out, "meta");
     for (uint32_t i = 0; i < in->column_count; i++) {
         json_writer_object(out);
         json_writer_key(out, "name");
@@ -203,8 +202,7 @@ static void print_rows(struct result_reader *in, size_t max, struct json_writer 
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
-    json_writer_key(out, "data");
-    json_writer_array(out);
+    json_member_array(out, "data");
     while (result_has_more(in) && out->out->len <= max) {
         json_writer_array(out);
         for (uint32_t i = 0; i < in->column_count; i++)
@@ -232,8 +230,7 @@ int result_print(struct slice result, uint64_t time_ms, size_t max, struct buf *
     json_writer_key(&out, "status");
     json_writer_raw(&out, slice_str("{}"));
     if (in.column_count == 0 && result_has_more(&in)) {
-        json_writer_key(&out, "no_effect");
-        json_writer_array(&out);
+        json_member_array(&out, "no_effect");
         while (result_has_more(&in) && result_read(&in, &text))
             json_writer_slice(&out, text);
         json_writer_array_end(&out);

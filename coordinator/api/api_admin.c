@@ -69,8 +69,7 @@ static void on_coordinators(struct api_request *request, const struct rpc_reply 
     json_member_uint(&out, "leader", reply.leader);
     json_member_uint(&out, "log_index", reply.last_index);
     json_member_uint(&out, "next_id", reply.coordinators.next_id);
-    json_writer_key(&out, "coordinators");
-    json_writer_array(&out);
+    json_member_array(&out, "coordinators");
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
         print_coordinator(&reply, i, &out);
     json_writer_array_end(&out);
@@ -126,13 +125,11 @@ static void print_frontends(struct slice result, struct json_writer *out)
 
     result_open(&in, result);
     json_writer_object(out);
-    json_writer_key(out, "columnNames");
-    json_writer_array(out);
+    json_member_array(out, "columnNames");
     for (uint32_t i = 0; i < in.column_count; i++)
         json_writer_slice(out, in.names[i]);
     json_writer_array_end(out);
-    json_writer_key(out, "rows");
-    json_writer_array(out);
+    json_member_array(out, "rows");
     while (in.column_count > 0 && result_has_more(&in)) {
         json_writer_array(out);
         for (uint32_t i = 0; i < in.column_count; i++) {
@@ -229,8 +226,7 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
         return;
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    json_writer_key(&out, "backends");
-    json_writer_array(&out);
+    json_member_array(&out, "backends");
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
 
@@ -279,8 +275,7 @@ static void print_lost_tablet(const struct lost_tablet *lost, struct json_writer
         json_member_uint(out, "last_bulk_version", lost->damage.bulk_last);
     }
     if (lost->damage.has_keys) {
-        json_writer_key(out, "keys");
-        json_writer_object(out);
+        json_member_object(out, "keys");
         if (lost->first_key != NULL)
             json_member_str(out, "first", lost->first_key);
         if (lost->last_key != NULL)
@@ -300,8 +295,7 @@ static void on_declare_lost(struct api_request *request, const struct rpc_reply 
         return;
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    json_writer_key(&out, "tablets");
-    json_writer_array(&out);
+    json_member_array(&out, "tablets");
     for (uint32_t i = 0; i < reply.count; i++)
         print_lost_tablet(&reply.tablets[i], &out);
     json_writer_array_end(&out);

@@ -57,8 +57,7 @@ static void respond(struct gather *gather)
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
     json_member_uint(&out, "answered_by", dispatch->self);
-    json_writer_key(&out, "coordinators");
-    json_writer_array(&out);
+    json_member_array(&out, "coordinators");
     for (uint32_t i = 0; i < gather->count; i++)
         print_coordinator(&gather->probes[i].peer, &gather->probes[i], &out);
     json_writer_array_end(&out);

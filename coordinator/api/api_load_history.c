@@ -41,8 +41,7 @@ static void respond(const struct history_call *call)
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
     call->print(call, &out);
-    json_writer_key(&out, "missing_participants");
-    json_writer_array(&out);
+    json_member_array(&out, "missing_participants");
     for (uint32_t i = 0; i < call->fan_out.call_count; i++)
         if (!call->fan_out.calls[i].responded)
             json_writer_uint(&out, call->fan_out.calls[i].node);
@@ -105,8 +104,7 @@ static void print_percentile(const struct load_interval *interval, const char *n
 static void print_stats(const struct history_call *call, struct json_writer *out)
 {
     json_member_uint(out, "interval_s", LOAD_INTERVAL_US / 1000000);
-    json_writer_key(out, "intervals");
-    json_writer_array(out);
+    json_member_array(out, "intervals");
     for (uint32_t i = 0; i < LOAD_INTERVALS; i++) {
         const struct load_interval *interval = &call->intervals[i];
 
@@ -213,8 +211,7 @@ static void print_errors(const struct history_call *call, struct json_writer *ou
 {
     const struct load_error *error = (const void *)call->errors.data;
 
-    json_writer_key(out, "loads");
-    json_writer_array(out);
+    json_member_array(out, "loads");
     for (size_t left = call->errors.len / sizeof *error; left > 0; left--, error++) {
         json_writer_object(out);
         json_member_uint(out, "participant", error->node);

@@ -76,8 +76,7 @@ static void print_partitions(const struct table *table, struct json_writer *out)
 {
     struct buf text = BUF_INIT;
 
-    json_writer_key(out, "partitions");
-    json_writer_array(out);
+    json_member_array(out, "partitions");
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
@@ -140,8 +139,7 @@ static void print_routine_load(const struct load_job *job, struct json_writer *o
 
 static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct json_writer *out)
 {
-    json_writer_key(out, "routine_loads");
-    json_writer_array(out);
+    json_member_array(out, "routine_loads");
     for (uint32_t i = 0; i < jobs->count; i++) {
         const struct load_job *job = &jobs->list[i];
 
@@ -169,14 +167,12 @@ static int print_backup(struct query_call *call, struct json_writer *out, struct
     json_member_uint(out, "first_txn",
                      MIN(in_memory, label_filter_lowest_id(&txns->evicted_labels)));
     json_member_uint(out, "next_txn", state->next_txn);
-    json_writer_key(out, "unfinished");
-    json_writer_array(out);
+    json_member_array(out, "unfinished");
     print_labels_in(&txns->open, db->id, TXN_PRECOMMITTED, out);
     print_labels_in(&txns->publishing, db->id, TXN_COMMITTED, out);
     json_writer_array_end(out);
     print_routine_loads(&state->load_jobs, db->id, out);
-    json_writer_key(out, "tables");
-    json_writer_array(out);
+    json_member_array(out, "tables");
     for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {
         print_table(t, out);
         append_statement(t, &call->text);
@@ -226,8 +222,7 @@ static int print_labels(const struct query_call *call, struct json_writer *out,
     (void)msg;
     json_writer_object(out);
     json_member_uint(out, "next_txn", call->search.id + call->search.limit);
-    json_writer_key(out, "labels");
-    json_writer_array(out);
+    json_member_array(out, "labels");
     for (const struct txn *txn = call->txns; txn != NULL; txn = txn->older_label) {
         char line[LABEL_BYTES + NAME_BYTES];
 

@@ -91,8 +91,7 @@ int query_print_schema(const struct query_call *call, struct json_writer *out,
                     schema->key_model == KEY_UNIQUE      ? "UNIQUE_KEYS"
                     : schema->key_model == KEY_AGGREGATE ? "AGG_KEYS"
                                                          : "DUP_KEYS");
-    json_writer_key(out, "properties");
-    json_writer_array(out);
+    json_member_array(out, "properties");
     for (uint32_t i = 0; i < schema_visible_count(schema); i++)
         print_column(schema, &schema->columns[i], out);
     json_writer_array_end(out);

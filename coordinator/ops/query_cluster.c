@@ -81,8 +81,7 @@ static int print_tables(const struct query_call *call, struct json_writer *out,
     uint64_t count = 0;
     int err = 0;
 
-    json_writer_key(out, "tables");
-    json_writer_array(out);
+    json_member_array(out, "tables");
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
         for (const struct table *table = db->tables; table != NULL && err == 0;
              table = table->hh_name.next) {
@@ -107,14 +106,12 @@ int query_print_cluster(const struct query_call *call, struct json_writer *out,
     json_member_uint(out, "term", consensus->ops->term(consensus));
     json_member_uint(out, "applied_index", consensus->ops->applied_index(consensus));
     json_member_uint(out, "closed_us", state->timestamp_us);
-    json_writer_key(out, "participants");
-    json_writer_array(out);
+    json_member_array(out, "participants");
     for (uint32_t i = 0; i < state->participants.count; i++)
         print_participant(call, &state->participants.list[i], out);
     json_writer_array_end(out);
     json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
-    json_writer_key(out, "transactions");
-    json_writer_object(out);
+    json_member_object(out, "transactions");
     json_member_uint(out, "open", state->txns.open.count);
     json_member_uint(out, "publishing", state->txns.publishing.count);
     json_member_uint(out, "finished", state->txns.finished.count);

@@ -109,8 +109,7 @@ int op_nodes(const struct query_call *call, struct json_writer *out, struct tg_e
     (void)msg;
     count_replicas(state, by_node, &counts);
     json_writer_object(out);
-    json_writer_key(out, "nodes");
-    json_writer_array(out);
+    json_member_array(out, "nodes");
     for (uint32_t i = 0; i < state->participants.count; i++)
         print_node(call, &state->participants.list[i], &by_node[i], out);
     json_writer_array_end(out);

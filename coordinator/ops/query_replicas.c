@@ -32,8 +32,7 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     print_digest(tablet, out);
     if (tablet->disputed)
         json_member_bool(out, "disputed", true);
-    json_writer_key(out, "replicas");
-    json_writer_array(out);
+    json_member_array(out, "replicas");
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[i];
 
@@ -59,8 +58,7 @@ int op_replicas(const struct query_call *call, struct json_writer *out, struct t
     int err = 0;
 
     json_writer_object(out);
-    json_writer_key(out, "tablets");
-    json_writer_array(out);
+    json_member_array(out, "tablets");
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
         if (call->db[0] != '\0' && strcmp(call->db, db->name) != 0)
             continue;

@@ -60,8 +60,7 @@ int op_tables(const struct query_call *call, struct json_writer *out, struct tg_
     uint64_t count = 0;
 
     json_writer_object(out);
-    json_writer_key(out, "tables");
-    json_writer_array(out);
+    json_member_array(out, "tables");
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
         if (call->db[0] == '\0' ? db->id == SYSTEM_DB_ID : strcmp(call->db, db->name) != 0)
             continue;

@@ -136,8 +136,7 @@ static void print_partitions(const struct instant *instant, const struct instant
                                           [PARTITION_DROPPED] = "dropped"};
 
     json_member_uint(out, "partition_count", entry->partitions);
-    json_writer_key(out, "partitions");
-    json_writer_array(out);
+    json_member_array(out, "partitions");
     for (uint32_t i = 0; i < instant->partition_count; i++) {
         const struct instant_partition *partition = &instant->partitions[i];
 
@@ -177,8 +176,7 @@ static void print_entries(const struct state *state, const struct instant *insta
 {
     uint64_t rows = 0;
 
-    json_writer_key(out, "tables");
-    json_writer_array(out);
+    json_member_array(out, "tables");
     for (uint32_t i = 0; i < instant->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, instant->tables[i].table);
 
@@ -217,8 +215,7 @@ static void print_instant(const struct state *state, const struct instant *insta
                         txn_state_name((enum txn_state)instant->txn_state));
     } else {
         json_member_bool(out, "automatic", instant->automatic);
-        json_writer_key(out, "statistics");
-        json_writer_object(out);
+        json_member_object(out, "statistics");
 #define PRINT_STAT(type, name) json_member_uint(out, #name, instant->stats.name);
         INSTANT_STATS_FIELDS(PRINT_STAT)
         json_writer_object_end(out);
@@ -267,8 +264,7 @@ static void begin_response(struct listing *listing, const struct table *table)
         print_time(out, "created", table->created_us);
     }
     print_time(out, "closed", query_state(listing->call)->timestamp_us);
-    json_writer_key(out, "instants");
-    json_writer_array(out);
+    json_member_array(out, "instants");
 }
 
 /* Versions complete in order, so this also ends the scan once it has reached the wanted one. */

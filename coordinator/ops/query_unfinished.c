@@ -31,8 +31,7 @@ static void print_txn(const struct query_call *call, const struct database *db,
     json_writer_object(out);
     json_member_uint(out, "txn", txn->id);
     json_member_str(out, "db", db->name);
-    json_writer_key(out, "tables");
-    json_writer_array(out);
+    json_member_array(out, "tables");
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct table *table =
             catalog_table_by_id(&query_state(call)->catalog, txn->tables[i].table);
@@ -76,8 +75,7 @@ int op_unfinished(const struct query_call *call, struct json_writer *out, struct
     uint64_t count = 0;
 
     json_writer_object(out);
-    json_writer_key(out, "transactions");
-    json_writer_array(out);
+    json_member_array(out, "transactions");
     print_list(call, &query_state(call)->txns.publishing, &count, out);
     print_list(call, &query_state(call)->txns.open, &count, out);
     json_writer_array_end(out);

@@ -85,12 +85,10 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
     json_writer_object(&json);
     json_member_str(&json, "msg", "success");
     json_member_uint(&json, "code", 0);
-    json_writer_key(&json, "data");
-    json_writer_object(&json);
+    json_member_object(&json, "data");
     for (unsigned i = 1; i < STATUS_COUNT; i++)
         json_member_uint(&json, status_names[i], counts[i]);
-    json_writer_key(&json, "rowsets");
-    json_writer_array(&json);
+    json_member_array(&json, "rowsets");
     for (uint32_t i = 0; i < count; i++) {
         if (!all && list[i].status == ROWSET_STATUS_BOUND)
             continue;
@@ -183,8 +181,7 @@ void api_scrub_print(struct scrubber *scrubber, struct buf *out)
     json_writer_object(&json);
     json_member_str(&json, "msg", "success");
     json_member_uint(&json, "code", 0);
-    json_writer_key(&json, "data");
-    json_writer_object(&json);
+    json_member_object(&json, "data");
     json_member_bool(&json, "under_way", state.running);
     json_member_uint(&json, "tablet", state.tablet);
     json_member_uint(&json, "passes", state.passes);

@@ -61,10 +61,8 @@ int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf 
     json_writer_object(&json);
     json_member_str(&json, "msg", "success");
     json_member_uint(&json, "code", 0);
-    json_writer_key(&json, "data");
-    json_writer_object(&json);
-    json_writer_key(&json, "tablets");
-    json_writer_array(&json);
+    json_member_object(&json, "data");
+    json_member_array(&json, "tablets");
     while (printed < count && err == 0 && scanned < API_TABLETS_VERSIONS_MAX)
         err = print_tablet(tablets, ids[printed++], &scanned, &json);
     json_writer_array_end(&json);

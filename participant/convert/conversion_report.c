@@ -37,8 +37,7 @@ void conversion_report_print(const struct conversion_report *report, bool detail
         json_member_uint(json, "NumberExpiredRows", report->expired_rows);
     if (!details)
         return;
-    json_writer_key(json, "Conversions");
-    json_writer_array(json);
+    json_member_array(json, "Conversions");
     for (uint32_t i = 0; i < report->entry_count; i++) {
         const struct conversion_entry *entry = &report->entries[i];
 

@@ -34,11 +34,9 @@ static void test_round_trip(void **state)
     char text[UUID_TEXT_SIZE];
     assert_int_equal(uuid_parse("01234567-89ab-cdef-0123-456789abcdef", &a), 0);
     assert_int_equal(uuid_parse("01234567-89AB-CDEF-0123-456789ABCDEF", &b), 0);
-    assert_true(uuid_equal(&a, &b));
+    assert_memory_equal(a.bytes, b.bytes, sizeof a.bytes);
     uuid_print(&b, text);
     assert_string_equal(text, "01234567-89ab-cdef-0123-456789abcdef");
-    b.bytes[15] ^= 1;
-    assert_false(uuid_equal(&a, &b));
 }
 
 static void test_invalid_text(void **state)

@@ -24,7 +24,7 @@ static void test_exact_bytes(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
-    mp_array(&buf, 9);
+    mp_array(&buf, 8);
     mp_uint(&buf, 1);
     mp_uint(&buf, 300);
     mp_int(&buf, -1);
@@ -33,9 +33,8 @@ static void test_exact_bytes(void **state)
     mp_nil(&buf);
     mp_str(&buf, "abc");
     mp_bin(&buf, "\x00\xFF", 2);
-    mp_double(&buf, 1.5);
-    static const char want[] = "\x99\x01\xCD\x01\x2C\xFF\xC3\xC2\xC0\xA3"
-                               "abc\xC4\x02\x00\xFF\xCB\x3F\xF8\x00\x00\x00\x00\x00\x00";
+    static const char want[] = "\x98\x01\xCD\x01\x2C\xFF\xC3\xC2\xC0\xA3"
+                               "abc\xC4\x02\x00\xFF";
     assert_bytes(&buf, want, sizeof want - 1);
     buf_close(&buf);
 }
@@ -126,7 +125,6 @@ static void test_other_types(void **state)
     mp_array(&buf, 70000);
     mp_bool(&buf, true);
     mp_nil(&buf);
-    mp_double(&buf, -0.1);
     mp_str(&buf, NULL);
     struct cursor cursor;
     cursor_init(&cursor, buf.data, buf.len);
@@ -137,7 +135,6 @@ static void test_other_types(void **state)
     assert_false(mp_read_nil(&cursor));
     assert_true(mp_read_bool(&cursor));
     assert_true(mp_read_nil(&cursor));
-    assert_true(mp_read_double(&cursor) == -0.1);
     char text[4] = "old";
     mp_read_cstr(&cursor, text, sizeof text);
     assert_string_equal(text, "");
@@ -335,7 +332,7 @@ static void test_random_input(void **state)
                     mp_read_bool(&cursor);
                     break;
                 case 4:
-                    mp_read_double(&cursor);
+                    mp_read_uint_max(&cursor, 100);
                     break;
                 case 5:
                     assert_true(mp_read_str(&cursor, 10).len <= 10);
