@@ -68,7 +68,7 @@ struct load {
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
-    struct thread_pool_item job;
+    struct thread_pool_item work;
     struct loop_call post;
     struct loop_waiter turn;
     struct loop_timer *timer; /* created on first use */
@@ -512,9 +512,9 @@ static void on_worker_done(struct loop_call *post)
 
 static void start_worker(struct load *load)
 {
-    load->job = (struct thread_pool_item){.run = run_worker, .data = load};
+    load->work = (struct thread_pool_item){.run = run_worker, .data = load};
     load->post = (struct loop_call){.run = on_worker_done, .data = load};
-    int err = thread_pool_submit(load->pipeline.context->workers, &load->job);
+    int err = thread_pool_submit(load->pipeline.context->workers, &load->work);
     if (err != 0) {
         load->result.err =
             tg_fail(&load->pipeline.msg, err, DORIS_INTERNAL "could not start a load worker: %s",

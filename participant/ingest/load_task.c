@@ -19,9 +19,9 @@ void load_task_start(struct load_task *task, struct thread_pool *helpers, int (*
     *task = (struct load_task){.run = run,
                                .data = data,
                                .account = memory_account_current(),
-                               .job = {.run = run_on_helper, .data = task},
+                               .work = {.run = run_on_helper, .data = task},
                                .completion = COMPLETION_INIT};
-    task->submitted = helpers != NULL && thread_pool_submit(helpers, &task->job) == 0;
+    task->submitted = helpers != NULL && thread_pool_submit(helpers, &task->work) == 0;
     if (task->submitted)
         return;
     task->err = run(data);

@@ -18,7 +18,7 @@ struct load_task {
     bool submitted;
     atomic_bool done;
     int err; /* unless submitted */
-    struct thread_pool_item job;
+    struct thread_pool_item work;
     struct completion completion;
 };
 
