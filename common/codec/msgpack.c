@@ -65,35 +65,52 @@ static msgpack_packer packer_of(struct buf *buf)
 /* Single-byte forms take a fast path around the library: large snapshots consist mostly of them. */
 enum { FIXARRAY_COUNT_MAX = 15, FIXSTR_BYTES_MAX = 31 };
 
+static void append_tag(struct buf *buf, uint8_t tag)
+{
+    if (buf->err == 0 && buf->len < buf->capacity)
+        buf->data[buf->len++] = tag;
+    else
+        buf_append_u8(buf, tag);
+}
+
 void mp_array(struct buf *buf, uint32_t count)
 {
     if (count <= FIXARRAY_COUNT_MAX) {
-        buf_append_u8(buf, (uint8_t)(MP_FIXARRAY | count));
+        append_tag(buf, (uint8_t)(MP_FIXARRAY | count));
         return;
     }
     msgpack_packer packer = packer_of(buf);
     msgpack_pack_array(&packer, count);
 }
 
-void mp_uint(struct buf *buf, uint64_t value)
+/* Not inlined, so that the fast path needs no stack frame. */
+static void __attribute__((noinline)) append_wide_uint(struct buf *buf, uint64_t value)
 {
-    if (value <= MP_FIXINT_MAX) {
-        buf_append_u8(buf, (uint8_t)value);
-        return;
-    }
     msgpack_packer packer = packer_of(buf);
     msgpack_pack_uint64(&packer, value);
 }
 
+void mp_uint(struct buf *buf, uint64_t value)
+{
+    if (value <= MP_FIXINT_MAX)
+        append_tag(buf, (uint8_t)value);
+    else
+        append_wide_uint(buf, value);
+}
+
 void mp_int(struct buf *buf, int64_t value)
 {
+    if (value >= 0) {
+        mp_uint(buf, (uint64_t)value);
+        return;
+    }
     msgpack_packer packer = packer_of(buf);
     msgpack_pack_int64(&packer, value);
 }
 
 void mp_bool(struct buf *buf, bool value)
 {
-    buf_append_u8(buf, value ? MP_TRUE : MP_FALSE);
+    append_tag(buf, value ? MP_TRUE : MP_FALSE);
 }
 
 void mp_nil(struct buf *buf)
@@ -111,7 +128,7 @@ void mp_str_slice(struct buf *buf, struct slice text)
 {
     TG_CHECK(text.len <= UINT32_MAX);
     if (text.len <= FIXSTR_BYTES_MAX) {
-        buf_append_u8(buf, (uint8_t)(MP_FIXSTR | text.len));
+        append_tag(buf, (uint8_t)(MP_FIXSTR | text.len));
     } else {
         msgpack_packer packer = packer_of(buf);
         msgpack_pack_str(&packer, text.len);
@@ -129,7 +146,14 @@ void mp_bin(struct buf *buf, const void *data, size_t len)
 
 static uint8_t peek(const struct cursor *cursor)
 {
-    return cursor_left(cursor) == 0 ? MP_NEVER : cursor->data[cursor->at];
+    return cursor->err != 0 || cursor->at == cursor->len ? MP_NEVER : cursor->data[cursor->at];
+}
+
+/* Like cursor_u8, which the compiler cannot inline. */
+static uint8_t read_tag(struct cursor *cursor)
+{
+    return cursor->err != 0 || cursor->at == cursor->len ? cursor_u8(cursor)
+                                                         : cursor->data[cursor->at++];
 }
 
 static uint16_t read_u16(struct cursor *cursor)
@@ -153,7 +177,7 @@ static uint32_t read_length(struct cursor *cursor, int width)
 
 uint32_t mp_read_array(struct cursor *cursor, uint32_t max)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     uint32_t count = 0;
     if ((tag & 0xF0) == MP_FIXARRAY)
         count = tag & 0x0F;
@@ -176,7 +200,7 @@ void mp_expect_array(struct cursor *cursor, uint32_t count)
 /* Reads an integer of any width as its two's complement bits and its sign. */
 static uint64_t read_integer(struct cursor *cursor, bool *negative)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     int64_t value = 0;
     *negative = false;
     if (tag <= MP_FIXINT_MAX)
@@ -213,22 +237,33 @@ static uint64_t read_integer(struct cursor *cursor, bool *negative)
     return (uint64_t)value;
 }
 
-uint64_t mp_read_uint(struct cursor *cursor)
-{
-    return mp_read_uint_max(cursor, UINT64_MAX);
-}
-
-uint64_t mp_read_uint_max(struct cursor *cursor, uint64_t max)
+static uint64_t __attribute__((noinline)) read_wide_uint(struct cursor *cursor)
 {
     bool negative;
     uint64_t value = read_integer(cursor, &negative);
-    if (negative || value > max)
+    if (negative)
         cursor_fail(cursor, TG_CORRUPT);
     return cursor->err != 0 ? 0 : value;
 }
 
+uint64_t mp_read_uint(struct cursor *cursor)
+{
+    return peek(cursor) <= MP_FIXINT_MAX ? cursor->data[cursor->at++] : read_wide_uint(cursor);
+}
+
+uint64_t mp_read_uint_max(struct cursor *cursor, uint64_t max)
+{
+    uint64_t value = mp_read_uint(cursor);
+    if (value <= max)
+        return value;
+    cursor_fail(cursor, TG_CORRUPT);
+    return 0;
+}
+
 int64_t mp_read_int(struct cursor *cursor)
 {
+    if (peek(cursor) <= MP_FIXINT_MAX)
+        return cursor->data[cursor->at++];
     bool negative;
     uint64_t value = read_integer(cursor, &negative);
     if (!negative && value > INT64_MAX)
@@ -238,7 +273,7 @@ int64_t mp_read_int(struct cursor *cursor)
 
 bool mp_read_bool(struct cursor *cursor)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     if (tag != MP_TRUE && tag != MP_FALSE)
         cursor_fail(cursor, TG_CORRUPT);
     return cursor->err == 0 && tag == MP_TRUE;
@@ -252,6 +287,11 @@ bool mp_read_nil(struct cursor *cursor)
     return true;
 }
 
+bool mp_is_bin(const struct cursor *cursor)
+{
+    return peek(cursor) >= MP_BIN8 && peek(cursor) <= MP_BIN32;
+}
+
 static struct slice read_bounded(struct cursor *cursor, size_t len, size_t max)
 {
     if (len > max)
@@ -261,7 +301,7 @@ static struct slice read_bounded(struct cursor *cursor, size_t len, size_t max)
 
 struct slice mp_read_str(struct cursor *cursor, size_t max)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     size_t len = 0;
     if ((tag & 0xE0) == MP_FIXSTR)
         len = tag & 0x1F;
@@ -274,7 +314,7 @@ struct slice mp_read_str(struct cursor *cursor, size_t max)
 
 struct slice mp_read_bin(struct cursor *cursor, size_t max)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     size_t len = 0;
     if (tag >= MP_BIN8 && tag <= MP_BIN32)
         len = read_length(cursor, tag - MP_BIN8);
@@ -323,7 +363,7 @@ char *mp_read_text(struct cursor *cursor, size_t max)
 /* Skips an item's header and scalar content. Returns the number of items nested in it. */
 static uint64_t skip_header(struct cursor *cursor)
 {
-    uint8_t tag = cursor_u8(cursor);
+    uint8_t tag = read_tag(cursor);
     if (cursor->err != 0 || tag <= MP_FIXINT_MAX || tag >= MP_NEGATIVE_FIXINT)
         return 0;
     if (tag < MP_FIXARRAY)

@@ -35,6 +35,8 @@ int64_t mp_read_int(struct cursor *cursor);
 bool mp_read_bool(struct cursor *cursor);
 /* If the next item is nil, consumes it and returns true. */
 bool mp_read_nil(struct cursor *cursor);
+/* Whether the next item is a bin. */
+bool mp_is_bin(const struct cursor *cursor);
 /* The result points into the cursor's input. Fails if it is longer than max. */
 struct slice mp_read_str(struct cursor *cursor, size_t max);
 struct slice mp_read_bin(struct cursor *cursor, size_t max);

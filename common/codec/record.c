@@ -47,6 +47,12 @@ static bool is_allocated(const struct record_field *field)
     return field->shape == RECORD_LIST || field->shape == RECORD_BIN;
 }
 
+/* Most fields are, so they bypass the general code. */
+static bool is_number(const struct record_field *field)
+{
+    return field->kind == RECORD_UINT && field->shape == RECORD_SINGLE;
+}
+
 static uint32_t value_count(const struct record_field *field, const char *record)
 {
     if (field->shape == RECORD_SINGLE)
@@ -182,8 +188,12 @@ static void write_record(const struct record_layout *layout, bool spliced, const
         if (layout->version != 0)
             mp_uint(out, layout->version);
     }
-    for (uint32_t i = 0; i < count; i++)
-        write_field(&fields[i], record, out);
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_number(&fields[i]))
+            mp_uint(out, load_uint(record + fields[i].offset, fields[i].size));
+        else
+            write_field(&fields[i], record, out);
+    }
 }
 
 void record_encode(record_type *type, const void *record, struct buf *out)
@@ -291,6 +301,15 @@ static void read_string(const struct record_field *field, struct reader *reader,
     copy[text.len] = '\0';
 }
 
+static inline void read_number(const struct record_field *field, struct reader *reader, void *value)
+{
+    uint64_t number = mp_read_uint(reader->cursor);
+    if (number < field->min || number > field->max)
+        (void)within(reader, "the value of", field, number, field->min, field->max);
+    else if (reader->cursor->err == 0)
+        store_uint(value, field->size, number);
+}
+
 static void read_value(const struct record_field *field, bool skip_unknown, struct reader *reader,
                        void *value)
 {
@@ -299,12 +318,9 @@ static void read_value(const struct record_field *field, bool skip_unknown, stru
     case RECORD_BOOL:
         *(bool *)value = mp_read_bool(cursor);
         break;
-    case RECORD_UINT: {
-        uint64_t number = mp_read_uint(cursor);
-        if (within(reader, "the value of", field, number, field->min, field->max))
-            store_uint(value, field->size, number);
+    case RECORD_UINT:
+        read_number(field, reader, value);
         break;
-    }
     case RECORD_INT: {
         int64_t number = mp_read_int(cursor);
         store_uint(value, field->size, (uint64_t)number);
@@ -422,7 +438,10 @@ static void read_record(const struct record_layout *layout, const char *name, bo
                 return;
             left -= width;
         }
-        read_field(field, skip_unknown, reader, record);
+        if (is_number(field))
+            read_number(field, reader, record + field->offset);
+        else
+            read_field(field, skip_unknown, reader, record);
     }
     skip_elements(cursor, left);
     if (left > 0 && !skip_unknown)
@@ -505,7 +524,7 @@ static void free_record(const struct record_layout *layout, char *record)
 {
     for (uint32_t i = 0; i < layout->field_count; i++) {
         const struct record_field *field = &layout->fields[i];
-        if (field->shape == RECORD_SINGLE && !may_own_memory(field))
+        if (is_number(field) || (field->shape == RECORD_SINGLE && !may_own_memory(field)))
             continue;
         char *values = values_of(field, record);
         /* A list may have a count but no memory if its builder failed to allocate it. */
