@@ -14,6 +14,7 @@
 #include "participant/store/rowset_open.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/store/version_batch.h"
 
 enum { RECORD_BYTES = 160 };
 
@@ -123,34 +124,69 @@ static bool has_rowset(const struct pack_entry *entry, rowset_id rowset)
     return false;
 }
 
+static const struct pack_entry *find_kept(const struct work *work, version_t version)
+{
+    return work->kept_count == 0 ? NULL
+                                 : bsearch(&version, work->kept, work->kept_count,
+                                           sizeof *work->kept, compare_version);
+}
+
+static void mark_leaked(struct work *work)
+{
+    work->change->may_leak = true;
+    rowset_drop_mark_leaked(work->store, work->txn, work->change->tablet);
+}
+
 /* Deletes the record at the cursor and its rowsets, as far as they are not kept. */
-static void delete_record(struct work *work, struct lmdb_cursor *cursor, version_t version,
+static void delete_record(struct work *work, struct lmdb_cursor *cursor, version_t last,
                           enum entry_kind kind)
 {
-    const struct pack_entry *kept =
-        work->kept_count == 0
-            ? NULL
-            : bsearch(&version, work->kept, work->kept_count, sizeof *kept, compare_version);
+    const struct pack_entry *kept = find_kept(work, last);
     struct publish_rowset rowsets[LOADS_PER_TXN_MAX]; /* a write invalidates the value */
-    struct version_value value;
+    struct version_values values;
 
-    if (version_value_decode(cursor->key, cursor->value, &value) != 0) {
-        value = (struct version_value){0};
-        work->change->may_leak = true;
-        rowset_drop_mark_leaked(work->store, work->txn, work->change->tablet);
-    } else if (kept != NULL && kept->kind == kind && work->change->kind != CHANGE_REPLACE) {
+    if (version_values_decode(cursor->key, cursor->value, &values) != 0) {
+        mark_leaked(work);
+        lmdb_cursor_delete(cursor);
+    } else if (values.count == 1 && kept != NULL && kept->kind == kind &&
+               work->change->kind != CHANGE_REPLACE) {
         return;
     }
-    for (uint32_t i = 0; i < value.rowset_count; i++)
-        version_value_rowset(&value, i, &rowsets[i]);
-    lmdb_cursor_delete(cursor);
-    for (uint32_t i = 0; i < value.rowset_count; i++)
-        if (!has_rowset(kept, rowsets[i].rowset))
-            delete_rowset(work, value.txn, rowsets[i].rowset);
-    if (kept == NULL)
-        work->change->freed_bytes += value.bytes;
-    if (kind == ENTRY_EXTERNAL && work->change->kind != CHANGE_REPLACE)
-        subtract_bytes(work, value.bytes);
+    for (uint32_t i = 0; i < values.count; i++) {
+        const struct version_value *value = &values.items[i];
+
+        for (uint32_t j = 0; j < value->rowset_count; j++)
+            version_value_rowset(value, j, &rowsets[j]);
+        if (i == 0)
+            lmdb_cursor_delete(cursor);
+        kept = find_kept(work, value->version);
+        for (uint32_t j = 0; j < value->rowset_count; j++)
+            if (!has_rowset(kept, rowsets[j].rowset))
+                delete_rowset(work, value->txn, rowsets[j].rowset);
+        if (kept == NULL)
+            work->change->freed_bytes += value->bytes;
+        if (kind == ENTRY_EXTERNAL && work->change->kind != CHANGE_REPLACE)
+            subtract_bytes(work, value->bytes);
+    }
+}
+
+/* Splits batches at the ends of the range, and gives each new resident entry a record of its own. */
+static void split_batches(struct work *work)
+{
+    const struct changelog_change *change = work->change;
+
+    if (!version_batch_split(work->store, work->txn, change->tablet, change->after))
+        version_batch_keep_corrupt(work->store, work->txn, change->tablet, change->last_kept);
+    if (!version_batch_split(work->store, work->txn, change->tablet, change->until))
+        mark_leaked(work);
+    for (size_t i = 0; i < work->kept_count && change->kind != CHANGE_REPLACE; i++) {
+        version_t version = work->kept[i].bind.version;
+
+        if (work->kept[i].kind != ENTRY_RESIDENT || version <= change->before.version)
+            continue;
+        (void)version_batch_split(work->store, work->txn, change->tablet, version - 1);
+        (void)version_batch_split(work->store, work->txn, change->tablet, version);
+    }
 }
 
 static void delete_records(struct work *work, enum entry_kind kind)
@@ -298,6 +334,7 @@ static int apply_change(void *data, struct lmdb_txn *txn)
     if (err != 0)
         return err;
     update_packs(work);
+    split_batches(work);
     delete_records(work, ENTRY_EXTERNAL);
     delete_records(work, ENTRY_RESIDENT);
     for (size_t i = 0; i < work->kept_count; i++)

@@ -24,6 +24,7 @@ struct changelog_change {
      * of struct pack_entry, none of them embedded, takes their place. */
     version_t after, until;
     struct buf kept;
+    version_t last_kept; /* the last version up to `after`, if that is above the checkpoint */
     struct buf packs;    /* struct encoded_pack; each replaces those that end in its range */
     struct buf manifest; /* encoded; empty for none */
 

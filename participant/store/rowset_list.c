@@ -120,21 +120,23 @@ static int collect_staged(struct slice key, struct slice bytes, struct facts *fa
 
 static int collect_version(struct slice key, struct slice bytes, struct facts *facts)
 {
-    struct version_value value;
+    struct version_values values;
     uint64_t numbers[2];
     int err = store_key_parse(key, 2, numbers);
 
     if (err != 0 || !is_wanted(facts, numbers[0]))
         return err;
-    err = version_value_decode(key, bytes, &value);
-    for (uint32_t i = 0; err == 0 && i < value.rowset_count; i++) {
-        struct publish_rowset rowset;
+    err = version_values_decode(key, bytes, &values);
+    for (uint32_t i = 0; i < values.count; i++) {
+        for (uint32_t j = 0; err == 0 && j < values.items[i].rowset_count; j++) {
+            struct publish_rowset rowset;
 
-        version_value_rowset(&value, i, &rowset);
-        err = add(facts, &(struct fact){.tablet = numbers[0],
-                                        .rowset = rowset.rowset,
-                                        .txn = value.txn,
-                                        .known = KNOWN_BOUND});
+            version_value_rowset(&values.items[i], j, &rowset);
+            err = add(facts, &(struct fact){.tablet = numbers[0],
+                                            .rowset = rowset.rowset,
+                                            .txn = values.items[i].txn,
+                                            .known = KNOWN_BOUND});
+        }
     }
     return err;
 }

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
+#include "common/codec/msgpack.h"
 
 enum {
     VALUE_FORMAT = 2, /* the first byte of every value */
@@ -16,7 +17,9 @@ enum {
     ROWSET_INLINE_FLAG = 1,
     VERSION_REPLACE_FLAG = 1,
     VERSION_PARENT_FLAG = 2,
-    VERSION_ROWSET_BYTES = 8 + 16
+    VERSION_BATCH_FLAG = 4,
+    VALUE_HEADER_BYTES = 1 + NUMBER_BYTES,
+    BATCH_FIRST_BYTES = 1024
 };
 
 static void add_number(struct store_key *key, uint64_t number)
@@ -288,6 +291,88 @@ int version_value_decode(struct slice key, struct slice bytes, struct version_va
         value->rowsets = cursor_bytes(&cursor, (size_t)count * VERSION_ROWSET_BYTES).data;
     value->rowset_count = cursor.err == 0 ? count : 0;
     return cursor_finish(&cursor);
+}
+
+/* │ flags 1 │ prev 8 │ table 8 │ bound at 8 │, then for each version, as msgpack integers, its
+ * version, txn and rowset minus those before, and its bytes, followed by │ digest 16 │ */
+void version_batch_add(struct version_batch *batch, const struct version_value *value,
+                       const struct publish_rowset *rowset)
+{
+    struct buf *out = &batch->bytes;
+    TG_CHECK(!value->replace && value->parent == 0 && value->rowset_count == 1);
+    if (batch->count == 0) {
+        (void)buf_reserve(out, BATCH_FIRST_BYTES);
+        begin_value(out);
+        buf_append_u8(out, VERSION_BATCH_FLAG);
+        buf_append_u64le(out, value->prev);
+        buf_append_u64le(out, value->table);
+        buf_append_u64le(out, value->bound_us);
+        batch->last = value->prev;
+    }
+    TG_CHECK(batch->count < VERSION_BATCH_MAX && value->prev == batch->last &&
+             value->version > value->prev);
+    mp_uint(out, value->version - batch->last);
+    mp_int(out, (int64_t)(value->txn - batch->txn));
+    mp_int(out, (int64_t)(rowset->rowset - batch->rowset));
+    mp_uint(out, value->bytes);
+    buf_append(out, rowset->digest.bytes, sizeof rowset->digest.bytes);
+    batch->count++;
+    batch->last = value->version;
+    batch->txn = value->txn;
+    batch->rowset = rowset->rowset;
+}
+
+void version_batch_finish(struct slice key, struct version_batch *batch)
+{
+    end_value(key, VALUE_HEADER_BYTES, &batch->bytes);
+}
+
+static void read_batch(struct cursor *cursor, version_t last, struct version_values *values)
+{
+    struct version_value value = {.version = cursor_u64le(cursor), .rowset_count = 1};
+    rowset_id rowset = 0;
+    value.table = cursor_u64le(cursor);
+    value.bound_us = cursor_u64le(cursor);
+    while (cursor->err == 0 && value.version < last && values->count < VERSION_BATCH_MAX) {
+        uint8_t *stored = values->rowsets[values->count];
+        struct digest digest = {0};
+        value.prev = value.version;
+        value.version += mp_read_uint(cursor);
+        value.txn += (uint64_t)mp_read_int(cursor);
+        rowset += (uint64_t)mp_read_int(cursor);
+        value.bytes = mp_read_uint(cursor);
+        read_digest(cursor, &digest);
+        if (value.version <= value.prev)
+            cursor_fail(cursor, TG_CORRUPT);
+        store_u64le(stored, rowset);
+        memcpy(stored + NUMBER_BYTES, digest.bytes, sizeof digest.bytes);
+        value.rowsets = stored;
+        values->items[values->count++] = value;
+    }
+    if (values->count == 0 || value.version != last)
+        cursor_fail(cursor, TG_CORRUPT);
+}
+
+int version_values_decode(struct slice key, struct slice bytes, struct version_values *values)
+{
+    struct cursor cursor;
+    uint64_t numbers[2]; /* tablet, version */
+    int err = store_key_parse(key, 2, numbers);
+    values->count = 0;
+    if (err != 0)
+        return err;
+    if (bytes.len > VALUE_HEADER_BYTES && bytes.data[VALUE_HEADER_BYTES] == VERSION_BATCH_FLAG) {
+        open_value(&cursor, key, bytes, SIZE_MAX);
+        (void)cursor_u8(&cursor);
+        read_batch(&cursor, numbers[1], values);
+        err = cursor_finish(&cursor);
+    } else {
+        err = version_value_decode(key, bytes, &values->items[0]);
+        values->items[values->count++].version = numbers[1];
+    }
+    if (err != 0)
+        values->count = 0;
+    return err;
 }
 
 void version_value_rowset(const struct version_value *value, uint32_t index,

@@ -10,8 +10,8 @@
  *     tablet   │ tablet 8 │                      → struct tablet_value
  *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
  *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
- *     version  │ tablet 8 │ version 8 │          → struct version_value
- *     external │ tablet 8 │ version 8 │          → the same, for an ENTRY_EXTERNAL (pack.h)
+ *     version  │ tablet 8 │ version 8 │          → struct version_values, up to that version
+ *     external │ tablet 8 │ version 8 │          → one version, for an ENTRY_EXTERNAL (pack.h)
  *     checkpoint │ tablet 8 │                    → a record (pack_store.h)
  *     pack     │ tablet 8 │ series 8 │ last version 8 │ offset 8 │ → a chunk of a pack
  *     run      │ tablet 8 │ part 8 │             → struct rowset_value; empty while unfinished
@@ -106,6 +106,7 @@ int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value 
 
 /* A bound version. */
 struct version_value {
+    version_t version; /* from the key; used only with batches and version_values */
     bool replace;
     version_t parent;
     version_t prev;
@@ -119,9 +120,33 @@ struct version_value {
 /* `rowsets` has value->rowset_count items. */
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out);
+/* A batch is TG_CORRUPT; version_values_decode reads both kinds. */
 int version_value_decode(struct slice key, struct slice bytes, struct version_value *value);
 void version_value_rowset(const struct version_value *value, uint32_t index,
                           struct publish_rowset *rowset);
+
+/* Builds a record of consecutive versions, each of which adds one rowset (version_batch.h). Starts zeroed. */
+enum { VERSION_BATCH_MAX = 64, VERSION_ROWSET_BYTES = 8 + 16 };
+struct version_batch {
+    uint32_t count;
+    version_t last;
+    txn_id txn; /* these two are of the last version */
+    rowset_id rowset;
+    struct buf bytes;
+};
+void version_batch_add(struct version_batch *batch, const struct version_value *value,
+                       const struct publish_rowset *rowset);
+/* Completes batch->bytes. */
+void version_batch_finish(struct slice key, struct version_batch *batch);
+
+/* The versions of either kind of record, ascending. The rowsets of a batch are copied; those of any
+ * other record point into `bytes`. */
+struct version_values {
+    uint32_t count; /* 0 after an error */
+    struct version_value items[VERSION_BATCH_MAX];
+    uint8_t rowsets[VERSION_BATCH_MAX][VERSION_ROWSET_BYTES];
+};
+int version_values_decode(struct slice key, struct slice bytes, struct version_values *values);
 
 /* Wraps an encoded record. The decoded slice points into `bytes`. */
 void record_value_encode(struct slice key, struct slice record, struct buf *out);

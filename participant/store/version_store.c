@@ -5,14 +5,26 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/store/version_batch.h"
 
 enum { BIND_BYTES = 160, BIND_ROWSET_BYTES = 96 };
+
+/* A tablet of the message. What its binds change is written at the end. */
+struct bound_tablet {
+    tablet_id id;
+    struct tablet_value value;
+    bool rebuilt, changed;
+    struct version_batch batch;
+    UT_hash_handle hh;
+};
 
 struct bind_work {
     struct store_work work; /* must be first */
@@ -24,31 +36,41 @@ struct bind_work {
     uint8_t *status;
     version_store_done done;
     void *data;
-    MDB_dbi database;                             /* of the current bind's record */
-    struct bind_staged staged[LOADS_PER_TXN_MAX]; /* scratch for the current bind */
+    bool may_batch;
+    struct bound_tablet *tablets;
+    MDB_dbi database;            /* of the current bind's record */
+    struct bind_staged staged[]; /* scratch for the current bind */
 };
 
-/* Reads the tablet record. If it is missing or corrupt, derives it from the version records and
- * sets *rebuilt. */
-static int read_tablet(struct bind_work *self, struct lmdb_txn *txn,
-                       const struct publish_bind *bind, struct tablet_value *value, bool *rebuilt)
+/* Reads the tablet record once. If it is missing or corrupt, derives it from the version records. */
+static struct bound_tablet *read_tablet(struct bind_work *self, struct lmdb_txn *txn,
+                                        const struct publish_bind *bind)
 {
+    const unsigned hash = (unsigned)(bind->tablet * UINT64_C(0x9e3779b97f4a7c15) >> 32);
+    struct bound_tablet *tablet;
     struct store_key key;
     struct slice bytes;
+    HASH_FIND_BYHASHVALUE(hh, self->tablets, &bind->tablet, sizeof bind->tablet, hash, tablet);
+    if (tablet != NULL)
+        return tablet;
+    tablet = tg_must_calloc(1, sizeof *tablet);
+    tablet->id = bind->tablet;
+    HASH_ADD_BYHASHVALUE(hh, self->tablets, id, sizeof tablet->id, hash, tablet);
     store_key_tablet(&key, bind->tablet);
-    *rebuilt = !lmdb_txn_get(txn, self->store->db_tablet, store_key_slice(&key), &bytes) ||
-               tablet_value_decode(store_key_slice(&key), bytes, value) != 0;
-    if (!*rebuilt)
-        return 0;
-    *value = (struct tablet_value){.state = TABLET_LIVE,
-                                   .table = bind->table,
-                                   .partition = STORE_PARTITION,
-                                   .schema = 1,
-                                   .last = version_last_recorded(self->store, txn, bind->tablet)};
-    if (value->last != 0)
+    tablet->rebuilt = !lmdb_txn_get(txn, self->store->db_tablet, store_key_slice(&key), &bytes) ||
+                      tablet_value_decode(store_key_slice(&key), bytes, &tablet->value) != 0;
+    if (!tablet->rebuilt)
+        return tablet;
+    tablet->value =
+        (struct tablet_value){.state = TABLET_LIVE,
+                              .table = bind->table,
+                              .partition = STORE_PARTITION,
+                              .schema = 1,
+                              .last = version_last_recorded(self->store, txn, bind->tablet)};
+    if (tablet->value.last != 0)
         log_error("store", "corrupt tablet record rebuilt tablet=%lu last=%lu", bind->tablet,
-                  value->last);
-    return txn->err;
+                  tablet->value.last);
+    return tablet;
 }
 
 static bool same_version(const struct version_value *value, const struct publish_bind *bind)
@@ -111,45 +133,66 @@ static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct 
     return same || err == TG_EXPIRED;
 }
 
-static int read_facts(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
-                      struct bind_facts *facts)
+/* Compares a bind up to the tablet's last version with what is stored. Returns false if the version is
+ * packed and has no record. */
+static bool read_bound(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
+                       struct bind_facts *facts)
 {
-    TG_CHECK(bind->rowset_count <= LOADS_PER_TXN_MAX);
     struct store_key key;
     struct slice bytes;
-    struct version_value version = {0};
+    struct version_values values;
     struct checkpoint checkpoint;
-    bool packed = bind->version <= facts->last &&
-                  checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0 &&
-                  bind->version <= checkpoint.version;
-    facts->staged = self->staged;
+    version_t last = bind->version; /* of the record */
+    bool has_checkpoint = checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0;
+    bool packed = has_checkpoint && bind->version <= checkpoint.version;
+    int err;
     store_key_version(&key, bind->tablet, bind->version);
-    self->database =
-        packed && lmdb_txn_get(txn, self->store->db_external, store_key_slice(&key), &bytes)
-            ? self->store->db_external
-            : self->store->db_version;
-    if (lmdb_txn_get(txn, self->database, store_key_slice(&key), &bytes)) {
-        facts->bound = version_value_decode(store_key_slice(&key), bytes, &version) == 0;
-        facts->corrupt = !facts->bound;
-        if (packed) /* the predecessors of resident entries are not kept */
-            version.prev = bind->prev;
-        facts->bound_same = facts->bound && same_version(&version, bind);
-    } else if (packed) {
-        /* No record would own rowsets that were staged again, so they are left as garbage. */
-        memset(self->staged, 0, bind->rowset_count * sizeof *self->staged);
+    if (packed && lmdb_txn_get(txn, self->store->db_external, store_key_slice(&key), &bytes)) {
+        self->database = self->store->db_external;
+        err = version_values_decode(store_key_slice(&key), bytes, &values);
+    } else {
+        err = version_batch_seek(self->store, txn, bind->tablet, bind->version, &last, &values);
+    }
+    if (packed && last != bind->version) {
         facts->bound = true;
         facts->bound_same = same_packed(self->store, txn, bind);
-        return txn->err;
+        return false;
     }
+    facts->corrupt =
+        err == TG_CORRUPT && (last == bind->version || (self->may_batch && has_checkpoint));
     if (facts->corrupt)
         log_error("store", "corrupt version record tablet=%lu version=%lu", bind->tablet,
                   bind->version);
+    for (uint32_t i = 0; i < values.count; i++) {
+        struct version_value *value = &values.items[i];
+        if (value->version != bind->version)
+            continue;
+        if (packed) /* the predecessors of resident entries are not kept */
+            value->prev = bind->prev;
+        facts->bound = true;
+        facts->bound_same = same_version(value, bind);
+        bind->bytes = value->bytes;
+    }
+    return true;
+}
+
+static int read_facts(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
+                      struct bind_facts *facts)
+{
+    facts->staged = self->staged;
+    self->database = self->store->db_version;
+    if (bind->version <= facts->last && !read_bound(self, txn, bind, facts)) {
+        /* No record would own rowsets that were staged again, so they are left as garbage. */
+        memset(self->staged, 0, bind->rowset_count * sizeof *self->staged);
+        return txn->err;
+    }
     uint64_t staged_bytes = 0;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         read_staged(self, txn, bind, i, facts->corrupt);
         staged_bytes += self->staged[i].bytes;
     }
-    bind->bytes = facts->bound ? version.bytes : staged_bytes;
+    if (!facts->bound)
+        bind->bytes = staged_bytes;
     return txn->err;
 }
 
@@ -167,13 +210,14 @@ static int unstage(struct bind_work *self, struct lmdb_txn *txn, const struct pu
     return txn->err;
 }
 
-static int write_version(struct bind_work *self, struct lmdb_txn *txn,
+static int write_version(struct bind_work *self, struct lmdb_txn *txn, struct bound_tablet *tablet,
                          const struct publish_bind *bind)
 {
     TG_CHECK(bind->version > bind->prev);
     for (uint32_t i = 0; i < bind->rowset_count; i++)
         TG_CHECK(self->staged[i].sealed);
-    struct version_value version = {.replace = bind->replace,
+    struct version_value version = {.version = bind->version,
+                                    .replace = bind->replace,
                                     .parent = bind->parent,
                                     .prev = bind->prev,
                                     .txn = bind->txn,
@@ -181,6 +225,16 @@ static int write_version(struct bind_work *self, struct lmdb_txn *txn,
                                     .bound_us = self->now_us,
                                     .bytes = bind->bytes,
                                     .rowset_count = bind->rowset_count};
+    bool appends = bind->version > tablet->value.last;
+    bool batched = self->may_batch && appends && bind->rowset_count == 1 && !bind->replace;
+    if (!batched || tablet->batch.count == VERSION_BATCH_MAX)
+        version_batch_put(self->store, txn, tablet->id, &tablet->batch);
+    if (batched) {
+        version_batch_add(&tablet->batch, &version, bind->rowsets);
+        return txn->err;
+    }
+    if (!appends)
+        version_batch_keep_corrupt(self->store, txn, tablet->id, bind->prev);
     struct buf bytes = BUF_INIT;
     struct store_key key;
     store_key_version(&key, bind->tablet, bind->version);
@@ -189,56 +243,63 @@ static int write_version(struct bind_work *self, struct lmdb_txn *txn,
     return txn->err;
 }
 
-static int write_tablet(struct bind_work *self, struct lmdb_txn *txn, tablet_id tablet,
-                        const struct tablet_value *value)
+/* Also frees them. */
+static void write_tablets(struct bind_work *self, struct lmdb_txn *txn)
 {
-    struct buf bytes = BUF_INIT;
-    struct store_key key;
-    store_key_tablet(&key, tablet);
-    tablet_value_encode(store_key_slice(&key), value, &bytes);
-    lmdb_txn_put_buf(txn, self->store->db_tablet, store_key_slice(&key), &bytes);
-    return txn->err;
+    struct bound_tablet *tablet = self->tablets;
+    HASH_CLEAR(hh, self->tablets);
+    for (struct bound_tablet *next; tablet != NULL; tablet = next) {
+        next = tablet->hh.next;
+        version_batch_put(self->store, txn, tablet->id, &tablet->batch);
+        if (tablet->changed) {
+            struct buf bytes = BUF_INIT;
+            struct store_key key;
+            store_key_tablet(&key, tablet->id);
+            tablet_value_encode(store_key_slice(&key), &tablet->value, &bytes);
+            lmdb_txn_put_buf(txn, self->store->db_tablet, store_key_slice(&key), &bytes);
+        }
+        free(tablet);
+    }
 }
 
 static int apply_bind(struct bind_work *self, struct lmdb_txn *txn, struct publish_bind *bind,
                       uint8_t *status)
 {
-    struct tablet_value tablet;
-    struct bind_facts facts = {0};
-    bool rebuilt;
-    int err = read_tablet(self, txn, bind, &tablet, &rebuilt);
-    if (err == 0 && tablet.state == TABLET_DROPPING) {
+    struct bound_tablet *tablet = read_tablet(self, txn, bind);
+    struct bind_facts facts = {.last = tablet->value.last};
+    if (tablet->value.state == TABLET_DROPPING) {
         *status = PUBLISH_LAGGING;
         return 0;
     }
-    facts.last = tablet.last;
-    if (err == 0)
-        err = read_facts(self, txn, bind, &facts);
+    if (bind->version <= facts.last) /* it may repeat a version of the batch */
+        version_batch_put(self->store, txn, tablet->id, &tablet->batch);
+    int err = read_facts(self, txn, bind, &facts);
     if (err != 0)
         return err;
     *status = (uint8_t)self->decide(bind, &facts);
     if (*status != PUBLISH_BOUND)
         return 0;
     if (!facts.bound)
-        err = write_version(self, txn, bind);
-    if (tablet.last < bind->version)
-        tablet.last = bind->version;
-    if (err == 0 && (rebuilt || tablet.last != facts.last))
-        err = write_tablet(self, txn, bind->tablet, &tablet);
+        err = write_version(self, txn, tablet, bind);
+    tablet->changed |= tablet->rebuilt || bind->version > facts.last;
+    if (bind->version > facts.last)
+        tablet->value.last = bind->version;
     return err != 0 ? err : unstage(self, txn, bind);
 }
 
 static int bind_apply(struct store_work *work, struct lmdb_txn *txn)
 {
     struct bind_work *self = (struct bind_work *)work;
-    for (uint32_t i = 0; i < self->count; i++) {
+    self->may_batch = version_batch_allowed(self->store, txn);
+    /* An error aborts the transaction, which may already contain earlier binds of this message. */
+    for (uint32_t i = 0; i < self->count && txn->err == 0; i++) {
         int err = apply_bind(self, txn, &self->binds[i], &self->status[i]);
-        if (err != 0) {
-            /* Abort the transaction, which may already contain earlier binds of this message. */
+        if (err != 0)
             txn->err = err;
-            return err;
-        }
     }
+    write_tablets(self, txn);
+    if (txn->err != 0)
+        return txn->err;
     FAILPOINT("part.bind_before_commit");
     return 0;
 }
@@ -256,7 +317,11 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data)
 {
-    struct bind_work *self = tg_must_calloc(1, sizeof *self);
+    uint32_t rowsets_max = 0;
+    for (uint32_t i = 0; i < count; i++)
+        rowsets_max = MAX(rowsets_max, binds[i].rowset_count);
+    TG_CHECK(rowsets_max <= LOADS_PER_TXN_MAX);
+    struct bind_work *self = tg_must_calloc(1, sizeof *self + rowsets_max * sizeof *self->staged);
     /* The transaction is already committed, so binding may use the reserves. */
     self->work = (struct store_work){.essential = true, .apply = bind_apply, .done = bind_done};
     self->store = store;
@@ -290,6 +355,7 @@ struct walk {
     uint64_t version[2]; /* tablet, version */
     int (*fn)(void *data, const struct version_record *);
     void *data;
+    struct version_values values; /* of the current record */
     struct publish_rowset rowsets[LOADS_PER_TXN_MAX];
 };
 
@@ -308,11 +374,16 @@ static void parse_version_key(struct walk *walk, bool valid)
     walk->version_valid = valid;
 }
 
+static bool decode_record(struct walk *walk)
+{
+    return version_values_decode(walk->versions.key, walk->versions.value, &walk->values) == 0;
+}
+
 static int visit_version(struct walk *walk, const struct version_value *value)
 {
     struct version_record record = {.tablet = walk->version[0],
                                     .table = value->table,
-                                    .version = walk->version[1],
+                                    .version = value->version,
                                     .prev = value->prev,
                                     .txn = value->txn,
                                     .replace = value->replace,
@@ -342,11 +413,9 @@ static int walk_checkpoint(struct walk *walk, tablet_id tablet, version_t *last,
                        &(struct version_record){.tablet = tablet, .checkpoint = &checkpoint});
     while (err == 0 && intact && walk->version_valid && walk->version[0] == tablet &&
            walk->version[1] <= checkpoint.version) {
-        struct version_value value;
-        intact = count++ < checkpoint.resident &&
-                 version_value_decode(walk->versions.key, walk->versions.value, &value) == 0;
+        intact = count++ < checkpoint.resident && decode_record(walk) && walk->values.count == 1;
         if (intact)
-            err = visit_version(walk, &value);
+            err = visit_version(walk, &walk->values.items[0]);
         parse_version_key(walk, lmdb_cursor_next(&walk->versions));
     }
     *last = checkpoint.version;
@@ -361,18 +430,19 @@ static int walk_versions(struct walk *walk, tablet_id tablet, version_t *first, 
 {
     int err = 0;
     while (err == 0 && walk->version_valid && walk->version[0] == tablet) {
-        struct version_value value;
+        const struct version_value *values = walk->values.items;
         version_t version = walk->version[1];
         if (*first_missing != 0) {
             /* Skip the rest of the tablet. */
-        } else if (version_value_decode(walk->versions.key, walk->versions.value, &value) != 0) {
-            *first_missing = version;
-        } else if (value.prev != *last) {
-            *first_missing = value.prev > *last ? value.prev : version;
+        } else if (!decode_record(walk)) {
+            *first_missing = version_batch_allowed(walk->store, &walk->txn) ? *last + 1 : version;
+        } else if (values[0].prev != *last) {
+            *first_missing = values[0].prev > *last ? values[0].prev : values[0].version;
         } else {
-            *first = *first == 0 ? version : *first;
+            *first = *first == 0 ? values[0].version : *first;
             *last = version;
-            err = visit_version(walk, &value);
+            for (uint32_t i = 0; i < walk->values.count && err == 0; i++)
+                err = visit_version(walk, &values[i]);
         }
         parse_version_key(walk, lmdb_cursor_next(&walk->versions));
     }

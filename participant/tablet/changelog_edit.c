@@ -238,6 +238,8 @@ int changelog_truncate(struct tablet_set *set, tablet_id tablet, version_t keep,
         err = TG_EXPIRED;
     } else if (keep < change.before.version) {
         err = truncate_packs(&state, keep, &change);
+    } else {
+        change.last_kept = version_map_floor(&state.map, keep);
     }
     if (err == 0)
         err = tablet_set_change(set, &state, &change, manifest);

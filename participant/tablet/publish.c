@@ -45,27 +45,6 @@ static void end_call(struct publish_call *call, int err)
     free(call);
 }
 
-/* Exposes a durable bind to readers. Completions arrive in commit order, so bind->prev is normally
- * the map's last version. */
-static void expose(struct publish_call *call, const struct publish_bind *bind, uint8_t *status)
-{
-    struct version_map snapshot;
-    bool already;
-    tablet_set_snapshot(call->set, bind->tablet, &snapshot);
-    enum publish_status check = version_map_bind_check(&snapshot, bind, &already);
-    version_map_close(&snapshot);
-    if (check == PUBLISH_BOUND && already)
-        return;
-    int err = tablet_set_append(call->set, bind);
-    if (err == 0)
-        return;
-    /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
-     * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
-    log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s", bind->tablet,
-              bind->version, log_quote(tg_strerror(err)));
-    *status = err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
-}
-
 /* Rate-limited, because the leader retries many times per second. */
 static void log_refused(const struct publish_call *call, uint32_t first, uint32_t count)
 {
@@ -87,15 +66,14 @@ static void on_bound(void *data, int err)
     uint32_t first = 0;
     FAILPOINT("part.bind_after_commit_before_reply");
     for (uint32_t i = 0; i < call->reply.count && err == 0; i++) {
-        const struct publish_bind *bind = &call->message.binds[i];
-        if (call->reply.status[i] == PUBLISH_BOUND)
-            expose(call, bind, &call->reply.status[i]);
-        else if (refused++ == 0)
+        if (call->reply.status[i] != PUBLISH_BOUND && refused++ == 0)
             first = i;
-        tablet_set_note_visible(call->set, bind->tablet, bind->visible);
     }
     if (err == 0)
+{
+        tablet_set_expose(call->set, call->message.binds, call->reply.count, call->reply.status);
         pending_binds_clear(tablet_set_pending(call->set), call->pending);
+}
     if (refused > 0)
         log_refused(call, first, refused);
     end_call(call, err);

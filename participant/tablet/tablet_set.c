@@ -32,7 +32,7 @@
 #include "common/base/log.h"
 #include "participant/store/version_store.h"
 
-enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64 };
+enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64, BINDS_PER_LOCK = 256 };
 
 /* The states of a tablet that were taken during one period. Trimming starts a new period and waits
  * for the previous group to close, like an RCU grace period. */
@@ -184,15 +184,63 @@ static void discard_runs(struct tablet_set *set, struct tablet *tablet)
     mark_changed(set, tablet);
 }
 
-int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
+static int append(struct tablet_set *set, struct tablet *tablet, const struct publish_bind *bind)
 {
-    pthread_rwlock_wrlock(&set->lock);
-    struct tablet *tablet = find_or_insert(set, bind->tablet);
     int err = version_map_append(&tablet->map, bind);
     if (err == 0 && bind->version <= tablet->visible)
         mark_changed(set, tablet);
+    return err;
+}
+
+int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
+{
+    pthread_rwlock_wrlock(&set->lock);
+    int err = append(set, find_or_insert(set, bind->tablet), bind);
     pthread_rwlock_unlock(&set->lock);
     return err;
+}
+
+static void note_visible(struct tablet_set *set, struct tablet *tablet, version_t version)
+{
+    if (tablet == NULL || version <= tablet->visible)
+        return;
+    if (tablet->visible < version_map_last(&tablet->map))
+        mark_changed(set, tablet);
+    tablet->visible = version;
+}
+
+/* Completions arrive in commit order, so bind->prev is normally the map's last version. */
+static enum publish_status expose(struct tablet_set *set, struct tablet *tablet,
+                                  const struct publish_bind *bind)
+{
+    bool already;
+    if (bind->version <= version_map_last(&tablet->map) &&
+        version_map_bind_check(&tablet->map, bind, &already) == PUBLISH_BOUND && already)
+        return PUBLISH_BOUND;
+    int err = append(set, tablet, bind);
+    if (err == 0)
+        return PUBLISH_BOUND;
+    /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
+     * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
+    log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s", bind->tablet,
+              bind->version, log_quote(tg_strerror(err)));
+    return err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
+}
+
+void tablet_set_expose(struct tablet_set *set, const struct publish_bind *binds, uint32_t count,
+                       uint8_t *status)
+{
+    for (uint32_t i = 0; i < count;) {
+        pthread_rwlock_wrlock(&set->lock);
+        for (uint32_t end = i + BINDS_PER_LOCK; i < count && i < end; i++) {
+            bool bound = status[i] == PUBLISH_BOUND;
+            struct tablet *tablet = (bound ? find_or_insert : find)(set, binds[i].tablet);
+            if (bound)
+                status[i] = (uint8_t)expose(set, tablet, &binds[i]);
+            note_visible(set, tablet, binds[i].visible);
+        }
+        pthread_rwlock_unlock(&set->lock);
+    }
 }
 
 static void suspect(struct tablet_set *set, struct tablet *tablet)
@@ -441,12 +489,7 @@ version_t tablet_set_last(struct tablet_set *set, tablet_id tablet)
 void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t version)
 {
     pthread_rwlock_wrlock(&set->lock);
-    struct tablet *found = find(set, tablet);
-    if (found != NULL && version > found->visible) {
-        if (found->visible < version_map_last(&found->map))
-            mark_changed(set, found);
-        found->visible = version;
-    }
+    note_visible(set, find(set, tablet), version);
     pthread_rwlock_unlock(&set->lock);
 }
 

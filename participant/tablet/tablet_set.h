@@ -26,6 +26,11 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);
 
+/* Appends the binds whose status is PUBLISH_BOUND, unless the map has them, and changes the status of
+ * those that fail. Notes `visible` for all. */
+void tablet_set_expose(struct tablet_set *set, const struct publish_bind *binds, uint32_t count,
+                       uint8_t *status);
+
 /* tablet_set_note_loss clears them, because they may include versions that were declared lost. */
 struct pending_binds *tablet_set_pending(struct tablet_set *set);
 

@@ -76,8 +76,22 @@ static void try_rowset_value(struct slice bytes)
     buf_close(&once);
 }
 
+/* Supplies the checksum, which the fuzzer could not find. */
+static void try_version_batch(struct slice bytes)
+{
+    struct buf record = BUF_INIT;
+    struct version_values values;
+    struct store_key key;
+    store_key_version(&key, 1, 100);
+    record_value_encode(store_key_slice(&key), bytes, &record);
+    if (version_values_decode(store_key_slice(&key), buf_slice(&record), &values) == 0)
+        TG_CHECK(values.items[values.count - 1].version == 100);
+    buf_close(&record);
+}
+
 static void try_version_value(struct slice bytes)
 {
+    try_version_batch(bytes);
     struct version_value value;
     struct publish_rowset *rowsets;
     struct buf once = BUF_INIT;

@@ -78,7 +78,7 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
 {
     struct tablet_value tablet;
     struct staged_value staged;
-    struct version_value version;
+    struct version_values versions;
     struct rowset_value rowset;
     struct slice record;
     if (database == store->db_manifest || database == store->db_pack ||
@@ -89,7 +89,7 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
     if (database == store->db_staged)
         return staged_value_decode(at->key, at->value, &staged) == 0;
     if (database == store->db_version)
-        return version_value_decode(at->key, at->value, &version) == 0;
+        return version_values_decode(at->key, at->value, &versions) == 0;
     return rowset_value_decode(at->key, at->value, &rowset) == 0;
 }
 

@@ -236,6 +236,34 @@ static void test_corruption_found_and_repaired(void **state)
     }
 }
 
+/* A clone binds its versions in one transaction, so they share a record. */
+static void test_corrupt_batch_found_and_repaired(void **state)
+{
+    version_t bound;
+
+    for (unsigned i = 0; i < 2; i++) {
+        teardown(state);
+        setup(state);
+        struct pair *pair = *state;
+        struct record record = {.database = pair->here->store->db_version};
+
+        fixture_raise_level(pair->here);
+        for (version_t v = 1; v <= VERSIONS; v++)
+            add_version(pair->there, pair->there_set, v, SMALL);
+        assert_int_equal(run(pair, 0, &bound), 0);
+        store_key_version(&record.key, TABLET, VERSIONS);
+        on_disk(pair, read_record, &record);
+        flip(pair, &record, 77);
+        assert_int_equal(i == 0 ? scrub(pair) : start(pair), 1);
+        pair->untrusted = true; /* so it cannot take a snapshot */
+        pair->reads = 0;
+        assert_int_equal(run(pair, 1, &bound), 0);
+        assert_int_equal(pair->reads, 0);
+        assert_intact(pair);
+        buf_close(&record.bytes);
+    }
+}
+
 /* No intact record describes the version. */
 static void test_all_records_of_version_corrupt(void **state)
 {
@@ -407,6 +435,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_bit_flips_never_return_wrong_data),
         TEST(test_corruption_found_and_repaired),
+        TEST(test_corrupt_batch_found_and_repaired),
         TEST(test_all_records_of_version_corrupt),
         TEST(test_single_replica_repairs_itself),
         TEST(test_missing_record_recloned),

@@ -48,6 +48,13 @@ static inline void fixture_reopen(struct fixture *fixture)
     fixture_open(fixture);
 }
 
+static inline void fixture_raise_level(struct fixture *fixture)
+{
+    struct store_identity identity = {.feature_level = 2};
+
+    assert_int_equal(store_identity_save(fixture->store, &identity), 0);
+}
+
 static inline int fixture_setup(void **state)
 {
     struct fixture *fixture = calloc(1, sizeof *fixture);

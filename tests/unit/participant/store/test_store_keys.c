@@ -216,6 +216,60 @@ static void test_version_value(void **state)
     buf_close(&bytes);
 }
 
+static void test_version_batch(void **state)
+{
+    (void)state;
+    struct publish_rowset rowsets[] = {{.rowset = 9, .digest = {"0123456789abcde"}},
+                                       {.rowset = 3, .digest = {"fedcba987654321"}}};
+    const struct version_value added[] = {
+        {.version = 3,
+         .prev = 1,
+         .txn = 20,
+         .table = 7,
+         .bound_us = 4,
+         .bytes = 5,
+         .rowset_count = 1},
+        {.version = 8, .prev = 3, .txn = 18, .bytes = 200, .rowset_count = 1}};
+    struct version_batch batch = {0};
+    struct version_values values;
+    struct store_key stored;
+    store_key_version(&stored, 5, 8);
+    const struct slice key = store_key_slice(&stored);
+    for (int i = 0; i < 2; i++)
+        version_batch_add(&batch, &added[i], &rowsets[i]);
+    version_batch_finish(key, &batch);
+    assert_bytes(&(struct buf){.data = batch.bytes.data + 9, .len = batch.bytes.len - 9},
+                 "\4\1\0\0\0\0\0\0\0\7\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0"
+                 "\2\24\11\5"
+                 "0123456789abcde\0"
+                 "\5\376\372\314\310"
+                 "fedcba987654321",
+                 66);
+    assert_int_equal(version_values_decode(key, buf_slice(&batch.bytes), &values), 0);
+    assert_int_equal(values.count, 2);
+    for (int i = 0; i < 2; i++) {
+        const struct version_value *value = &values.items[i];
+        struct publish_rowset rowset;
+        version_value_rowset(value, 0, &rowset);
+        assert_memory_equal(&rowset, &rowsets[i], sizeof rowset);
+        assert_true(value->version == added[i].version && value->prev == added[i].prev &&
+                    value->txn == added[i].txn && value->bytes == added[i].bytes &&
+                    value->table == 7);
+    }
+    for (size_t bit = 0; bit < batch.bytes.len * 8; bit++) {
+        batch.bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+        assert_int_equal(version_values_decode(key, buf_slice(&batch.bytes), &values), TG_CORRUPT);
+        batch.bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
+    }
+    for (version_t last = 0; last < 10; last++) { /* the key must name the last version */
+        store_key_version(&stored, 5, last);
+        version_batch_finish(key, &batch);
+        assert_int_equal(version_values_decode(key, buf_slice(&batch.bytes), &values),
+                         last == 8 ? 0 : TG_CORRUPT);
+    }
+    buf_close(&batch.bytes);
+}
+
 static void test_identity_value(void **state)
 {
     (void)state;
@@ -251,6 +305,7 @@ int main(void)
         cmocka_unit_test(test_staged_value),
         cmocka_unit_test(test_rowset_value),
         cmocka_unit_test(test_version_value),
+        cmocka_unit_test(test_version_batch),
         cmocka_unit_test(test_identity_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

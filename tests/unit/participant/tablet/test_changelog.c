@@ -20,6 +20,7 @@ static struct replica {
     struct tablet_set *set;
 } a, b;
 static struct version_map model;
+static bool batches; /* of version records, at feature level 2 */
 
 static void restart(struct replica *r)
 {
@@ -50,26 +51,45 @@ static int put(const struct replica *r, rowset_id rowset)
     return fixture_put(r->fixture, rowset, rowset, TABLET, size_of(rowset), SIZE_MAX);
 }
 
-static int publish(const struct replica *r, version_t version, rowset_id id)
+static struct publish_bind bind_of(version_t version, rowset_id id, struct publish_rowset *rowset)
 {
-    struct publish_rowset rowset = {id, fixture_digest(id, size_of(id))};
     struct publish_bind bind =
-        publish_bind_of(TABLET, version, version - 2, id, version == EMPTY ? NULL : &rowset);
-    struct publish_wait wait;
+        publish_bind_of(TABLET, version, version - 2, id, version == EMPTY ? NULL : rowset);
 
+    *rowset = (struct publish_rowset){id, fixture_digest(id, size_of(id))};
     bind.replace = version == EMPTY;
-    publish_and_wait(r->fixture, r->set, &bind, 1, &wait);
     if (version > version_map_last(&model))
         assert_int_equal(version_map_append(&model, &bind), 0);
+    return bind;
+}
+
+static int publish(const struct replica *r, version_t version, rowset_id id)
+{
+    struct publish_rowset rowset;
+    struct publish_bind bind = bind_of(version, id, &rowset);
+    struct publish_wait wait;
+
+    publish_and_wait(r->fixture, r->set, &bind, 1, &wait);
     return wait.status[0];
 }
 
+/* With batches, replica a has records that end at 10, 12, 16, 32 and 40. */
 static void load(const struct replica *r, version_t last)
 {
+    struct publish_rowset rowsets[PUBLISH_TEST_BINDS];
+    struct publish_bind binds[PUBLISH_TEST_BINDS];
+    struct publish_wait wait;
+    uint32_t count = 0;
+
     for (version_t v = tablet_set_last(r->set, TABLET) + 2; v <= last; v += 2) {
         if (v != EMPTY)
             assert_int_equal(put(r, v), 0);
-        assert_int_equal(publish(r, v, v), PUBLISH_BOUND);
+        binds[count] = bind_of(v, v, &rowsets[count]);
+        if (++count < PUBLISH_TEST_BINDS && v + 2 <= last)
+            continue;
+        publish_and_wait(r->fixture, r->set, binds, count, &wait);
+        for (; count > 0; count--)
+            assert_int_equal(wait.status[count - 1], PUBLISH_BOUND);
     }
 }
 
@@ -113,9 +133,13 @@ static uint64_t trim(const struct replica *r)
 /* Replica a has the packs (0, 10], (10, 20] and (20, 30]; b is empty. */
 static int setup(void **state)
 {
-    (void)state;
+    batches = *state != NULL;
     fixture_setup((void **)&a.fixture);
     fixture_setup((void **)&b.fixture);
+    if (batches) {
+        fixture_raise_level(a.fixture);
+        fixture_raise_level(b.fixture);
+    }
     assert_int_equal(tablet_set_open(a.fixture->store, &a.set), 0);
     assert_int_equal(tablet_set_open(b.fixture->store, &b.set), 0);
     load(&a, LAST);
@@ -196,15 +220,20 @@ static void check(struct replica *r, version_t start, version_t last, uint32_t r
     free(list);
 }
 
-static size_t count_chunks(const struct replica *r)
+static size_t count_records(const struct replica *r, MDB_dbi database)
 {
     struct lmdb_txn txn;
     MDB_stat stat;
 
     assert_int_equal(lmdb_txn_read(&r->fixture->store->meta, &txn), 0);
-    assert_int_equal(mdb_stat(txn.txn, r->fixture->store->db_pack, &stat), 0);
+    assert_int_equal(mdb_stat(txn.txn, database, &stat), 0);
     lmdb_txn_abort(&txn);
     return stat.ms_entries;
+}
+
+static size_t count_chunks(const struct replica *r)
+{
+    return count_records(r, r->fixture->store->db_pack);
 }
 
 /* Deletes a record of an idle store, or flips a bit in its last byte. */
@@ -562,14 +591,92 @@ static void test_incomplete_tablet_is_not_loaded(void **state)
     }
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+/* ---- batches ---- */
+
+static version_t first_missing(const struct replica *r)
+{
+    version_t version;
+
+    assert_int_equal(version_store_check(r->fixture->store, TABLET, &version), 0);
+    return version;
+}
+
+static void corrupt_batch(version_t last)
+{
+    struct store_key key;
+
+    store_key_version(&key, TABLET, last);
+    damage(&a, a.fixture->store->db_version, &key, false);
+}
+
+static void test_versions_share_records(void **state)
+{
+    struct publish_rowset rowset;
+    struct publish_wait wait;
+
+    (void)state;
+    /* Two are resident, and the others are 32 to 40. */
+    assert_int_equal(count_records(&a, a.fixture->store->db_version), batches ? 4 : 7);
+    assert_int_equal(put(&a, 42), 0);
+    struct publish_bind binds[3] = {bind_of(42, 42, &rowset)};
+    binds[1] = binds[2] = binds[0];
+    binds[2].txn++;
+    publish_and_wait(a.fixture, a.set, binds, 3, &wait);
+    assert_memory_equal(wait.status, ((uint8_t[]){PUBLISH_BOUND, PUBLISH_BOUND, PUBLISH_LAGGING}),
+                        3);
+    check(&a, 0, 42, 11);
+}
+
+/* The batch has 34 to 40. */
+static void test_corrupt_batch_is_bound_again_in_any_order(void **state)
+{
+    (void)state;
+    corrupt_batch(LAST);
+    for (const version_t *v = (version_t[]){40, 36, 38, 34, 0}; *v != 0; v++) {
+        assert_in_range(first_missing(&a), 33, 34);
+        assert_int_equal(publish(&a, *v, *v), PUBLISH_BOUND);
+    }
+    assert_int_equal(first_missing(&a), 0);
+    check(&a, 0, LAST, 10);
+}
+
+static void test_truncation_within_corrupt_batch(void **state)
+{
+    (void)state;
+    corrupt_batch(LAST);
+    struct tablet_state before = state_of(&a);
+    assert_int_equal(changelog_truncate(a.set, TABLET, 37, before.manifest), 0);
+    tablet_state_close(&before);
+    assert_int_equal(first_missing(&a), 33);
+    for (version_t v = 34; v <= 36; v += 2)
+        assert_int_equal(publish(&a, v, v), PUBLISH_BOUND);
+    restart(&a); /* drops the rowsets of the versions that were removed */
+    check(&a, 0, 36, 8);
+}
+
+static void test_packing_within_corrupt_batch(void **state)
+{
+    (void)state;
+    corrupt_batch(LAST);
+    assert_int_equal(pack(&a, 36), 0);
+    for (version_t v = 38; v <= LAST; v += 2)
+        assert_int_equal(publish(&a, v, v), PUBLISH_BOUND);
+    restart(&a); /* drops the rowset that was packed */
+    check(&a, 0, LAST, 8);
+}
+
+#define BATCHED(name)                                          \
+    {                                                          \
+#name "_with_batches", name, setup, teardown, &batches \
+    }
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown), BATCHED(name)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_pack),
         TEST(test_corrupt_rowset_is_not_packed),
-        TEST(test_crash_after_deleting_corrupt_record),
+        cmocka_unit_test_setup_teardown(test_crash_after_deleting_corrupt_record, setup, teardown),
         TEST(test_repeated_publish),
         TEST(test_trim_keeps_what_reads_need),
         TEST(test_trim_waits_for_readers_and_clones),
@@ -580,6 +687,10 @@ int main(void)
         TEST(test_import_replaces_diverged_versions),
         TEST(test_unfinished_import_leaves_nothing),
         TEST(test_incomplete_tablet_is_not_loaded),
+        TEST(test_versions_share_records),
+        BATCHED(test_corrupt_batch_is_bound_again_in_any_order),
+        BATCHED(test_truncation_within_corrupt_batch),
+        BATCHED(test_packing_within_corrupt_batch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
