@@ -72,8 +72,13 @@ const struct message_info *message_find(uint16_t type);
 
 /* Declares struct <tag> and type-safe <tag>_encode, <tag>_decode and <tag>_close, which behave like
  * their record_* counterparts. A message without lists, buffers or a schema need not be closed. */
-#define MESSAGE_DECLARE(tag, FIELDS)                               \
-    RECORD_DECLARE(tag, FIELDS);                                   \
+#define MESSAGE_DECLARE(tag, FIELDS) MESSAGE_DECLARE_WITH(tag, FIELDS, )
+/* The same with further members, which the hooks of a COMPUTED field encode. */
+#define MESSAGE_DECLARE_WITH(tag, FIELDS, MEMBERS)                 \
+    struct tag {                                                   \
+        FIELDS(RECORD_MEMBER) MEMBERS                              \
+    };                                                             \
+    const struct record_layout *tag##_record(void);                \
     void tag##_encode(const struct tag *message, struct buf *out); \
     int tag##_decode(struct slice header, struct tag *message);    \
     void tag##_close(struct tag *message)

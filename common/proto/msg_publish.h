@@ -11,7 +11,7 @@ enum {
     PUBLISH_BINDS_MAX = 16384,
     PUBLISH_ROWSETS_MAX = 65536, /* per message, enforced by the sender */
     /* Upper bound on the encoded size, which must fit in one frame. */
-    PUBLISH_BYTES_MAX = PUBLISH_BINDS_MAX * 75 + PUBLISH_ROWSETS_MAX * 28 + 64
+    PUBLISH_BYTES_MAX = PUBLISH_BINDS_MAX * 76 + PUBLISH_ROWSETS_MAX * 28 + 64
 };
 
 #define PUBLISH_ROWSET_FIELDS(F) \
@@ -38,12 +38,17 @@ RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
 RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
 
 /* Binds are applied in order, in one storage transaction. Fails with TG_FENCED unless node and
- * epoch are the receiver's. */
+ * epoch are the receiver's.
+ *
+ * `binds` is a LIST of up to PUBLISH_BINDS_MAX. Adjacent binds may point to the same rowsets. If
+ * `compact` is set, which needs feature level 2, those that differ only in `tablet` and `prev` are
+ * encoded as a few bytes each. */
+extern const struct record_hooks publish_binds_hooks;
 #define MSG_PUBLISH_FIELDS(F) \
     F(UINT(node_id), node)    \
     F(UINT(uint64_t), epoch)  \
-    F(LIST(RECORD(publish_bind), bind_count, PUBLISH_BINDS_MAX), binds)
-MESSAGE_DECLARE(msg_publish, MSG_PUBLISH_FIELDS);
+    F(COMPUTED(struct publish_bind *, publish_binds_hooks), binds)
+MESSAGE_DECLARE_WITH(msg_publish, MSG_PUBLISH_FIELDS, uint32_t bind_count; bool compact;);
 
 enum publish_status {
     PUBLISH_BOUND = 0,   /* durably bound, now or earlier */

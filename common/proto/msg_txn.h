@@ -103,6 +103,14 @@ enum load_finish {
     F(RAW(struct digest), digest)
 RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
 
+/* Encodes the tablets of a report. `compact` needs feature level 2, and selects a form that does not repeat
+ * equal digests. The other form is that of `list`, a bare record with the LIST. */
+struct msg_load_done;
+void load_report_encode(record_type *list, const struct msg_load_done *message, struct buf *out);
+void load_report_read(record_type *list, struct cursor *cursor, struct msg_load_done *message);
+void load_report_close(void *message);
+extern const struct record_hooks load_report_hooks;
+
 #define MSG_LOAD_DONE_FIELDS(F)                                                                         \
     F(UINT(node_id), node)                                                                              \
     F(UINT(uint64_t), epoch)                                                                            \
@@ -114,14 +122,14 @@ RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
     F(UINT(uint64_t), wait_visible_ms) /* how long a commit waits for VISIBLE */                        \
     F(UINT(uint64_t), rows)            /* loaded */                                                     \
     F(UINT(uint64_t), bytes)           /* received */                                                   \
-    /* Only the tablets that received rows. */                                                          \
-    F(LIST(RECORD(load_report_tablet), tablet_count, LOAD_TABLETS_MAX), tablets)                        \
+    /* Only the tablets that received rows: a LIST of up to LOAD_TABLETS_MAX. */                        \
+    F(COMPUTED(struct load_report_tablet *, load_report_hooks), tablets)                                \
     F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated or skipped */                \
     F(ADDED(RECORD(job_batch)), batch)  /* of a Routine Load */                                         \
     /* If not 0 and the table has another schema, the leader only responds with that and TG_ALTERED. */ \
     F(ADDED(UINT(uint32_t)), schema_id)                                                                 \
     F(ADDED(RECORD(auto_report)), auto_report)
-MESSAGE_DECLARE(msg_load_done, MSG_LOAD_DONE_FIELDS);
+MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count; bool compact;);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy
  * replicas) and TG_STALE (placement changed), which leave the transaction unchanged;

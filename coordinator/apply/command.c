@@ -29,6 +29,24 @@ static RECORD_DEFINE_AS(logged_register, struct msg_register, LOGGED_REGISTER_FI
     F(RAW(struct digest), digest)
 static RECORD_DEFINE_AS(logged_report, struct load_report_tablet, LOGGED_REPORT_FIELDS, );
 
+#define LOGGED_REPORT_LIST_FIELDS(F) \
+    F(LIST(INLINE_AS(load_report_tablet, logged_report), tablet_count, BATCH_BYTES_MAX), tablets)
+static RECORD_DEFINE_AS(logged_report_list, struct msg_load_done, LOGGED_REPORT_LIST_FIELDS,
+                        .bare = true);
+
+static void encode_report(const void *message, struct buf *out)
+{
+    load_report_encode(logged_report_list, message, out);
+}
+
+static void decode_report(struct cursor *cursor, void *message)
+{
+    load_report_read(logged_report_list, cursor, message);
+}
+
+static const struct record_hooks logged_report_hooks = {encode_report, decode_report,
+                                                        load_report_close};
+
 #define LOGGED_LOAD_DONE_FIELDS(F)                                           \
     F(UINT(node_id), node)                                                   \
     F(UINT(uint64_t), epoch)                                                 \
@@ -39,7 +57,7 @@ static RECORD_DEFINE_AS(logged_report, struct load_report_tablet, LOGGED_REPORT_
     F(RANGE(enum load_finish, LOAD_FINISH_NONE, LOAD_FINISH_COMMIT), finish) \
     F(UINT(uint64_t), rows)                                                  \
     F(UINT(uint64_t), bytes)                                                 \
-    F(LIST(INLINE_AS(load_report_tablet, logged_report), tablet_count, BATCH_BYTES_MAX), tablets)
+    F(COMPUTED(struct load_report_tablet *, logged_report_hooks), tablets)
 static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE_FIELDS, );
 
 RECORD_DEFINE(imported_label, IMPORTED_LABEL_FIELDS, );
@@ -160,6 +178,8 @@ uint32_t command_level(const struct command *command)
 {
     const struct command_info *info = info_of(command);
     uint32_t level = record_level(info->record, (const char *)command + BODY_OFFSET);
+    if (command->type == COMMAND_LOAD_DONE && command->load_done.message.compact && level < 2)
+        level = 2;
     return level > info->level ? level : info->level;
 }
 

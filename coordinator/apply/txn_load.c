@@ -64,7 +64,7 @@ static uint8_t rejoined_slots(const struct state *state, const struct tablet *ta
 /* Validates one tablet of the report and sets *sealed to the seals that count. Slots that were
  * freed or reused since the load was planned do not (rule 17). */
 static int check_tablet(const struct state *state, const struct txn *txn,
-                        const struct txn_load *load, const struct table *table,
+                        const struct txn_load *load, const struct table *table, bool has_rejoined,
                         const struct load_report_tablet *report, uint8_t *sealed,
                         struct tg_errmsg *msg)
 {
@@ -87,8 +87,9 @@ static int check_tablet(const struct state *state, const struct txn *txn,
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " is reported without rows",
                        report->tablet);
     /* The seal of a replica that is catching up is recorded, but does not count for the quorum. */
-    unsigned held = report->sealed & tablet_planned(tablet, load->rowset) &
-                    ~(unsigned)rejoined_slots(state, tablet, load->rowset);
+    unsigned held = report->sealed & tablet_planned(tablet, load->rowset);
+    if (has_rejoined)
+        held &= ~(unsigned)rejoined_slots(state, tablet, load->rowset);
     uint8_t healthy = (uint8_t)(held & (unsigned)~tablet_lagging(tablet));
     *sealed = (uint8_t)(held & (healthy | tablet_catching_up(tablet)));
     if ((uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
@@ -106,19 +107,25 @@ static int check_report(const struct state *state, const struct txn *txn,
     if (message->tablet_count > LOAD_TABLETS_MAX)
         return tg_fail(msg, TG_INVALID, "a load writes at most %d tablets", LOAD_TABLETS_MAX);
     struct txn_load_tablet *checked = tg_must_calloc(message->tablet_count, sizeof *checked);
+    bool ascending = true, has_rejoined = false;
+    for (uint32_t i = 0; i < state->participants.count; i++)
+        has_rejoined |= load->rowset < state->participants.list[i].lost_below;
     for (uint32_t i = 0; i < message->tablet_count; i++) {
         const struct load_report_tablet *report = &message->tablets[i];
         checked[i] = (struct txn_load_tablet){.tablet = report->tablet,
                                               .rows = report->rows,
                                               .bytes = report->bytes,
                                               .digest = report->digest};
-        int err = check_tablet(state, txn, load, table, report, &checked[i].sealed, msg);
+        ascending &= i == 0 || checked[i - 1].tablet < report->tablet;
+        int err =
+            check_tablet(state, txn, load, table, has_rejoined, report, &checked[i].sealed, msg);
         if (err != 0) {
             free(checked);
             return err;
         }
     }
-    qsort(checked, message->tablet_count, sizeof *checked, compare_tablets);
+    if (!ascending)
+        qsort(checked, message->tablet_count, sizeof *checked, compare_tablets);
     for (uint32_t i = 1; i < message->tablet_count; i++) {
         if (checked[i - 1].tablet == checked[i].tablet) {
             free(checked);

@@ -47,7 +47,8 @@ unsigned tablet_id_hash(tablet_id id)
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id)
 {
     struct tablet *found;
-    HASH_FIND_BYHASHVALUE(hh, catalog->tablets, &id, sizeof id, tablet_id_hash(id), found);
+    const unsigned hash = tablet_id_hash(id); /* the macro evaluates it many times */
+    HASH_FIND_BYHASHVALUE(hh, catalog->tablets, &id, sizeof id, hash, found);
     return found;
 }
 
@@ -122,6 +123,9 @@ void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
     HASH_ADD_BYHASHVALUE(hh, catalog->tablets, id, sizeof tablet->id, tablet_id_hash(tablet->id),
                          tablet);
+    /* uthash would wait for chains of ten, and each commit looks up its tablets many times. */
+    if (HASH_COUNT(catalog->tablets) > tablet->hh.tbl->num_buckets)
+        HASH_EXPAND_BUCKETS(hh, tablet->hh.tbl, unused);
     tablet->table->has_losses |= tablet->loss_count > 0;
     catalog->lagging_count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
     catalog_update_lagging(catalog, tablet);
@@ -364,7 +368,10 @@ version_t table_last_truncation(const struct table *table, version_t at)
 
 struct partition *tablet_partition(const struct tablet *tablet)
 {
-    struct partition *partition = partition_by_id(&tablet->table->partitions, tablet->partition);
+    const struct partition_map *map = &tablet->table->partitions;
+    if (map->count > 0 && map->list[map->count - 1].id == tablet->partition) /* most loads */
+        return &map->list[map->count - 1];
+    struct partition *partition = partition_by_id(map, tablet->partition);
     TG_CHECK(partition != NULL);
     return partition;
 }
@@ -499,7 +506,11 @@ uint8_t tablet_all(const struct tablet *tablet)
 
 uint8_t tablet_healthy(const struct tablet *tablet)
 {
-    return (uint8_t)(tablet_all(tablet) & (unsigned)~tablet_lagging(tablet));
+    unsigned healthy = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
+        if (tablet->replicas[i].node != 0 && !tablet->replicas[i].lagging)
+            healthy |= 1u << i;
+    return (uint8_t)healthy;
 }
 
 uint8_t tablet_joining(const struct tablet *tablet)

@@ -3,8 +3,7 @@
  *
  * The replicated state records which replicas have confirmed each tablet. The daemon adds what
  * responses have shown since (struct progress). Each participant has one MSG_PUBLISH in flight;
- * commits that arrive meanwhile are batched into the next. Participants bind a tablet's versions in
- * order, so messages are sorted by version.
+ * commits that arrive meanwhile are batched into the next.
  *
  * A client waits for the binds of a COMMITTED transaction, so they are sent and logged at once. Those of
  * a VISIBLE one are sent in batches, unless a read needs them. The list is in commit order, so a commit
@@ -36,6 +35,8 @@ struct progress {
     uint8_t *bound;         /* per publish tablet: slots that have bound it */
     uint8_t *missing;       /* per publish tablet: slots with a missing or corrupt rowset */
     uint64_t moves;         /* catalog.moves for which the slot masks are valid */
+    uint64_t settled;       /* peers, by index, that have bound all their replicas */
+    uint64_t settling;      /* and those whose last request had all that they lack */
     bool proposed;          /* a TXN_VISIBLE for it is in flight */
     uint64_t confirm_by_ms; /* deadline for proposing the next; 0 if not ready */
     UT_hash_handle hh;
@@ -110,6 +111,7 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     if (p != NULL) {
         /* Slots may have been reassigned. Fall back to the replicated state and publish again. */
         p->moves = moves;
+        p->settled = p->settling = p->confirm_by_ms = 0;
         for (uint32_t i = 0; i < txn->publish_count; i++)
             p->bound[i] = txn->publish[i].confirmed;
         memset(p->missing, 0, txn->publish_count);
@@ -125,6 +127,12 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
         p->bound[i] = txn->publish[i].confirmed;
     HASH_ADD(hh, d->progress, txn, sizeof p->txn, p);
     return p;
+}
+
+static uint64_t peer_bit(const struct publish_daemon *d, const struct peer *peer)
+{
+    _Static_assert(NODES_MAX <= 64, "a set of peers must fit a mask");
+    return UINT64_C(1) << (peer - d->peers);
 }
 
 static struct peer *peer_of(struct publish_daemon *d, node_id node)
@@ -191,28 +199,46 @@ static bool predecessor_is_pending(const struct publish_daemon *d, const struct 
 }
 
 static void record_status(struct publish_daemon *d, node_id node, const struct publish_bind *bind,
-                          enum publish_status status)
+                          enum publish_status status, struct progress *p, size_t i)
 {
-    const struct state *state = daemon_state(&d->base);
-    const struct txn *txn = txn_table_find(&state->txns, bind->txn);
-    const struct tablet *tablet = catalog_tablet(&state->catalog, bind->tablet);
+    const struct tablet *tablet = catalog_tablet(&daemon_state(&d->base)->catalog, bind->tablet);
     int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
 
-    if (txn == NULL || txn->confirmed || slot < 0)
+    if (slot < 0)
         return;
-    const struct txn_publish_tablet *publish = txn_find_publish(txn, bind->table, bind->tablet);
-    if (publish == NULL)
-        return;
-    size_t i = (size_t)(publish - txn->publish);
     if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST)
-        progress_of(d, txn)->missing[i] |= (uint8_t)(1u << slot);
+        p->missing[i] |= (uint8_t)(1u << slot);
     if (status == PUBLISH_BOUND) {
-        progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
+        p->bound[i] |= (uint8_t)(1u << slot);
     } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
                (status == PUBLISH_LAGGING && !predecessor_is_pending(d, bind, (unsigned)slot))) {
         if (!tablet->replicas[slot].lagging || bind->version < tablet->replicas[slot].first_missing)
             propose_lagging(d, bind->tablet, node, bind->txn);
     }
+}
+
+/* Records the statuses of the transaction whose binds start at `first`. Returns where they end. */
+static uint32_t record_txn(struct publish_daemon *d, const struct peer *peer, const uint8_t *status,
+                           uint32_t first)
+{
+    const struct publish_bind *binds = peer->sent.binds;
+    const struct txn *txn = txn_table_find(&daemon_state(&d->base)->txns, binds[first].txn);
+    struct progress *p = txn == NULL || txn->confirmed ? NULL : progress_of(d, txn);
+    uint32_t end = first;
+    uint32_t at = 0; /* the binds are in the order of the publish list */
+    bool all_bound = true;
+
+    for (; end < peer->sent.bind_count && binds[end].txn == binds[first].txn; end++) {
+        while (p != NULL && at < txn->publish_count && txn->publish[at].tablet != binds[end].tablet)
+            at++;
+        if (p == NULL || at == txn->publish_count)
+            continue;
+        record_status(d, peer->node, &binds[end], status[end], p, at);
+        all_bound &= status[end] == PUBLISH_BOUND;
+    }
+    if (p != NULL && all_bound)
+        p->settled |= p->settling & peer_bit(d, peer);
+    return end;
 }
 
 /* The node registered again, possibly with another directory, so earlier failures no longer
@@ -273,10 +299,10 @@ static void on_response(struct daemon *daemon, const void *arg, int err, const c
             clear_missing(d, peer->node);
         peer->epoch = peer->sent.epoch;
         peer->retry_ms = PUBLISH_RETRY_MS_MIN;
-        for (uint32_t i = 0; i < reply->count; i++) {
-            record_status(d, peer->node, &peer->sent.binds[i], reply->status[i]);
+        for (uint32_t i = 0; i < reply->count;)
+            i = record_txn(d, peer, reply->status, i);
+        for (uint32_t i = 0; i < reply->count; i++)
             ok = ok && reply->status[i] == PUBLISH_BOUND;
-        }
     } else {
         log_debug("publish", "request_failed node=%u error=%s", peer->node, tg_err_name(err));
     }
@@ -420,9 +446,11 @@ static void propose_progress(struct publish_daemon *d)
     uint64_t elapsed = daemon_elapsed_ms(&d->base);
     uint64_t now = daemon_now_ms(&d->base);
     bool client_waits = false, is_due = false;
-    struct proposal q = {0};
+    struct proposal q;                 /* too large to clear on each run */
     struct frontier *published = NULL; /* once the proposals in flight are applied */
 
+    q.count = 0;
+    q.bytes = 0;
     for (const struct txn *txn = state->txns.publishing.first;
          txn != NULL && txn->commit_us <= d->due_us; txn = txn->next) {
         struct progress *p = progress_of(d, txn);
@@ -431,9 +459,11 @@ static void propose_progress(struct publish_daemon *d)
         if (!is_published && !is_next(&published, state, txn))
             continue;
         if (!p->proposed) {
-            bool ready = is_published ? publish_message_is_complete(state, txn, p->bound)
-                                      : txn_has_publish_quorum(state, txn, p->bound,
-                                                               one_is_enough(d, txn, elapsed));
+            /* While the command is delayed, the check is not repeated. */
+            bool ready = now < p->confirm_by_ms ||
+                         (is_published ? publish_message_is_complete(state, txn, p->bound)
+                                       : txn_has_publish_quorum(state, txn, p->bound,
+                                                                one_is_enough(d, txn, elapsed)));
             if (!ready)
                 continue;
             if (!add_txn(&q, txn)) {
@@ -479,6 +509,30 @@ static bool collect_commits(struct publish_daemon *d, bool urgent)
     return true;
 }
 
+/* Adds the due binds that the peer lacks, as far as they fit. */
+static void add_binds(struct publish_daemon *d, struct peer *peer)
+{
+    const struct state *state = daemon_state(&d->base);
+    const uint64_t bit = peer_bit(d, peer);
+    uint32_t capacity = PUBLISH_ROWSETS_MAX;
+
+    for (const struct txn *txn = state->txns.publishing.first;
+         txn != NULL && txn->commit_us <= d->due_us; txn = txn->next) {
+        struct progress *p = progress_of(d, txn);
+        uint32_t before = peer->sent.bind_count;
+
+        if ((p->settled & bit) != 0)
+            continue;
+        enum publish_added added =
+            publish_message_add(state, txn, p->bound, &capacity, &peer->sent);
+        p->settling = added == PUBLISH_ADDED_ALL ? p->settling | bit : p->settling & ~bit;
+        if (peer->sent.bind_count == before)
+            p->settled |= p->settling & bit;
+        if (added == PUBLISH_MESSAGE_FULL)
+            break;
+    }
+}
+
 static void send_requests(struct publish_daemon *d)
 {
     const struct state *state = daemon_state(&d->base);
@@ -487,21 +541,17 @@ static void send_requests(struct publish_daemon *d)
     for (uint32_t i = 0; i < state->participants.count; i++) {
         const struct participant_info *participant = &state->participants.list[i];
         struct peer *peer = peer_of(d, participant->node);
-        uint32_t capacity = PUBLISH_ROWSETS_MAX;
 
         if (peer == NULL || peer->sent.bind_count > 0 || now < peer->not_before_ms)
             continue;
-        peer->sent = (struct msg_publish){.node = participant->node, .epoch = participant->epoch};
-        for (const struct txn *txn = state->txns.publishing.first;
-             txn != NULL && txn->commit_us <= d->due_us &&
-             publish_message_add(state, txn, progress_of(d, txn)->bound, &capacity, &peer->sent);
-             txn = txn->next)
-            ;
+        peer->sent = (struct msg_publish){.node = participant->node,
+                                          .epoch = participant->epoch,
+                                          .compact = state->feature_level >= 2};
+        add_binds(d, peer);
         if (peer->sent.bind_count == 0) {
             msg_publish_close(&peer->sent);
             continue;
         }
-        publish_message_sort(&peer->sent);
         peer->sent_ms = now;
         peer->sent_seq = ++d->request_seq;
         daemon_send(&d->base, participant, MSG_PUBLISH, &peer->sent, PUBLISH_RPC_MS, on_response,

@@ -520,6 +520,7 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
         return;
     call->until_ms = wait_until(m, message->wait_visible_ms);
     copy_report(message, &call->command.load_done.message);
+    call->command.load_done.message.compact = state_of(call)->feature_level >= 2;
     call->command.load_done.auto_used = message->auto_used;
     if (state_of(call)->feature_level >= 2 &&
         (message->auto_report.skipped != 0 || message->auto_report.supplied_count != 0))

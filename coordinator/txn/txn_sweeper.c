@@ -37,7 +37,6 @@ void txn_sweeper_plan(const struct state *state, const struct health *health,
                       uint64_t now_ms, struct txn_sweep *sweep)
 {
     memset(sweep, 0, sizeof *sweep);
-    sweep->aborts = tg_must_calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
     for (const struct txn *txn = state->txns.open.first;
          txn != NULL && sweep->abort_count < SWEEP_ABORTS_MAX; txn = txn->next) {
         const char *reason =
@@ -46,6 +45,8 @@ void txn_sweeper_plan(const struct state *state, const struct health *health,
         if (reason == NULL)
             continue;
         TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED));
+        if (sweep->aborts == NULL)
+            sweep->aborts = tg_must_calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
         struct command_finish *abort = &sweep->aborts[sweep->abort_count++];
         abort->txn = txn->id;
         abort->expect_state = txn->state;

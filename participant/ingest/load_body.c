@@ -518,6 +518,7 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
 {
     struct tablet_router *router = &pipeline->router;
 
+    message->compact = pipeline->plan.feature_level >= 2;
     message->rows = router->rows;
     message->auto_used = pipeline->tally.auto_values.next - pipeline->plan.auto_first;
     message->bytes = pipeline->source->received;

@@ -69,11 +69,10 @@ static void on_bound(void *data, int err)
         if (call->reply.status[i] != PUBLISH_BOUND && refused++ == 0)
             first = i;
     }
-    if (err == 0)
-{
+    if (err == 0) {
         tablet_set_expose(call->set, call->message.binds, call->reply.count, call->reply.status);
         pending_binds_clear(tablet_set_pending(call->set), call->pending);
-}
+    }
     if (refused > 0)
         log_refused(call, first, refused);
     end_call(call, err);

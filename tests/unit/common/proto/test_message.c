@@ -254,12 +254,90 @@ static void test_out_of_range(void **state)
     ASSERT_REJECTS(msg_query_record, query, query.text.len, sizeof text);
 }
 
+/* Checks both forms of a message with COMPUTED fields, and returns the size of the compact one. */
+static size_t check_forms(record_type *type, char *message, bool *compact)
+{
+    struct buf forms[2] = {BUF_INIT, BUF_INIT}, again = BUF_INIT;
+    char *copy = tg_must_malloc(type()->size);
+    for (int i = 0; i < 2; i++) {
+        *compact = i == 1;
+        record_encode(type, message, &forms[i]);
+        assert_decodes_as(type, &forms[i], &forms[i]);
+        check_corruption(type, &forms[i]);
+    }
+    assert_int_equal(record_decode(type, buf_slice(&forms[1]), copy), 0);
+    copy[(char *)compact - message] = false;
+    record_encode(type, copy, &again);
+    assert_true(slice_equal(buf_slice(&again), buf_slice(&forms[0])));
+    size_t bytes = forms[1].len;
+    record_close(type, copy);
+    free(copy);
+    buf_close(&again);
+    buf_close(&forms[0]);
+    buf_close(&forms[1]);
+    return bytes;
+}
+
+static void test_compact_binds(void **state)
+{
+    (void)state;
+    enum { COUNT = 100 };
+    static struct publish_rowset rowsets[LOADS_PER_TXN_MAX] = {{4, {"a"}}, {4, {"b"}}};
+    struct publish_bind binds[COUNT];
+    struct msg_publish publish = {.bind_count = COUNT, .binds = binds};
+    for (unsigned i = 0; i < COUNT; i++)
+        binds[i] = (struct publish_bind){.tablet = 1000 + (i ^ 5),
+                                         .version = 200,
+                                         .prev = i == 7 ? 0 : 199 - i,
+                                         .txn = 9,
+                                         .rowset_count = 1,
+                                         .rowsets = rowsets};
+    assert_in_range(check_forms(msg_publish_record, (char *)&publish, &publish.compact), 1,
+                    2 * COUNT + 50);
+    binds[10].rowsets++;
+    binds[15].rowset_count = 0;
+    binds[20].table++;
+    binds[30].version++;
+    binds[40].txn++;
+    binds[50].replace = true;
+    binds[60].visible++;
+    binds[70].bytes++;
+    check_forms(msg_publish_record, (char *)&publish, &publish.compact);
+    ASSERT_REJECTS(msg_publish_record, publish, binds[1].prev, 200);
+    ASSERT_REJECTS(msg_publish_record, publish, binds[1].prev, 201);
+    for (unsigned i = 0; i < LOADS_PER_TXN_MAX; i++)
+        rowsets[i].rowset = i;
+    for (unsigned i = 0; i < COUNT; i++)
+        binds[i] = (struct publish_bind){
+            .version = 1, .rowset_count = LOADS_PER_TXN_MAX, .rowsets = rowsets};
+    publish.bind_count = PUBLISH_ROWSETS_MAX / LOADS_PER_TXN_MAX;
+    ASSERT_REJECTS(msg_publish_record, publish, publish.bind_count, saved + 1);
+}
+
+static void test_compact_report(void **state)
+{
+    (void)state;
+    enum { COUNT = 100 };
+    struct load_report_tablet tablets[COUNT];
+    struct msg_load_done report = {.tablet_count = COUNT, .tablets = tablets};
+    for (unsigned i = 0; i < COUNT; i++)
+        tablets[i] = (struct load_report_tablet){
+            .tablet = 1000 + (i ^ 5), .sealed = i % 16, .rows = i, .bytes = i + 1, .digest = {"a"}};
+    assert_in_range(check_forms(msg_load_done_record, (char *)&report, &report.compact), 1,
+                    4 * COUNT + 50);
+    tablets[0].digest = tablets[50].digest = (struct digest){0};
+    tablets[60].bytes = tablets[70].tablet = UINT64_MAX;
+    check_forms(msg_load_done_record, (char *)&report, &report.compact);
+    ASSERT_REJECTS(msg_load_done_record, report, tablets[3].sealed, 1 << REPLICAS_MAX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_message),    cmocka_unit_test(test_invalid_placement),
         cmocka_unit_test(test_invalid_versions), cmocka_unit_test(test_invalid_seal),
-        cmocka_unit_test(test_out_of_range),
+        cmocka_unit_test(test_out_of_range),     cmocka_unit_test(test_compact_binds),
+        cmocka_unit_test(test_compact_report),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
