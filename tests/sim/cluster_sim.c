@@ -77,7 +77,6 @@ static void on_load_timer(void *data)
     if (cluster->net.settling)
         return;
     cluster->net.result->operations++;
-    sim_clients_copy(cluster->clients);
     sim_clients_load(cluster->clients);
     sim_world_after(&cluster->net.world, sim_world_between(&cluster->net.world, 1000, LOAD_US_MAX),
                     on_load_timer, cluster, NULL);
@@ -147,6 +146,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
         sim_coordinator_on_applied(cluster->coordinators[i], on_applied, cluster);
     }
     cluster->check = sim_check_open(&cluster->net, cluster->coordinators, cluster->participants);
+    cluster->net.check = cluster->check;
     cluster->clients = sim_clients_open(&cluster->net, cluster->coordinators, cluster->participants,
                                         cluster->check);
     cluster->readers = sim_readers_open(&cluster->net, cluster->coordinators, cluster->participants,
@@ -175,7 +175,7 @@ static void cluster_work(struct cluster *cluster)
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
     sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
     if (options->load_jobs)
-        sim_jobs_start(&cluster->net, cluster->coordinators, cluster->clients);
+        sim_jobs_start(&cluster->net, cluster->coordinators);
     if (options->pause_leaders)
         sim_world_after(world, PAUSE_INTERVAL_US / 4, on_pause_timer, cluster, NULL);
     sim_nodes_start_moves(&cluster->nodes);
@@ -208,7 +208,6 @@ static void cluster_settle(struct cluster *cluster)
     while (world->now_us < until) {
         sim_world_run(world, SETTLE_STEP_US);
         sim_nemesis_settle(&cluster->nemesis);
-        sim_clients_copy(cluster->clients);
         sim_nodes_settle(&cluster->nodes);
         sim_loss_settle(&cluster->loss);
         if ((cluster->net.jobs == NULL || sim_jobs_settle(cluster->net.jobs)) &&

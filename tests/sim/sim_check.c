@@ -15,6 +15,7 @@
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
 #include "tests/sim/sim_check_retention.h"
+#include "tests/sim/sim_check_rows.h"
 
 struct sim_check *sim_check_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                  struct sim_participant *participants)
@@ -157,24 +158,21 @@ static void add_row(const struct check_table *model, struct check_load *load, st
 }
 
 unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                        const struct sim_content *content, const struct load_intent *intent,
-                        version_t copied)
+                        const struct sim_row *rows, uint32_t count,
+                        const struct load_intent *intent)
 {
     const struct check_table *model = sim_check_table(check, plan->table);
-    struct check_load *load = tg_must_malloc(sizeof *load + content->count * sizeof *load->rows);
+    struct check_load *load = tg_must_malloc(sizeof *load + count * sizeof *load->rows);
     struct check_load **at = &check->loads;
 
     *load = (struct check_load){.extra = sim_content_extra(&plan->schema),
                                 .txn = plan->txn,
                                 .table = plan->table,
                                 .rowset = plan->rowset,
-                                .copied = copied,
                                 .intent = *intent};
-    for (uint32_t i = 0; i < content->count; i++) {
-        struct sim_row row = content->rows[i];
+    for (uint32_t i = 0; i < count; i++) {
+        struct sim_row row = rows[i];
         row.tablet = sim_tablet_bit(model, tablet_of(plan, intent->partitions, row.key));
-        row.omitted = content->omitted;
-        row.has_extra = content->extra_width != 0 || content->omitted == 0;
         /* The others are filtered. The column may be narrower than the client believed. */
         if (row.tablet != 0 &&
             (load->extra.id == 0 ||
@@ -207,19 +205,10 @@ static void record_intent(struct sim_check *check, const struct check_load *load
                      load->txn);
 }
 
-/* A rebucketing must replace a partition that has not changed since it was read. */
 static void note_copy(struct sim_check *check, const struct check_load *load, version_t number)
 {
     struct check_version *versions = sim_check_table(check, load->table)->versions;
-    uint64_t source =
-        versions[number - 1].dropped & ~(number > 1 ? versions[number - 2].dropped : 0);
-    uint64_t changed = 0;
-    for (version_t v = load->copied; v + 1 < number; v++)
-        changed |= versions[v].emptied | versions[v].written;
-    if (source == 0 || (changed & source) != 0)
-        sim_net_fail(check->net,
-                     "version %lu replaces the tablets %lx with a stale copy of version %lu",
-                     number, source, load->copied);
+    sim_check_copy(check, load, number);
     versions[number - 1].copy = true;
     check->net->result->rebucketings++;
     check->net->rebucket_at_us =

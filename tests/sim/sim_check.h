@@ -36,11 +36,11 @@ void sim_check_close(struct sim_check *check);
 void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
-/* Records a load. If its transaction commits, its rows must become visible. `copied` is the version
- * that a rebucketing read. Returns the number of tablets that must get rows. */
+/* Records a load. If its transaction commits, its rows must become visible. Returns the number of
+ * tablets that must get some. */
 unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
-                        const struct sim_content *content, const struct load_intent *intent,
-                        version_t copied);
+                        const struct sim_row *rows, uint32_t count,
+                        const struct load_intent *intent);
 /* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
 void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
                              bool changes);

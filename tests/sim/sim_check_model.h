@@ -56,7 +56,6 @@ struct check_load {
     table_id table;
     rowset_id rowset;
     uint64_t tablets;
-    version_t copied;
     struct load_intent intent; /* its text is static */
     struct check_load *next;
     uint32_t row_count;

@@ -116,10 +116,11 @@ static bool is_undone(const struct check_table *model, uint64_t tablet, version_
 static bool is_sequential(const struct check_table *model, const struct sim_query *query,
                           version_t version)
 {
-    return query->changes ||
-           (model->key_model == KEY_DUPLICATE && !query->in_key_order &&
-            version > query->clustered &&
-            (model->versions[version - 1].bulk & sim_tablet_bit(model, query->tablet)) != 0);
+    const struct check_version *v = &model->versions[version - 1];
+    const bool bulk =
+        (v->bulk & sim_tablet_bit(model, query->tablet)) != 0 || (v->copy && query->bulk_copy);
+    return query->changes || (model->key_model == KEY_DUPLICATE && !query->in_key_order &&
+                              version > query->clustered && bulk);
 }
 
 /* Versions that were declared lost count only up to `lost_kept`. */
@@ -210,6 +211,17 @@ static bool matches(const struct check_table *model, const struct sim_query *que
     return same;
 }
 
+/* Whether a copy with several large rows is a bulk version depends on how well they compress. */
+static bool may_match(const struct check_table *model, struct sim_query query, version_t lost_kept,
+                      const struct buf *rows, struct mismatch *mismatch)
+{
+    struct mismatch ignored;
+    if (matches(model, &query, lost_kept, rows, mismatch))
+        return true;
+    query.bulk_copy = true;
+    return matches(model, &query, lost_kept, rows, &ignored);
+}
+
 void sim_check_rows(struct sim_check *check, const char *who, const struct sim_query *query,
                     const struct buf *rows)
 {
@@ -221,11 +233,12 @@ void sim_check_rows(struct sim_check *check, const char *who, const struct sim_q
         return;
     }
     check->net->result->rows += count_of(rows);
-    if (matches(model, query, 0, rows, &first))
+    if (may_match(model, *query, 0, rows, &first))
         return;
     /* A replica may return the lost versions that it has until it learns of the declaration. */
     for (version_t v = 1; v <= query->version && !check->ended; v++)
-        if (sim_check_is_lost(model, query->tablet, v) && matches(model, query, v, rows, &ignored))
+        if (sim_check_is_lost(model, query->tablet, v) &&
+            may_match(model, *query, v, rows, &ignored))
             return;
     const struct sim_row *got = &first.got;
     sim_net_fail(check->net,
@@ -294,4 +307,49 @@ void sim_check_difference(struct sim_check *check, const struct sim_difference *
                      count_of(&difference->removed), count_of(&difference->added));
     buf_close(&before);
     buf_close(&after);
+}
+
+/* ---- rebucketing ---- */
+
+static void clear_extras(struct buf *rows)
+{
+    for (size_t i = 0; i < count_of(rows); i++)
+        ((struct sim_row *)(void *)rows->data)[i].extra = 0;
+}
+
+void sim_check_copy(struct sim_check *check, const struct check_load *copy, version_t version)
+{
+    const struct check_table *model = sim_check_table(check, copy->table);
+    const struct check_version *before = version > 1 ? &model->versions[version - 2] : NULL;
+    const uint64_t source =
+        model->versions[version - 1].dropped & ~(before != NULL ? before->dropped : 0);
+    struct buf expected = BUF_INIT, got = BUF_INIT, none = BUF_INIT;
+
+    for (version_t v = 1; v < version; v++)
+        if ((model->lost[v - 1] & source) != 0)
+            return; /* it may have been read before the declaration */
+    for (uint32_t i = 0; i < model->tablet_count && before != NULL; i++) {
+        const struct sim_query query = {.tablet = model->tablets[i],
+                                        .version = version - 1,
+                                        .in_key_order = true,
+                                        .include_deleted = model->has_sequence,
+                                        .to = SIM_KEYS};
+        struct buf rows = BUF_INIT;
+        if ((source >> i & 1) != 0)
+            expect_rows(model, &query, 0, &rows);
+        buf_append(&expected, rows.data, rows.len);
+        buf_close(&rows);
+    }
+    buf_append(&got, copy->rows, copy->row_count * sizeof *copy->rows);
+    if (before != NULL &&
+        (before->extra.id != copy->extra.id || before->extra.width != copy->extra.width)) {
+        clear_extras(&expected);
+        clear_extras(&got);
+    }
+    if (source == 0 || got.len != expected.len || !is_surplus(&none, &expected, &got))
+        sim_net_fail(check->net,
+                     "version %lu replaces the %zu rows of the tablets %lx with %zu that differ",
+                     version, count_of(&expected), source, count_of(&got));
+    buf_close(&expected);
+    buf_close(&got);
 }

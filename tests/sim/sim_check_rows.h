@@ -14,8 +14,9 @@ struct sim_query {
     version_t after; /* without `changes`, deletions up to it are not shown */
     version_t clustered;
     bool in_key_order, include_deleted, with_filler;
-    int32_t from, to;     /* keys in [from, to) */
-    int32_t first_live;   /* lower keys have expired */
+    bool bulk_copy;     /* set by the checker: takes the copy of a rebucketing for a bulk version */
+    int32_t from, to;   /* keys in [from, to) */
+    int32_t first_live; /* lower keys have expired */
     version_t columns_of; /* the version whose schema is read, if it is a later one */
     int64_t id_min;       /* unless 0, a condition on id as a signed number */
 };
@@ -33,5 +34,10 @@ struct sim_difference {
 
 /* Checks that exactly these rows turn the first version into the second. */
 void sim_check_difference(struct sim_check *check, const struct sim_difference *difference);
+
+struct check_load;
+
+/* Checks that a rebucketing has copied exactly the rows of the tablets that its version replaces. */
+void sim_check_copy(struct sim_check *check, const struct check_load *copy, version_t version);
 
 #endif

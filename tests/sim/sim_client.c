@@ -38,8 +38,6 @@ struct sim_load {
     unsigned table;   /* being loaded */
     unsigned repeats; /* earlier loads of the transaction into that table */
     struct load_intent intent;
-    const struct job_batch *batch; /* NULL unless it is a task */
-    version_t copied;              /* with intent.staged: the latest version when the copy began */
     uint64_t request_hi, request_lo; /* the client's request key */
     bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
     unsigned finishing;              /* commits and aborts in flight */
@@ -113,10 +111,8 @@ static void load_free(struct sim_load *load)
 static void load_end(struct sim_load *load)
 {
     struct sim_clients *clients = load->clients;
-    load->history->ended = true;
-    if (load->batch == NULL && load->history->kind == SIM_PLAIN &&
-        load->history->reported == OUTCOME_UNKNOWN && !clients->net->settling &&
-        sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
+    if (load->history->kind == SIM_PLAIN && load->history->reported == OUTCOME_UNKNOWN &&
+        !clients->net->settling && sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
         load_retry(load);
     DL_DELETE(clients->loads, load);
     clients->in_flight--;
@@ -152,8 +148,8 @@ static void on_written(void *data, const struct msg_txn_begin_reply *plan)
 {
     struct sim_load *load = data;
     load->history->txn = plan->txn;
-    load->tablets = sim_check_load(load->clients->check, plan, &load->input.content, &load->intent,
-                                   load->copied);
+    load->tablets = sim_check_load(load->clients->check, plan, load->input.content.rows,
+                                   load->input.content.count, &load->intent);
     if (load_is_plain(load))
         load_note_commit(load);
 }
@@ -176,26 +172,19 @@ static bool peek_body(void *data, struct slice *body)
     return true;
 }
 
-/* The rowsets are sealed, and the load is about to report them. */
-static int on_sealed(void *data, const struct load_result *result, struct job_batch *batch,
+/* Called when the rowsets are sealed, before they are reported. */
+static int fail_load(void *data, const struct load_result *result, struct job_batch *batch,
                      struct tg_errmsg *msg)
 {
-    struct sim_load *load = data;
-    (void)result;
-    if (load->history->kind == SIM_FAILS)
-        return tg_fail(msg, TG_CANCELED, "simulated failure");
-    if (load_is_plain(load))
-        record_copy(job_batch_record, load->batch, batch);
-    return 0;
+    (void)data, (void)result, (void)batch;
+    return tg_fail(msg, TG_CANCELED, "simulated failure");
 }
 
 static void load_on_success(struct sim_load *load, enum load_status status)
 {
     const bool multi = load->history->kind == SIM_MULTI;
-    load->history->accepted = true;
-    if (load_is_plain(load))
+    if (load_is_plain(load)) {
         load_record_commit(load, status == LOAD_SUCCESS ? TXN_VISIBLE : TXN_COMMITTED);
-    if (load_is_plain(load) || load->batch != NULL) {
         load_end(load);
     } else if (multi && load->repeats + 1 < SIM_VERSION_LOADS_MAX &&
                sim_world_chance(&load->clients->net->world, SIM_REPEAT_PERMILLE)) {
@@ -273,7 +262,7 @@ static void make_input(struct sim_load *load)
     *content = sim_setup_content(net, load->table);
     if (table != NULL && !sim_world_chance(world, SIM_NO_EXTRA_PERMILLE))
         content->extra_width = sim_content_extra(&table->schema).width;
-    if (content->merge_on_write && !load->intent.overwrite && load->intent.staged == 0 &&
+    if (content->merge_on_write && !load->intent.overwrite &&
         sim_world_chance(world, SIM_PARTIAL_PERMILLE))
         content->omitted = sim_world_below(world, 2) == 0 ? SIM_ID : SIM_FILLER;
     sim_content_generate(content, world);
@@ -308,7 +297,7 @@ static void start_load(struct loop_call *call)
     struct sim_world *world = &load->clients->net->world;
     const bool is_body = load->input.file_count == 1;
     const bool prefetches = is_body && sim_world_chance(world, SIM_PREFETCH_PERMILLE);
-    const bool attaches = load->history->kind == SIM_FAILS || load->batch != NULL;
+    const bool fails = load->history->kind == SIM_FAILS;
     if (is_body && sim_world_below(world, 2) == 0) /* as with Expect: 100-continue */
         load->input.source.accept = accept_body;
     load->handle = load_start(&load->clients->participants[load->ingest].core.loads,
@@ -320,7 +309,7 @@ static void start_load(struct loop_call *call)
                                                      .size_hint = load->input.text.len,
                                                      .prefetch = prefetches ? prefetch_body : NULL,
                                                      .peek = prefetches ? peek_body : NULL,
-                                                     .attach = attaches ? on_sealed : NULL,
+                                                     .attach = fails ? fail_load : NULL,
                                                      .done = on_loaded,
                                                      .data = load});
 }
@@ -353,8 +342,7 @@ static void load_begin(struct sim_load *load)
         load_end(load);
         return;
     }
-    if (load->intent.staged == 0 && load->batch == NULL)
-        load->intent = choose_intent(load);
+    load->intent = choose_intent(load);
     load->running = true;
     load->start = (struct loop_call){.run = start_load, .data = load};
     loop_post(participant->core.env.loop, &load->start);
@@ -490,40 +478,6 @@ static void on_retry(void *data)
     struct sim_load *load = load_open(clients, SIM_PLAIN, ingest, retry.label);
     load->table = retry.table;
     load_begin(load);
-}
-
-/* Follows the protocol of participant/sql/rebucketer.c, but writes generated rows like any load. The
- * checker verifies that the rows it would have read are still current at the commit. */
-void sim_clients_copy(struct sim_clients *clients)
-{
-    const struct table *table = sim_check_find_table(clients->check, 0);
-    for (unsigned i = 0; i < SIM_PARTICIPANTS && clients->count + 2 <= SIM_LOADS_MAX; i++) {
-        struct sim_participant *participant = &clients->participants[i];
-        if (table == NULL || participant->offer.staged == 0 || participant->epoch == 0)
-            continue;
-        struct sim_load *load = load_open(clients, SIM_PLAIN, i, clients->count);
-        load->table = 0;
-        load->intent.staged = participant->offer.staged;
-        load->copied = sim_check_version_at(clients->check, table->id, UINT64_MAX);
-        participant->offer.staged = 0;
-        load_begin(load);
-    }
-}
-
-const struct sim_history *sim_clients_task(struct sim_clients *clients, unsigned ingest,
-                                           unsigned table, txn_id join,
-                                           const struct job_batch *batch)
-{
-    TG_CHECK(clients->count < SIM_LOADS_MAX);
-    struct sim_load *load =
-        load_open(clients, join != 0 ? SIM_MULTI : SIM_PLAIN, ingest, clients->count);
-    struct sim_history *history = load->history;
-    load->table = table;
-    load->batch = batch;
-    history->txn = join;
-    history->deduplicated = join != 0; /* the job commits it */
-    load_begin(load);
-    return history;
 }
 
 void sim_clients_load(struct sim_clients *clients)

@@ -38,7 +38,6 @@ struct sim_history {
     unsigned reported; /* bitmask of enum sim_outcome */
     char label[32];
     uint32_t label_number;
-    bool ended, accepted;     /* the latter if a load succeeded */
     bool deduplicated;        /* txn belongs to another client with the same label */
     uint64_t commit_us;       /* time of the first commit request, or 0 */
     struct sim_floors floors; /* versions known to be visible at commit_us */
@@ -51,12 +50,6 @@ struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator
 void sim_clients_close(struct sim_clients *clients);
 /* Starts a random load, unless the workload has stopped. */
 void sim_clients_load(struct sim_clients *clients);
-/* Starts the copies of a rebucketing that participants have been offered. */
-void sim_clients_copy(struct sim_clients *clients);
-/* Starts the load of a job's task, which joins a transaction or else commits the batch. Borrows that. */
-const struct sim_history *sim_clients_task(struct sim_clients *clients, unsigned ingest,
-                                           unsigned table, txn_id join,
-                                           const struct job_batch *batch);
 uint32_t sim_clients_in_flight(const struct sim_clients *clients);
 const struct sim_history *sim_clients_history(const struct sim_clients *clients, uint32_t *count);
 

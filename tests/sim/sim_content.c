@@ -61,8 +61,9 @@ bool sim_content_is_bulk(const struct sim_row *row)
 void sim_content_generate(struct sim_content *content, struct sim_world *world)
 {
     uint64_t id = sim_world_below(world, UINT64_MAX);
-    content->count = (uint32_t)sim_world_between(
-        world, 1, sim_world_chance(world, FEW_ROWS_PERMILLE) ? FEW_ROWS : SIM_LOAD_ROWS_MAX);
+    if (content->count == 0)
+        content->count = (uint32_t)sim_world_between(
+            world, 1, sim_world_chance(world, FEW_ROWS_PERMILLE) ? FEW_ROWS : SIM_LOAD_ROWS_MAX);
     for (uint32_t i = 0; i < content->count; i++) {
         struct sim_row *row = &content->rows[i];
         id = mix(id + 1);
@@ -71,7 +72,9 @@ void sim_content_generate(struct sim_content *content, struct sim_world *world)
                                 .id = (uint64_t)((int64_t)id >> SIM_ID_SPARE_BITS),
                                 .filler_bytes = i == 0 ? first_filler_bytes(world)
                                                        : (uint32_t)(id >> 32) % SMALL_SPREAD,
-                                .extra = SIM_EXTRA_DEFAULT};
+                                .extra = SIM_EXTRA_DEFAULT,
+                                .has_extra = content->extra_width != 0 || content->omitted == 0,
+                                .omitted = content->omitted};
         if (content->extra_width != 0)
             row->extra = sim_sign_extend(row->id, content->extra_width);
         if (content->omitted == SIM_ID)

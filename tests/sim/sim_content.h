@@ -63,9 +63,9 @@ struct sim_content {
     bool merge_on_write;
     uint32_t extra_width; /* 0 if the input lacks that column */
     uint32_t omitted;     /* SIM_ID or SIM_FILLER for a partial update, or else 0 */
+    uint32_t count;       /* 0 to have it chosen at random */
 
     bool is_large;
-    uint32_t count;
     struct sim_row rows[SIM_LOAD_ROWS_MAX];
 };
 

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_task.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/consensus/raft_core.h"
 #include "coordinator/core/core.h"
@@ -168,13 +169,15 @@ static void network_call(struct network *network, struct network_node to, uint16
     struct sim_coordinator *coordinator = (struct sim_coordinator *)network;
     struct sim_outgoing *call = tg_must_malloc(sizeof *call);
     const bool to_participant = to.kind == NETWORK_PARTICIPANT;
+    const uint64_t held_us = type == MSG_TASK ? TASK_POLL_MS * 1000 : 0;
     struct buf none = BUF_INIT;
     TG_CHECK(to.id >= 1 && to.id <= (to_participant ? SIM_PARTICIPANTS : SIM_COORDINATORS));
     *call = (struct sim_outgoing){coordinator, coordinator->incarnation, done, data,
                                   coordinator->asking};
     if (to_participant)
         sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[to.id - 1],
-                     type, header, &none, PARTICIPANT_TIMEOUT_US, on_participant_reply, call);
+                     type, header, &none, held_us + PARTICIPANT_TIMEOUT_US, on_participant_reply,
+                     call);
     else
         sim_call_once(coordinator->net, (int)coordinator->i, coordinator->all[to.id - 1], type,
                       buf_slice(header), timeout_ms * 1000, on_reply, call);

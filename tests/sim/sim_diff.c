@@ -39,10 +39,7 @@ static void compare_tablet(struct sim_participant *host, struct job *job, uint32
 {
     const struct msg_read_point_reply *point = &job->point;
     struct sim_world *world = &host->net->world;
-    const struct table_reader_context context = {.store = host->core.store,
-                                                 .tablets = host->core.tablets,
-                                                 .peers = host->core.peers,
-                                                 .identity = &host->core.identity};
+    const struct table_reader_context context = sim_participant_reader(host);
     uint32_t columns[SIM_COLUMNS] = {0};
     for (uint32_t i = 0; i < point->schema.column_count; i++)
         columns[i] = point->schema.columns[i].id;

@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "participant/ingest/load_pipeline.h"
-#include "tests/sim/fiber.h"
+#include "tests/sim/sim_check.h"
 
 enum { SLOW_PERMILLE = 30, SLOW_US_MAX = 500 * 1000 };
 
@@ -68,8 +68,64 @@ bool __real_load_body_try(struct load_pipeline *pipeline, struct slice body);
 int __wrap_load_body_run(struct load_pipeline *pipeline);
 bool __wrap_load_body_try(struct load_pipeline *pipeline, struct slice body);
 
+/* Stands between a rebucketing's read and its load. */
+struct copy {
+    const struct load_request *request;
+    const struct schema *schema;
+    load_add_rows *add;
+    void *load;
+    struct buf rows; /* struct sim_row */
+};
+
+static int add_copied(void *data, const struct vector *columns, uint32_t count)
+{
+    struct copy *copy = data;
+    struct vector vectors[SIM_COLUMNS] = {0};
+    struct memory_account *account = memory_account_enter(NULL);
+
+    for (uint32_t i = 0; i < schema_stored_count(copy->schema); i++)
+        vectors[sim_column_at(copy->schema, i)] = columns[i];
+    for (uint32_t i = 0; i < count; i++) {
+        struct sim_row row = sim_content_row(vectors, i);
+        row.has_extra = true;
+        buf_append(&copy->rows, &row, sizeof row);
+    }
+    memory_account_enter(account);
+    return copy->add(copy->load, columns, count);
+}
+
+static int read_copied(void *data, const struct schema *schema, load_add_rows *add, void *load,
+                       struct tg_errmsg *msg)
+{
+    struct copy *copy = data;
+
+    *copy = (struct copy){copy->request, schema, add, load, BUF_INIT};
+    return copy->request->copy(copy->request->data, schema, add_copied, copy, msg);
+}
+
+static int run_copy(struct load_pipeline *pipeline)
+{
+    const struct sim_participant *participant = fiber_current_process()->data;
+    struct copy copy = {.request = pipeline->request};
+    struct load_request observed = *pipeline->request;
+
+    observed.copy = read_copied;
+    observed.data = &copy;
+    pipeline->request = &observed;
+    const int err = __real_load_body_run(pipeline);
+    pipeline->request = copy.request;
+    if (err == 0)
+        sim_check_load(participant->net->check, &pipeline->plan, (const void *)copy.rows.data,
+                       (uint32_t)(copy.rows.len / sizeof(struct sim_row)),
+                       &pipeline->options->intent);
+    buf_close(&copy.rows);
+    return err;
+}
+
 int __wrap_load_body_run(struct load_pipeline *pipeline)
 {
+    if (pipeline->request->copy != NULL)
+        return run_copy(pipeline);
     const struct sim_input *input = pipeline->request->source->ctx;
     struct memory_budget *memory = pipeline->context->memory;
     const uint64_t taken = input->file_count > 1 ? memory_budget_available(memory) : 0;

@@ -1,46 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A task writes generated rows like any load, and remembers which input they stand for. */
+/* The sources deliver generated rows, and remember which messages or objects those stand for. */
 #include "tests/sim/sim_jobs.h"
 
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/proto/msg_task.h"
 #include "tests/sim/sim_archive.h"
+#include "tests/sim/sim_check.h"
+#include "tests/sim/sim_input.h"
 #include "tests/sim/sim_setup.h"
 
 enum {
-    TASKS_MAX = 8192,
+    DELIVERIES_MAX = 8192,
     PARTITIONS = 3,
     OBJECTS = 3,
     BROKER_TABLES = 2,
     STEP_US_MAX = 300 * 1000,
-    START_US_MAX = 600 * 1000
+    START_US_MAX = 600 * 1000,
+    DISCONNECT_PERMILLE = 30
 };
 
-#define CREATE_TEXT                                                                               \
-    "CREATE ROUTINE LOAD r ON t1 COLUMNS (k) PROPERTIES ('max_batch_interval' = '1') FROM KAFKA " \
-    "('kafka_broker_list' = 'k:1', 'kafka_topic' = 'x', 'kafka_default_offsets' = '0')"
-
-struct sim_task {
+/* The input of one task. */
+struct delivery {
     struct sim_jobs *jobs;
-    uint64_t id, epoch;
-    const struct sim_participant *on;
-    bool is_probe, started;
-    unsigned table, objects; /* a bit for each */
-    txn_id txn;              /* 0 for the Routine Load */
-    struct job_batch batch;
+    uint64_t job;
+    unsigned objects; /* a bit for each object of each table */
+    uint32_t range_count;
     struct job_range ranges[PARTITIONS];
-    const struct sim_history *load; /* NULL if it found no rows */
+    const struct sim_content *content; /* while it is being loaded */
+    txn_id txn;                        /* 0 until the rows are written */
 };
 
 struct sim_jobs {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
-    struct sim_clients *clients;
     int64_t end; /* of every partition */
-    uint32_t partitions, labels, statements, task_count;
-    struct sim_task tasks[TASKS_MAX];
+    uint32_t partitions, labels, statements, delivery_count;
+    struct delivery deliveries[DELIVERIES_MAX];
 };
 
 static bool has_row(int64_t offset)
@@ -65,130 +61,181 @@ static void send_statement(struct sim_jobs *jobs, const char *statement)
     sim_setup_statement(jobs->net, jobs->coordinators, &text, on_response, jobs);
 }
 
+static void append_columns(const struct sim_jobs *jobs, unsigned table, struct buf *text)
+{
+    const struct sim_content content = sim_setup_content(jobs->net, table);
+    buf_append_u8(text, '(');
+    sim_content_columns(&content, text);
+    buf_append_u8(text, ')');
+}
+
+static void create_routine_load(struct sim_jobs *jobs)
+{
+    struct buf text = BUF_INIT;
+    buf_append_str(&text, "CREATE ROUTINE LOAD r ON t1 COLUMNS ");
+    append_columns(jobs, 1, &text);
+    buf_append_str(&text,
+                   " PROPERTIES ('max_batch_interval' = '1') FROM KAFKA ('kafka_broker_list' = "
+                   "'k:1', 'kafka_topic' = 'x', 'kafka_default_offsets' = '0')");
+    send_statement(jobs, buf_cstr(&text));
+    buf_close(&text);
+}
+
+/* Each label is tried twice. Rows for a dropped partition are filtered. */
+static void create_broker_load(struct sim_jobs *jobs)
+{
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "LOAD LABEL b%u (", jobs->labels++ / 2);
+    for (unsigned i = 0; i < BROKER_TABLES; i++) {
+        buf_printf(&text, "%sDATA INFILE ('http://s/%u') INTO TABLE t%u ", i > 0 ? ", " : "", i, i);
+        append_columns(jobs, i, &text);
+    }
+    buf_append_str(&text, ") PROPERTIES ('load_parallelism' = '2', 'timeout' = '20', "
+                          "'max_filter_ratio' = '1')");
+    send_statement(jobs, buf_cstr(&text));
+    buf_close(&text);
+}
+
 static void on_step(void *data)
 {
     static const char *const statements[] = {
-        CREATE_TEXT,
-        "PAUSE ALL ROUTINE LOAD",
-        "RESUME ALL ROUTINE LOAD",
-        "RESUME ROUTINE LOAD FOR r",
+        "PAUSE ALL ROUTINE LOAD", "RESUME ALL ROUTINE LOAD", "RESUME ROUTINE LOAD FOR r",
         "ALTER ROUTINE LOAD FOR r PROPERTIES ('desired_concurrent_number' = '2')",
         "CANCEL LOAD WHERE LABEL LIKE '%1'"};
     struct sim_jobs *jobs = data;
     struct sim_world *world = &jobs->net->world;
     uint64_t choice = sim_world_below(world, 12);
-    char text[256];
 
     if (jobs->net->settling)
         return;
     jobs->partitions += ++jobs->end == 10;
-    if (choice < sizeof statements / sizeof statements[0]) {
+    if (choice < sizeof statements / sizeof statements[0])
         send_statement(jobs, statements[choice]);
-    } else if (choice >= 10) { /* each label is tried twice */
-        snprintf(text, sizeof text,
-                 "LOAD LABEL b%u (DATA INFILE ('http://s/0') INTO TABLE t0 (k), DATA INFILE "
-                 "('http://s/1') "
-                 "INTO TABLE t1 (k)) PROPERTIES ('load_parallelism' = '2', 'timeout' = '20')",
-                 jobs->labels++ / 2);
-        send_statement(jobs, text);
-    }
+    else if (choice == 9)
+        create_routine_load(jobs);
+    else if (choice >= 10)
+        create_broker_load(jobs);
     sim_world_after(world, sim_world_below(world, STEP_US_MAX), on_step, jobs, NULL);
 }
 
-void sim_jobs_start(struct sim_net *net, struct sim_coordinator **coordinators,
-                    struct sim_clients *clients)
+void sim_jobs_start(struct sim_net *net, struct sim_coordinator **coordinators)
 {
     struct sim_jobs *jobs = net->jobs = tg_must_calloc(1, sizeof *jobs);
     jobs->net = net;
     jobs->coordinators = coordinators;
-    jobs->clients = clients;
     jobs->partitions = PARTITIONS - 1;
-    send_statement(jobs, CREATE_TEXT);
+    create_routine_load(jobs);
     on_step(jobs);
 }
 
-/* ---- tasks ---- */
+/* ---- sources; these run on the threads of tasks ---- */
 
-static void on_start(void *data)
+static struct delivery *add_delivery(struct sim_jobs *jobs, const struct task *task)
 {
-    struct sim_task *task = data;
+    TG_CHECK(jobs->delivery_count < DELIVERIES_MAX);
+    struct delivery *delivery = &jobs->deliveries[jobs->delivery_count++];
 
-    if (!task->on->up || task->on->epoch != task->epoch)
-        return;
-    task->started = true;
-    for (uint32_t i = 0; i < task->batch.range_count; i++)
-        for (struct job_range *range = &task->ranges[i]; range->to < task->jobs->end; range->to++)
-            task->batch.counts.loaded += has_row(range->to);
-    if (!task->is_probe && (task->txn != 0 || task->batch.counts.loaded > 0))
-        task->load = sim_clients_task(task->jobs->clients, task->on->node - 1, task->table,
-                                      task->txn, &task->batch);
+    *delivery = (struct delivery){.jobs = jobs, .job = task->order.job};
+    return delivery;
 }
 
-static struct sim_task *add_task(struct sim_jobs *jobs, const struct sim_participant *on,
-                                 const struct msg_task *order)
+static unsigned table_of(const struct task *task)
 {
-    TG_CHECK(jobs->task_count < TASKS_MAX);
-    struct sim_task *task = &jobs->tasks[jobs->task_count++];
-    struct sim_world *world = &jobs->net->world;
-
-    *task = (struct sim_task){
-        .jobs = jobs,
-        .id = order->id,
-        .epoch = on->epoch,
-        .on = on,
-        .is_probe = order->action == TASK_PROBE,
-        .table = (unsigned)(order->target.name[1] - '0'),
-        .txn = order->txn,
-        .batch = {.job = order->job, .generation = order->generation, .ranges = task->ranges}};
-    task->batch.range_count = task->is_probe ? jobs->partitions : order->cursor_count;
-    for (uint32_t i = 0; i < task->batch.range_count; i++) {
-        struct job_cursor at =
-            task->is_probe ? (struct job_cursor){.partition = (int32_t)i} : order->cursors[i];
-        task->ranges[i] =
-            (struct job_range){.partition = at.partition, .from = at.offset, .to = at.offset};
-    }
-    for (uint32_t i = 0; i < order->object_count; i++)
-        task->objects |= 1u << order->objects[i].bytes;
-    sim_world_after(world, task->is_probe ? 1 : sim_world_below(world, START_US_MAX), on_start,
-                    task, NULL);
-    return task;
+    return (unsigned)(task->order.target.name[1] - '0');
 }
 
-static enum task_outcome outcome_of(const struct sim_task *task)
+static void on_written(void *data, const struct msg_txn_begin_reply *plan)
 {
-    if (!task->started || (task->load != NULL && !task->load->ended))
-        return TASK_RUNNING;
-    if (task->load == NULL)
-        return task->is_probe ? TASK_DONE : TASK_NO_ROWS;
-    return task->load->accepted ? TASK_DONE : TASK_RETRY;
+    struct delivery *delivery = data;
+
+    delivery->txn = plan->txn;
+    sim_check_load(delivery->jobs->net->check, plan, delivery->content->rows,
+                   delivery->content->count, &(struct load_intent){0});
 }
 
-void sim_jobs_serve(struct sim_jobs *jobs, const struct sim_participant *on,
-                    struct rpc_request *request)
+/* With `rows` 0, their number is random. */
+static int deliver(struct delivery *delivery, struct task *task, uint32_t rows,
+                   struct tg_errmsg *msg)
 {
-    static char url[] = "object";
-    struct job_object objects[OBJECTS];
-    struct sim_task *task = NULL;
-    struct msg_task order;
-    struct buf header = BUF_INIT;
+    struct sim_net *net = delivery->jobs->net;
+    struct sim_input input = {.world = &net->world,
+                              .content = sim_setup_content(net, table_of(task)),
+                              .disconnects = net->options->inject_faults && !net->settling &&
+                                             sim_world_chance(&net->world, DISCONNECT_PERMILLE),
+                              .written = on_written,
+                              .data = delivery};
 
-    TG_CHECK(msg_task_decode(rpc_request_header(request), &order) == 0);
+    input.content.count = rows;
+    sim_content_generate(&input.content, &net->world);
+    sim_input_open(&input, task->order.object_count > 0 ? task->order.object_count : 1);
+    delivery->content = &input.content;
+    int err = task_load(
+        task, (struct load_request){.source = &input.source, .size_hint = input.text.len}, msg);
+    delivery->content = NULL;
+    sim_input_close(&input);
+    return err;
+}
+
+static int probe_topic(void *net, struct task *task, struct tg_errmsg *msg)
+{
+    const struct sim_jobs *jobs = ((struct sim_net *)net)->jobs;
+    struct job_batch *batch = &task->reply.batch;
+
+    (void)msg;
+    batch->range_count = jobs->partitions;
+    batch->ranges = tg_must_calloc(batch->range_count, sizeof *batch->ranges);
+    for (uint32_t i = 0; i < batch->range_count; i++)
+        batch->ranges[i] = (struct job_range){.partition = (int32_t)i, .to = jobs->end};
+    return 0;
+}
+
+static int load_messages(void *net, struct task *task, struct tg_errmsg *msg)
+{
+    struct sim_jobs *jobs = ((struct sim_net *)net)->jobs;
+    const struct job_batch *batch = &task->reply.batch;
+    uint32_t rows = 0;
+
+    fiber_sleep(sim_world_below(&jobs->net->world, START_US_MAX));
+    for (struct job_range *range = batch->ranges; range < batch->ranges + batch->range_count;
+         range++)
+        while (range->to < jobs->end && rows < SIM_LOAD_ROWS_MAX)
+            rows += has_row(range->to++);
+    if (rows == 0)
+        return 0;
+    struct delivery *delivery = add_delivery(jobs, task);
+    delivery->range_count = batch->range_count;
+    memcpy(delivery->ranges, batch->ranges, batch->range_count * sizeof *batch->ranges);
+    return deliver(delivery, task, rows, msg);
+}
+
+/* An object's size is its number. */
+static int list_objects(void *net, struct task *task, struct tg_errmsg *msg)
+{
+    (void)net, (void)msg;
+    task->reply.object_count = OBJECTS;
+    task->reply.objects = tg_must_calloc(OBJECTS, sizeof *task->reply.objects);
     for (uint32_t i = 0; i < OBJECTS; i++)
-        objects[i] = (struct job_object){.url = url, .bytes = i};
-    for (uint32_t i = jobs->task_count; i-- > 0 && task == NULL;)
-        if (jobs->tasks[i].id == order.id && jobs->tasks[i].epoch == on->epoch)
-            task = &jobs->tasks[i];
-    if (task == NULL && order.action <= TASK_LOAD && on->epoch != 0)
-        task = add_task(jobs, on, &order);
-    if (task != NULL)
-        msg_task_reply_encode(&(struct msg_task_reply){.outcome = outcome_of(task),
-                                                       .batch = task->batch,
-                                                       .loads = 1,
-                                                       .object_count = OBJECTS,
-                                                       .objects = objects},
-                              &header);
-    msg_task_close(&order);
-    rpc_request_reply_take(request, task != NULL ? 0 : TG_NOT_FOUND, &header, NULL);
+        task->reply.objects[i] = (struct job_object){.url = tg_must_strdup("object"), .bytes = i};
+    return 0;
+}
+
+static int load_objects(void *net, struct task *task, struct tg_errmsg *msg)
+{
+    struct sim_jobs *jobs = ((struct sim_net *)net)->jobs;
+    struct delivery *delivery = add_delivery(jobs, task);
+
+    fiber_sleep(sim_world_below(&jobs->net->world, START_US_MAX));
+    for (uint32_t i = 0; i < task->order.object_count; i++)
+        delivery->objects |= 1u << (OBJECTS * table_of(task) + task->order.objects[i].bytes);
+    return deliver(delivery, task, 0, msg);
+}
+
+void sim_jobs_sources(struct sim_net *net, struct task_source sources[2])
+{
+    sources[ROUTINE_LOAD] =
+        (struct task_source){.probe = probe_topic, .load = load_messages, .ctx = net};
+    sources[BROKER_LOAD] =
+        (struct task_source){.probe = list_objects, .load = load_objects, .ctx = net};
 }
 
 /* ---- checks ---- */
@@ -205,8 +252,12 @@ bool sim_jobs_settle(struct sim_jobs *jobs)
     if (state == NULL || jobs->statements > 0 || state->load_jobs.count > 1)
         return false;
     const struct load_job *job = state->load_jobs.list;
-    if (state->load_jobs.count == 0 || job->state == LOAD_JOB_PAUSED) {
-        send_statement(jobs, state->load_jobs.count == 0 ? CREATE_TEXT : "RESUME ALL ROUTINE LOAD");
+    if (state->load_jobs.count == 0) {
+        create_routine_load(jobs);
+        return false;
+    }
+    if (job->state == LOAD_JOB_PAUSED) {
+        send_statement(jobs, "RESUME ALL ROUTINE LOAD");
         return false;
     }
     for (uint32_t i = 0; i < job->cursor_count; i++)
@@ -215,23 +266,21 @@ bool sim_jobs_settle(struct sim_jobs *jobs)
     return job->cursor_count == jobs->partitions;
 }
 
-static bool is_visible(const struct sim_jobs *jobs, const struct sim_task *task)
+static bool is_visible(const struct sim_jobs *jobs, const struct delivery *delivery)
 {
-    if (task->load == NULL || (task->txn != 0 && !task->load->accepted))
-        return false;
-    const struct txn *txn =
-        sim_archive_txn(jobs->net->archive, newest_state(jobs), task->load->txn);
+    const struct txn *txn = sim_archive_txn(jobs->net->archive, newest_state(jobs), delivery->txn);
     return txn != NULL && txn->state == TXN_VISIBLE;
 }
 
 static void check_message(struct sim_jobs *jobs, int32_t partition, int64_t offset)
 {
     unsigned copies = 0;
-    for (const struct sim_task *task = jobs->tasks; task < jobs->tasks + jobs->task_count; task++)
-        for (uint32_t i = 0; i < task->batch.range_count; i++) {
-            const struct job_range *range = &task->ranges[i];
+    for (const struct delivery *d = jobs->deliveries; d < jobs->deliveries + jobs->delivery_count;
+         d++)
+        for (uint32_t i = 0; i < d->range_count; i++) {
+            const struct job_range *range = &d->ranges[i];
             copies += range->partition == partition && range->from <= offset &&
-                      offset < range->to && is_visible(jobs, task);
+                      offset < range->to && is_visible(jobs, d);
         }
     if (copies != 1)
         sim_net_fail(jobs->net, "offset %ld of partition %d is visible %u times", offset, partition,
@@ -244,10 +293,11 @@ static void check_broker_load(struct sim_jobs *jobs, const struct load_job *job)
     const bool finished = job->state == LOAD_JOB_FINISHED;
     unsigned seen = 0, twice = 0;
 
-    for (const struct sim_task *task = jobs->tasks; task < jobs->tasks + jobs->task_count; task++)
-        if (task->batch.job == job->id && is_visible(jobs, task)) {
-            twice |= seen & task->objects << OBJECTS * task->table;
-            seen |= task->objects << OBJECTS * task->table;
+    for (const struct delivery *d = jobs->deliveries; d < jobs->deliveries + jobs->delivery_count;
+         d++)
+        if (d->job == job->id && is_visible(jobs, d)) {
+            twice |= seen & d->objects;
+            seen |= d->objects;
         }
     if (twice != 0 || seen != (finished ? (1u << OBJECTS * BROKER_TABLES) - 1 : 0))
         sim_net_fail(jobs->net, "job %s in state %d has loaded the objects %x, and %x twice",
@@ -268,6 +318,10 @@ void sim_jobs_check(struct sim_jobs *jobs)
         for (int64_t offset = 0; offset < jobs->end; offset++)
             if (has_row(offset))
                 check_message(jobs, (int32_t)partition, offset);
+    const uint64_t loaded = newest_state(jobs)->load_jobs.list->counts.loaded;
+    if (loaded != jobs->net->result->job_messages)
+        sim_net_fail(jobs->net, "the Routine Load counts %lu rows, but its topic has %lu", loaded,
+                     jobs->net->result->job_messages);
     for (uint32_t i = 0; i < newest_state(jobs)->load_jobs.ended_count; i++)
         check_broker_load(jobs, &newest_state(jobs)->load_jobs.ended[i]);
 }

@@ -37,6 +37,7 @@ struct sim_net {
     struct cluster_sim_result *result;
     struct sim_world world;
     struct mem_raft *mem;
+    struct sim_check *check;
     struct sim_archive *archive;
     struct sim_jobs *jobs; /* NULL unless the run has load jobs */
     bool settling;         /* faults and the workload have stopped */

@@ -9,6 +9,7 @@
 
 #include "common/base/check.h"
 #include "tests/sim/sim_coordinator.h"
+#include "tests/sim/sim_jobs.h"
 #include "tests/sim/sim_loop.h"
 #include "tests/sim/sim_scratch.h"
 
@@ -136,7 +137,32 @@ static void on_fenced(void *data, int err, const char *reason)
 
 static void on_rebucket(void *data, const struct rebucket_order *order)
 {
-    ((struct sim_participant *)data)->offer = *order;
+    rebucketer_offer(&((struct sim_participant *)data)->rebucketer, order);
+}
+
+struct table_reader_context sim_participant_reader(struct sim_participant *participant)
+{
+    struct participant_core *core = &participant->core;
+    return (struct table_reader_context){.store = core->store,
+                                         .tablets = core->tablets,
+                                         .peers = core->peers,
+                                         .identity = &core->identity};
+}
+
+static void open_services(struct sim_participant *participant)
+{
+    struct participant_core *core = &participant->core;
+    struct task_source sources[2];
+
+    core->loads.errors = NULL; /* they would be written past the simulated disk */
+    participant->resolver = point_resolver_open(core->env.loop, core->coordinators);
+    participant->rebucketer = (struct rebucketer){.leader = core->coordinators,
+                                                  .loads = &core->loads,
+                                                  .pins = &core->pins,
+                                                  .reader = sim_participant_reader(participant)};
+    sim_jobs_sources(participant->net, sources);
+    core->handlers.tasks =
+        task_service_open(&core->loads, sources, (unsigned)participant->options.job_tasks_max);
 }
 
 static void *process_main(void *data)
@@ -171,8 +197,7 @@ static void *process_main(void *data)
                         tg_err_name(err));
         fiber_exit_process(1);
     }
-    participant->core.loads.errors = NULL; /* they would be written past the simulated disk */
-    participant->resolver = point_resolver_open(env.loop, participant->core.coordinators);
+    open_services(participant);
     participant->up = true;
     sim_world_trace(&net->world, "up participant=%u", participant->node);
     loop_run(env.loop);

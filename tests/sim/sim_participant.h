@@ -8,6 +8,7 @@
 
 #include "participant/core.h"
 #include "participant/read/point_resolver.h"
+#include "participant/sql/rebucketer.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/sim_disk.h"
 #include "tests/sim/sim_net.h"
@@ -38,9 +39,9 @@ struct sim_participant {
     struct participant_options options;
     struct memory_budget memory;
     struct participant_core core;
+    struct rebucketer rebucketer;
     struct point_resolver *resolver;
     uint64_t read_epoch;          /* of the last heartbeat response */
-    struct rebucket_order offer;  /* likewise; see sim_client.c */
     struct rpc_request *requests; /* awaiting a response */
 };
 
@@ -49,6 +50,8 @@ void sim_participant_init(struct sim_participant *participant, struct sim_net *n
 void sim_participant_close(struct sim_participant *participant);
 /* Writes and returns a participant's RPC address. */
 const char *sim_participant_address(node_id node, char address[ADDRESS_BYTES]);
+/* For reads that run on it. */
+struct table_reader_context sim_participant_reader(struct sim_participant *participant);
 /* Checks the compaction statistics and adds them to the result. Call when an incarnation ends. */
 void sim_participant_collect_stats(struct sim_participant *participant);
 /* Starts a new incarnation, which opens its store and registers. */

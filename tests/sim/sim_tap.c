@@ -8,7 +8,6 @@
 #include "common/proto/msg_publish.h"
 #include "participant/tablet/changelog.h"
 #include "tests/sim/sim_coordinator.h"
-#include "tests/sim/sim_jobs.h"
 
 enum {
     MISSED_WRITE_PERMILLE = 10,
@@ -161,9 +160,6 @@ bool sim_tap_request(struct sim_participant *participant, struct rpc_request *re
     case MSG_READ_TABLET:
         tap_read(participant, header);
         return false;
-    case MSG_TASK:
-        sim_jobs_serve(participant->net->jobs, participant, request);
-        return true;
     default:
         return false;
     }
