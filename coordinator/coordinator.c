@@ -168,9 +168,11 @@ static int open_core(struct coordinator *c, struct tg_errmsg *msg)
     int err = rpc_network_init(&c->network, c->loop, secret, msg);
 
     if (err == 0)
-        err = rpc_archive_open(c->loop, secret, consensus, &c->core.health, &c->archive_store, msg);
+        err = rpc_archive_link_init(&c->archive_link, c->loop, secret, msg);
     if (err != 0)
         return err;
+    c->archive_store =
+        rpc_archive_open(&c->archive_link.link, clock_system(), consensus, &c->core.health);
     const struct coordinator_env env = {.clock = clock_system(),
                                         .random = random_system(),
                                         .network = &c->network.network,

@@ -47,6 +47,7 @@ struct coordinator {
     struct coordinator_infos known; /* the members reported on admission; otherwise empty */
     struct raft_node *raft;
     struct rpc_network network;
+    struct rpc_archive_link archive_link;
     struct archive_store *archive_store;
     struct leader_link link;
     struct frontend *frontend;

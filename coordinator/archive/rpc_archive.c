@@ -4,18 +4,16 @@
 
 #include <stdlib.h>
 
-#include "common/base/clock.h"
-#include "common/rpc/rpc_pool.h"
 #include "coordinator/state/archive_table.h"
 
-enum { ATTEMPTS_MAX = 3, RANGE_TIMEOUT_MS = 3000, FAIL_FAST_MS = 100 };
+enum { ATTEMPTS_MAX = 3, RANGE_TIMEOUT_MS = 3000 };
 
 struct rpc_archive {
     struct archive_store base; /* must be first */
-    struct loop *loop;
+    struct archive_link *link;
+    struct clock *clock;
     struct consensus *consensus;
     const struct health *health;
-    struct rpc_pool pool; /* its own, so that a large put delays no publish */
     node_id last_failed;
     bool shut_down;
 };
@@ -54,14 +52,14 @@ static void on_later(struct loop_call *later)
 static void finish_later(struct operation *op)
 {
     op->later = (struct loop_call){.run = on_later, .data = op};
-    loop_post(op->archive->loop, &op->later);
+    op->archive->link->post(op->archive->link, &op->later);
 }
 
 /* Any participant can serve an operation; one with a healthy replica saves a hop. 0: unusable. */
 static int preference(const struct operation *op, const struct tablet *tablet, node_id node)
 {
     const struct rpc_archive *archive = op->archive;
-    uint64_t now_ms = clock_monotonic_ms(clock_system());
+    uint64_t now_ms = clock_monotonic_ms(archive->clock);
     int slot = tablet_slot(tablet, node);
 
     for (uint32_t i = 0; i < op->attempts; i++)
@@ -111,14 +109,10 @@ static bool attempt(struct operation *op)
         return false;
     op->table = current_table(op);
     const struct participant_info *participant = choose_participant(op);
-    struct rpc_client *client =
-        participant != NULL
-            ? rpc_pool_client(&op->archive->pool, participant->node, participant->rpc, &op->msg)
-            : NULL;
     bool is_put = op->type == MSG_ARCHIVE_PUT;
     struct buf header = BUF_INIT;
 
-    if (client == NULL)
+    if (participant == NULL)
         return false;
     op->tried[op->attempts++] = participant->node;
     op->range.node = participant->node;
@@ -130,11 +124,15 @@ static bool attempt(struct operation *op)
     else
         msg_archive_range_encode(&op->range, &header);
     TG_CHECK_MEMORY(header.err == 0);
-    rpc_client_call(client, op->type, slice_of(header.data, header.len),
-                    slice_of(op->rows.data, op->rows.len),
-                    is_put ? ARCHIVE_PUT_TIMEOUT_MS : RANGE_TIMEOUT_MS, on_reply, op);
+    const struct archive_request request = {
+        .to = {NETWORK_PARTICIPANT, participant->node, participant->rpc},
+        .type = op->type,
+        .header = buf_slice(&header),
+        .payload = buf_slice(&op->rows),
+        .timeout_ms = is_put ? ARCHIVE_PUT_TIMEOUT_MS : RANGE_TIMEOUT_MS};
+    const bool sent = op->archive->link->call(op->archive->link, &request, on_reply, op, &op->msg);
     buf_close(&header);
-    return true;
+    return sent;
 }
 
 static void on_reply(void *data, const struct rpc_reply *reply)
@@ -183,7 +181,7 @@ static void create_table(struct operation *op)
     const struct state *state = consensus_state(op->archive->consensus);
     struct command command = {.type = COMMAND_ARCHIVE_CREATE};
     struct command_archive_create *create = &command.archive_create;
-    uint64_t now_ms = clock_monotonic_ms(clock_system());
+    uint64_t now_ms = clock_monotonic_ms(op->archive->clock);
 
     for (int pass = 0; pass < 2; pass++)
         for (uint32_t i = 0; i < state->participants.count && create->count < REPLICATION_MAX;
@@ -242,25 +240,15 @@ static void range(struct archive_store *store, struct slice from, struct slice t
     start(store, op, done, data);
 }
 
-int rpc_archive_open(struct loop *loop, const char *secret, struct consensus *consensus,
-                     const struct health *health, struct archive_store **store,
-                     struct tg_errmsg *msg)
+struct archive_store *rpc_archive_open(struct archive_link *link, struct clock *clock,
+                                       struct consensus *consensus, const struct health *health)
 {
     static const struct archive_store_ops ops = {.put = put, .range = range};
-    struct rpc_archive *archive = tg_must_calloc(1, sizeof *archive);
-    int err = rpc_pool_init(&archive->pool, loop, secret, msg);
+    struct rpc_archive *archive = tg_must_malloc(sizeof *archive);
 
-    if (err != 0) {
-        free(archive);
-        return err;
-    }
-    archive->base.ops = &ops;
-    archive->pool.fail_fast_ms = FAIL_FAST_MS;
-    archive->loop = loop;
-    archive->consensus = consensus;
-    archive->health = health;
-    *store = &archive->base;
-    return 0;
+    *archive = (struct rpc_archive){
+        .base.ops = &ops, .link = link, .clock = clock, .consensus = consensus, .health = health};
+    return &archive->base;
 }
 
 void rpc_archive_shutdown(struct archive_store *store)
@@ -270,7 +258,7 @@ void rpc_archive_shutdown(struct archive_store *store)
     if (archive == NULL)
         return;
     archive->shut_down = true;
-    rpc_pool_close(&archive->pool);
+    archive->link->cancel(archive->link);
 }
 
 void rpc_archive_close(struct archive_store *store)

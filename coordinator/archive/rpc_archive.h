@@ -4,15 +4,15 @@
 #ifndef TG_COORDINATOR_ARCHIVE_RPC_ARCHIVE_H
 #define TG_COORDINATOR_ARCHIVE_RPC_ARCHIVE_H
 
-#include "common/net/loop.h"
+#include "common/base/clock.h"
 #include "coordinator/archive/archive_store.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/health/health.h"
+#include "coordinator/link/archive_link.h"
 
-/* Borrows loop, consensus and health. */
-int rpc_archive_open(struct loop *loop, const char *secret, struct consensus *consensus,
-                     const struct health *health, struct archive_store **store,
-                     struct tg_errmsg *msg);
+/* Borrows its arguments. */
+struct archive_store *rpc_archive_open(struct archive_link *link, struct clock *clock,
+                                       struct consensus *consensus, const struct health *health);
 /* Fails the RPCs in flight, before it returns, and all later operations. Accepts NULL. */
 void rpc_archive_shutdown(struct archive_store *store);
 /* Call after shutdown, once consensus makes no more callbacks. Accepts NULL. */

@@ -7,7 +7,7 @@
  *
  * The product has no hooks for this. These files take the place of others when the simulator is linked:
  *
- *   fiber_pthread.c   libc: threads, locks, clocks and the number of CPUs
+ *   fiber_pthread.c   libc: threads, locks, clocks, random bytes and the number of CPUs
  *   sim_disk_calls.c  libc: writes and syncs
  *   sim_loop.c        common/net/loop.c
  *   sim_link.c        common/rpc/rpc_link.c
@@ -102,6 +102,7 @@ struct cluster_sim_result {
     uint64_t moved_back;  /* replicas that were live again when the order to delete them arrived */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
+    uint64_t archive_table_reads;        /* that found rows in the product's table */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
     /* Faults aimed at a visible version that no replica has bound. */
     uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;

@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <sched.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -178,6 +179,17 @@ int nanosleep(const struct timespec *span, struct timespec *left)
         return (int)syscall(SYS_nanosleep, span, left);
     fiber_sleep((uint64_t)span->tv_sec * 1000000 + (uint64_t)span->tv_nsec / 1000);
     return 0;
+}
+
+/* ---- randomness ---- */
+
+ssize_t getrandom(void *out, size_t len, unsigned flags)
+{
+    const struct fiber_process *process = fiber_current_process();
+    if (process == NULL)
+        return syscall(SYS_getrandom, out, len, flags);
+    random_fill(&process->world->random.source, out, len);
+    return (ssize_t)len;
 }
 
 /* ---- exit ---- */

@@ -8,7 +8,6 @@
 #include "coordinator/archive/timeline_scan.h"
 #include "coordinator/archive/txn_rows.h"
 #include "coordinator/archive/txn_search.h"
-#include "tests/lib/memory_archive.h"
 
 enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };
 
@@ -62,7 +61,8 @@ struct sim_archive *sim_archive_open(struct sim_net *net)
     TG_CHECK(archive != NULL);
     archive->net = net;
     memory_archive_init(&archive->memory);
-    step(archive);
+    if (!sim_net_has_archive_table(net))
+        step(archive);
     return archive;
 }
 
@@ -75,9 +75,9 @@ void sim_archive_close(struct sim_archive *archive)
     free(archive);
 }
 
-struct archive_store *sim_archive_store(struct sim_archive *archive)
+struct memory_archive *sim_archive_memory(struct sim_archive *archive)
 {
-    return &archive->memory.store;
+    return &archive->memory;
 }
 
 void sim_archive_cancel(struct sim_archive *archive)
@@ -94,7 +94,8 @@ static void keep_copy(void *data, int err, const char *error, const struct txn *
     *(struct txn **)data = txn != NULL ? txn_copy(txn) : NULL;
 }
 
-const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state, txn_id id)
+const struct txn *sim_archive_find(struct sim_archive *archive, const struct state *state,
+                                   txn_id id)
 {
     if (!state_txn_is_evicted(state, id))
         return txn_table_find(&state->txns, id);
@@ -107,9 +108,16 @@ const struct txn *sim_archive_txn(struct sim_archive *archive, const struct stat
         txn_search(&view.store, state, &query, keep_copy, &archive->fetched[id]);
         memory_archive_run(&view, 0);
     }
-    if (archive->fetched[id] == NULL)
-        sim_net_fail(archive->net, "transaction %lu was evicted but is not in the archive", id);
     return archive->fetched[id];
+}
+
+const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state, txn_id id)
+{
+    const struct txn *txn = sim_archive_find(archive, state, id);
+
+    if (txn == NULL && state_txn_is_evicted(state, id))
+        sim_net_fail(archive->net, "transaction %lu was evicted but is not in the archive", id);
+    return txn;
 }
 
 struct timeline_check {
@@ -144,6 +152,8 @@ void sim_archive_check_timelines(struct sim_archive *archive, const struct state
 
     view.pending = NULL;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
+        if (table->db == SYSTEM_DB_ID)
+            continue;
         struct timeline_check check = {archive->net, table->id,
                                        table->dropped ? 0 : table->visible};
         struct timeline_scan scan = {.timeline = timeline_of_table(table->id),

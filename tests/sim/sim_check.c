@@ -385,9 +385,11 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
     if (check->next_rowset < state->next_rowset)
         check->next_rowset = state->next_rowset;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        record_table(check, state, table);
         if (!table->dropped)
             check_redundancy(check, table);
+        if (table->db == SYSTEM_DB_ID) /* sim_archive_table.c has its model */
+            continue;
+        record_table(check, state, table);
         if (!table->dropped && index > check->net->applied)
             sim_check_record_retention(check, state, table, sim_check_table(check, table->id));
     }

@@ -263,7 +263,8 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
             sim_net_fail(check->net, "%s: version %lu is committed and %lu visible", table->name,
                          (unsigned long)table->committed, (unsigned long)table->visible);
         check_replicas(check, table);
-        check_returned(check, sim_check_table(check, table->id));
+        if (table->db != SYSTEM_DB_ID)
+            check_returned(check, sim_check_table(check, table->id));
         result->versions += table->visible;
     }
     check->ended = true;

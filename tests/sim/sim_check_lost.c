@@ -51,7 +51,7 @@ const struct txn *sim_check_version_txn(struct sim_net *net, const struct state 
                                         const struct table *table, version_t version)
 {
     for (txn_id id = state->next_txn; --id > 0;) {
-        const struct txn *txn = sim_archive_txn(net->archive, state, id);
+        const struct txn *txn = sim_archive_find(net->archive, state, id);
         if (txn != NULL && txn_table_version(txn, table->id) == version)
             return txn;
     }

@@ -15,6 +15,7 @@
 #include "coordinator/core/core.h"
 #include "coordinator/replica/move_daemon.h"
 #include "tests/sim/sim_archive.h"
+#include "tests/sim/sim_archive_table.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_rpc.h"
 
@@ -47,6 +48,7 @@ struct sim_coordinator {
     uint64_t resumes_us;
     struct raft_core raft;
     struct coordinator_core core;
+    struct sim_archive_table archive;
     void (*applied)(void *data, unsigned i);
     void *applied_data;
 };
@@ -410,6 +412,26 @@ static struct daemon_options daemon_options_of(uint64_t seed, const struct state
         .state_memory_max = 512 << 20};
 }
 
+static void on_archive_done(void *data)
+{
+    sim_coordinator_turn(data);
+}
+
+/* Returns the store that this run uses. */
+static struct archive_store *open_archive(struct sim_coordinator *coordinator)
+{
+    struct sim_archive_table *table = &coordinator->archive;
+    *table = (struct sim_archive_table){.net = coordinator->net,
+                                        .model = sim_archive_memory(coordinator->net->archive),
+                                        .node = (int)coordinator->i,
+                                        .participants = coordinator->participants,
+                                        .turn = on_archive_done,
+                                        .data = coordinator};
+    sim_archive_table_open(table, &coordinator->clock.clock, &coordinator->raft.consensus,
+                           &coordinator->core.health);
+    return sim_net_has_archive_table(coordinator->net) ? &table->store : &table->model->store;
+}
+
 /* Raft has not loaded its log yet. */
 static void open_core(struct sim_coordinator *coordinator)
 {
@@ -423,7 +445,7 @@ static void open_core(struct sim_coordinator *coordinator)
                                         .random = &net->world.random.source,
                                         .network = &coordinator->network,
                                         .consensus = &coordinator->raft.consensus,
-                                        .archive = sim_archive_store(net->archive),
+                                        .archive = open_archive(coordinator),
                                         .members_changed = on_members_changed,
                                         .removed = on_removed,
                                         .data = coordinator};
@@ -485,6 +507,7 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
 static void on_raft_closed(struct raft *raft)
 {
     struct sim_coordinator *coordinator = raft_core_of(raft)->options.data;
+    sim_archive_table_close(&coordinator->archive);
     raft_core_close(&coordinator->raft);
     coordinator_core_close(&coordinator->core);
     coordinator->down = true;
@@ -498,6 +521,7 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     coordinator->net->result->crashes++;
     mem_raft_crash(coordinator->net->mem, coordinator->i);
     coordinator->net->result->comparisons += coordinator->core.context.counters.compared;
+    sim_archive_table_shutdown(&coordinator->archive);
     coordinator_core_stop(&coordinator->core);
     sim_archive_cancel(coordinator->net->archive);
     sim_rpc_end_from((int)coordinator->i);

@@ -124,6 +124,8 @@ static int run_copy(struct load_pipeline *pipeline)
 
 int __wrap_load_body_run(struct load_pipeline *pipeline)
 {
+    if (pipeline->request->system)
+        return __real_load_body_run(pipeline);
     if (pipeline->request->copy != NULL)
         return run_copy(pipeline);
     const struct sim_input *input = pipeline->request->source->ctx;
@@ -143,7 +145,7 @@ bool __wrap_load_body_try(struct load_pipeline *pipeline, struct slice body)
     const struct sim_input *input = pipeline->request->source->ctx;
     const bool written = __real_load_body_try(pipeline, body);
 
-    if (written)
+    if (written && !pipeline->request->system)
         input->written(input->data, &pipeline->plan);
     return written;
 }

@@ -77,6 +77,13 @@ unsigned sim_net_any_coordinator(struct sim_net *net);
 unsigned sim_net_next_coordinator(const struct sim_net *net, unsigned i);
 bool sim_net_is_cut(const struct sim_net *net, int from, int to);
 
+/* Whether the archive is the product's table, or else a map in memory (sim_archive.h). The table makes a
+ * run slower, and the checks cannot tell what is right once it has been lost. */
+static inline bool sim_net_has_archive_table(const struct sim_net *net)
+{
+    return net->options->seed % 23 % 3 == 1 && !sim_net_loses_copies(net);
+}
+
 /* Whether this run restores tables. */
 static inline bool sim_net_restores(const struct sim_net *net)
 {

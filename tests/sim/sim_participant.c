@@ -160,6 +160,9 @@ static void open_services(struct sim_participant *participant)
                                                   .loads = &core->loads,
                                                   .pins = &core->pins,
                                                   .reader = sim_participant_reader(participant)};
+    core->handlers.reads =
+        read_service_open(core->env.loop, core->coordinators, &participant->rebucketer.reader,
+                          &core->pins, (unsigned)participant->options.scans_max);
     sim_jobs_sources(participant->net, sources);
     core->handlers.tasks =
         task_service_open(&core->loads, sources, (unsigned)participant->options.job_tasks_max);

@@ -876,7 +876,8 @@ void sim_readers_finish(struct sim_readers *readers, bool strict)
     const struct state *state =
         sim_coordinator_state(sim_coordinator_newest(readers->coordinators));
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++)
+        for (uint32_t bucket = 0; bucket < table->tablet_count && table->db != SYSTEM_DB_ID;
+             bucket++)
             finish_tablet(readers, table, table->tablets[bucket]);
     for (unsigned number = 0; strict && number < SIM_TABLES; number++) {
         read_begin(readers, READ_FOLLOW, number);

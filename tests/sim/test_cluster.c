@@ -45,6 +45,7 @@ static void test_with_faults(void **state)
         if (result.failure[0] != '\0')
             fail_msg("SEEDS=%lu-%lu %s", (unsigned long)seed, (unsigned long)seed, result.failure);
         sum.archive_reads += result.archive_reads;
+        sum.archive_table_reads += result.archive_table_reads;
         sum.loads += result.loads;
         sum.committed += result.committed;
         sum.aborted += result.aborted;
@@ -90,7 +91,8 @@ static void test_with_faults(void **state)
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0 && sum.comparisons > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
-    assert_true(sum.archive_reads > 0 && sum.restores > 0 && sum.rebucketings > 0);
+    assert_true(sum.archive_reads > 0 && sum.archive_table_reads > 0);
+    assert_true(sum.restores > 0 && sum.rebucketings > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.run_change_reads > 0);

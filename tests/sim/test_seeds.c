@@ -162,7 +162,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->unbound_lagging);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
            all->jobs_retried);
-    printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
+    printf("archive: %lu transactions, %lu reads (%lu found rows in an archive table)\n",
+           all->archived, all->archive_reads, all->archive_table_reads);
     printf(
         "clean: %lu versions expired, %lu savepoints, %lu holds, %lu restores, %lu stale read "
         "points, %lu reads "
