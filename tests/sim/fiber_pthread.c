@@ -181,6 +181,11 @@ int nanosleep(const struct timespec *span, struct timespec *left)
     return 0;
 }
 
+int usleep(useconds_t us)
+{
+    return nanosleep(&(struct timespec){us / 1000000, (long)(us % 1000000) * 1000}, NULL);
+}
+
 /* ---- randomness ---- */
 
 ssize_t getrandom(void *out, size_t len, unsigned flags)
