@@ -204,7 +204,7 @@ static void test_mutants_detected(void **state)
     }
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_without_faults),
@@ -217,5 +217,7 @@ int main(void)
     sim_log_init();
     if (getenv("FAULT") != NULL)
         cmocka_set_test_filter("test_mutants_detected");
+    else if (argc > 1) /* such as test_with_faults */
+        cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
