@@ -126,15 +126,13 @@ static void encode_tail(const uint32_t *values, uint32_t count, unsigned bits, u
 
 static void decode_tail(const uint8_t *in, uint32_t count, unsigned bits, uint32_t *values)
 {
-    uint64_t pending = 0;
-    unsigned held = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        for (; held < bits; held += 8)
-            pending |= (uint64_t)*in++ << held;
-        values[i] = (uint32_t)pending & MASK(bits);
-        pending >>= bits;
-        held -= bits;
-    }
+    const uint32_t len = (count * bits + 7) / 8, mask = MASK(bits);
+    uint8_t padded[(BITPACK_GROUP + 2) * sizeof *values]; /* so that every value takes one load */
+
+    memcpy(padded, in, len);
+    memset(padded + len, 0, sizeof(uint64_t));
+    for (uint32_t i = 0, bit = 0; i < count; i++, bit += bits)
+        values[i] = (uint32_t)(load_u64le(padded + bit / 8) >> bit % 8) & mask;
 }
 
 void block_bitpack_encode(const uint32_t *values, uint32_t count, unsigned bits, uint8_t *out)
@@ -162,7 +160,8 @@ void block_bitpack_decode(const uint8_t *in, uint32_t count, unsigned bits, uint
         unpackers[bits](in, values + at);
         in += (size_t)BITPACK_GROUP / 8 * bits;
     }
-    decode_tail(in, count - at, bits, values + at);
+    if (at < count)
+        decode_tail(in, count - at, bits, values + at);
 }
 
 static uint32_t value_in_group(const uint8_t *in, unsigned bits, uint32_t index)

@@ -2,6 +2,7 @@
 /* Chooses the inputs of flushes and merges, and commits their output. */
 #include "participant/compact/compaction.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -13,7 +14,8 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
-    FLUSH_KEY_SHARE = 4, /* see keyed_flush_rows */
+    BATCH_ROWSET_ROWS = 1024, /* on average; a merge cursor is as fast for larger rowsets */
+    FLUSH_KEY_SHARE = 4,      /* see keyed_flush_rows */
     /* One step of clustering. The merge, and every scan meanwhile, holds a block of each segment. */
     CLUSTERING_ROWSETS_MAX = 256,
     CLUSTERING_BYTES_MAX = 64 * 1024 * 1024,
@@ -80,26 +82,35 @@ static struct run_build describe_build(const struct compaction *work, const stru
                               .stop = work->stop};
 }
 
-static int build_and_commit(struct compaction *work, const struct run_build *build,
-                            struct manifest_edit *edit)
+/* Small parts are left in `deferred`, for the commit. */
+static int build_run(struct compaction *work, const struct run_build *build,
+                     struct manifest_edit *edit, struct buf *deferred)
 {
-    struct buf deferred = BUF_INIT;
     struct run_build deferring = *build;
 
-    deferring.deferred = &deferred;
+    deferring.deferred = deferred;
     int err = build->rows > 0 ? run_build(&deferring, edit, &work->msg) : 0;
-    edit->deferred = buf_slice(&deferred);
+    edit->deferred = buf_slice(deferred);
     if (err == 0 && build->splits && edit->run.newest.rows + edit->rest.newest.rows != build->rows)
         err = tg_fail(
             &work->msg, TG_DIGEST,
             "the new runs lack rows of their inputs, which were kept; please report this bug");
-    if (err == 0)
-        err = tablet_set_commit(build->tablets, &work->state, edit);
     for (uint32_t i = 0; i < build->input_count && err == 0; i++)
         rowset_reader_evict(build->store, build->tablet, build->inputs[i].rowset);
     work->read_bytes = build->bytes;
     work->written_bytes =
         edit->run.newest.bytes + edit->run.history.bytes + edit->rest.newest.bytes;
+    return err;
+}
+
+static int build_and_commit(struct compaction *work, const struct run_build *build,
+                            struct manifest_edit *edit)
+{
+    struct buf deferred = BUF_INIT;
+    int err = build_run(work, build, edit, &deferred);
+
+    if (err == 0)
+        err = tablet_set_commit(build->tablets, &work->state, edit);
     buf_close(&deferred);
     run_release(&edit->run);
     return err;
@@ -269,32 +280,38 @@ static int add_previous_images(struct compaction *work, struct inputs *inputs)
     return err != 0 ? err : inputs->list.err;
 }
 
-/* Copies nothing, so that the versions after a restore do not wait for a merge as large as the tablet. */
-static int flush_restore(struct compaction *work, version_t version)
-{
-    const struct version_map *map = &work->state.map;
-    struct manifest_edit edit = {.run = {.first = version,
-                                         .last = version,
-                                         .era = version,
-                                         .base = true,
-                                         .bulk = true,
-                                         .parent = version_map_parent(map, version)},
-                                 .flushed = version};
-    int err = version_map_chain(map, version, &edit.chain);
+/* A flush that awaits its commit. */
+struct flush {
+    struct manifest_edit edit;
+    struct buf spans, deferred; /* to which the edit refers */
+};
 
-    return err != 0 ? err : tablet_set_commit(work->options->tablets, &work->state, &edit);
+/* Copies nothing, so that the versions after a restore do not wait for a merge as large as the tablet. */
+static int flush_restore(const struct version_map *map, version_t version,
+                         struct manifest_edit *edit)
+{
+    *edit = (struct manifest_edit){.run = {.first = version,
+                                           .last = version,
+                                           .era = version,
+                                           .base = true,
+                                           .bulk = true,
+                                           .parent = version_map_parent(map, version)},
+                                   .flushed = version};
+    return version_map_chain(map, version, &edit->chain);
 }
 
-/* Flushes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
-static int flush(struct compaction *work, uint32_t rowsets_max, bool reclaims)
+/* Takes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
+static int build_flush(struct compaction *work, uint32_t rowsets_max, bool reclaims,
+                       struct flush *flush)
 {
+    struct manifest_edit *edit = &flush->edit;
     const struct tablet_state *state = &work->state;
     const struct manifest *old = state->manifest;
     version_t limit = MIN(state->visible, reclaims ? old->retention.horizon : UINT64_MAX);
     version_t restore = compaction_next_restore(state);
 
     if (!compaction_tail_has(state, restore - 1))
-        return flush_restore(work, restore);
+        return flush_restore(&state->map, restore, edit);
     limit = MIN(limit, restore - 1);
     struct version_view tail = rowsets_between(state, old->flushed, limit);
     version_t first =
@@ -302,45 +319,100 @@ static int flush(struct compaction *work, uint32_t rowsets_max, bool reclaims)
     version_t era_end = next_era(state, first) - 1;
     /* Nobody reads the era's later versions, so they are skipped. */
     version_t top = retention_previous(&old->retention, era_end);
-    struct manifest_edit edit = {.run = start_run(state, first),
-                                 .flushed = version_map_floor(&state->map, MIN(limit, era_end))};
     struct inputs inputs = {.list = BUF_INIT};
-    struct buf spans = BUF_INIT;
-    int err = take_versions(work, version_view_between(tail, 0, top), rowsets_max, &edit, &inputs,
-                            &spans);
-    if (err == 0 && inputs.cost.lookups && !edit.run.base)
+
+    *edit = (struct manifest_edit){.run = start_run(state, first),
+                                   .flushed = version_map_floor(&state->map, MIN(limit, era_end))};
+    int err = take_versions(work, version_view_between(tail, 0, top), rowsets_max, edit, &inputs,
+                            &flush->spans);
+    if (err == 0 && inputs.cost.lookups && !edit->run.base)
         err = add_previous_images(work, &inputs);
     bool part_failed = false;
     struct run_build build = describe_build(work, &inputs, top);
 
     build.part_failed = &part_failed;
     build.reclaims = reclaims;
+    if (!inputs.cost.lookups && build.rows <= (uint64_t)build.input_count * BATCH_ROWSET_ROWS)
+        build.batch = work->batch;
     if (err == 0)
-        err = version_map_chain(&state->map, edit.flushed, &edit.chain);
+        err = version_map_chain(&state->map, edit->flushed, &edit->chain);
     if (err == 0)
-        err = build_and_commit(work, &build, &edit);
+        err = build_run(work, &build, edit, &flush->deferred);
     if (part_failed && rowset_error_is_corruption(err))
         tablet_set_discard_runs(work->options->tablets, state);
     buf_close(&inputs.list);
-    buf_close(&spans);
     return err;
+}
+
+static void close_flush(struct flush *flush)
+{
+    run_release(&flush->edit.run);
+    buf_close(&flush->spans);
+    buf_close(&flush->deferred);
+}
+
+/* On a full disk, takes as much as fits. Trimming it makes room for more. */
+static int flush_expired(struct compaction *work)
+{
+    int err = TG_NOSPACE;
+
+    for (uint32_t max = FLUSH_ROWSETS_MAX; err == TG_NOSPACE && max > 0; max /= 2) {
+        struct flush flush = {0};
+
+        err = build_flush(work, max, true, &flush);
+        if (err == 0)
+            err = tablet_set_commit(work->options->tablets, &work->state, &flush.edit);
+        close_flush(&flush);
+    }
+    return err;
+}
+
+void compaction_prepare_flush(struct compaction *work)
+{
+    work->prepared = tg_must_calloc(1, sizeof *work->prepared);
+    work->err = changelog_load_tail(&work->state, work->state.visible, FLUSH_ROWSETS_MAX);
+    if (work->err == 0)
+        work->err = compaction_tail_has(&work->state, UINT64_MAX)
+                        ? build_flush(work, FLUSH_ROWSETS_MAX, false, work->prepared)
+                        : TG_STALE;
+}
+
+static void finish_flush(struct compaction *work)
+{
+    const struct tablet_state *state = &work->state;
+
+    close_flush(work->prepared);
+    free(work->prepared);
+    work->prepared = NULL;
+    if (work->err == TG_NOSPACE && compaction_tail_has(state, state->manifest->retention.horizon))
+        work->err = flush_expired(work);
+    if (rowset_error_is_corruption(work->err))
+        tablet_set_suspect(work->options->tablets, state->tablet);
+}
+
+void compaction_commit_flushes(struct compaction *works, uint32_t count)
+{
+    struct tablet_commit commits[TABLET_COMMITS_MAX];
+    uint32_t ready = 0;
+
+    TG_CHECK(count <= TABLET_COMMITS_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        if (works[i].err == 0)
+            commits[ready++] = (struct tablet_commit){&works[i].state, &works[i].prepared->edit, 0};
+    if (ready > 0)
+        tablet_set_commit_all(works->options->tablets, commits, ready);
+    for (uint32_t i = 0, next = 0; i < count; i++) {
+        if (works[i].err == 0)
+            works[i].err = commits[next++].err;
+        finish_flush(&works[i]);
+    }
 }
 
 int compaction_flush(struct compaction *work)
 {
-    TG_CHECK(compaction_tail_has(&work->state, UINT64_MAX));
-    int err = changelog_load_tail(&work->state, work->state.visible, FLUSH_ROWSETS_MAX);
-    bool expired = compaction_tail_has(&work->state, work->state.manifest->retention.horizon);
-
-    if (err == 0)
-        err = compaction_tail_has(&work->state, UINT64_MAX) ? flush(work, FLUSH_ROWSETS_MAX, false)
-                                                            : TG_STALE;
-    /* On a full disk, take as much as fits. Trimming it makes room for more. */
-    for (uint32_t max = FLUSH_ROWSETS_MAX; err == TG_NOSPACE && expired && max > 0; max /= 2)
-        err = flush(work, max, true);
-    if (rowset_error_is_corruption(err))
-        tablet_set_suspect(work->options->tablets, work->state.tablet);
-    return err;
+    compaction_prepare_flush(work);
+    compaction_commit_flushes(work, 1);
+    return work->err;
 }
 
 /* ---- merge ---- */
@@ -407,6 +479,7 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
     build.reclaims = plan.cleans;
     build.filtered = runs->parent != 0;
     build.garbage_bytes = plan.garbage_bytes;
+    build.copies_blocks = plan.tiered;
     if (err == 0)
         err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(work, &build, &edit);
     if (rowset_error_is_corruption(err) && runs->bulk)

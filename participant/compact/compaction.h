@@ -6,6 +6,7 @@
 #define TG_PARTICIPANT_COMPACT_COMPACTION_H
 
 #include "participant/compact/compactor.h"
+#include "participant/compact/flush_batch.h"
 #include "participant/compact/merge_plan.h"
 
 /* The rowsets of the tail that are visible, and may therefore be flushed. */
@@ -21,20 +22,28 @@ version_t compaction_next_restore(const struct tablet_state *state);
 struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
-    uint64_t flush_memory;  /* limit on the estimated bytes of a flush's input blocks */
-    uint64_t flush_rows;    /* limit on a keyed flush, unless the tablet has many more keys */
-    uint32_t feature_level; /* that the cluster has reached, or a lower one */
+    uint64_t flush_memory;     /* limit on the estimated bytes of a flush's input blocks */
+    uint64_t flush_rows;       /* limit on a keyed flush, unless the tablet has many more keys */
+    uint32_t feature_level;    /* that the cluster has reached, or a lower one */
+    struct flush_batch *batch; /* for flushes of small rowsets; may be NULL */
     struct tablet_state state;
+    struct flush *prepared; /* private */
     /* Results. */
+    int err; /* of compaction_commit_flushes */
     uint64_t read_bytes, written_bytes;
     struct tg_errmsg msg;
 };
 
 /* Both block, and change nothing on failure, except that corrupt inputs are scheduled for repair.
  * Errors: TG_STALE (versions or runs were removed meanwhile), TG_CANCELED, TG_NOSPACE and those of
- * reading. A flush needs a nonempty tail. */
+ * reading. A flush of an empty tail is stale too. */
 int compaction_flush(struct compaction *work);
 int compaction_merge(struct compaction *work, struct merge_plan plan);
+
+/* compaction_flush in two steps, so that up to TABLET_COMMITS_MAX tablets of a store share one transaction. The
+ * first builds the run and sets written_bytes. The second must follow, and sets each `err`. */
+void compaction_prepare_flush(struct compaction *work);
+void compaction_commit_flushes(struct compaction *works, uint32_t count);
 
 /* Stores a retention record, which also drops the runs that it leaves without readers. The parents of
  * restores that are not yet copied stay; the record then does not count as adopted, so the leader offers

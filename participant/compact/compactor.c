@@ -8,7 +8,8 @@
  *
  * A tablet becomes active when it gets a visible version, loses its runs or receives an order. It stays
  * active until it is idle and nothing is left to do. Two threads each visit the active tablets in turn.
- * One only flushes, so that a long merge does not let the tails grow. On each visit, the other:
+ * One only flushes, so that a long merge does not let the tails grow. It takes the tablets of a table
+ * together, so that they share a commit. On each visit, the other:
  *
  *   1. Stores the leader's newest retention record, clustering mark and trim mark in the manifest.
  *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.
@@ -252,37 +253,129 @@ static bool tail_replaces_many(const struct tablet_work *tablet, const struct ta
     return bytes >= manifest->runs[base].newest.bytes;
 }
 
-/* Returns true if the flush could not take the whole tail. */
-static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *work)
+static bool flush_is_due(const struct compactor *c, struct tablet_work *tablet,
+                         const struct tablet_state *state)
 {
-    version_t visible = work->state.visible;
     bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
-    bool due = compaction_tail_has(&work->state, MAX(work->state.manifest->retention.horizon,
-                                                     tablet->compact_version)) ||
-               compaction_tail_has(&work->state, work->state.manifest->clustered);
+    bool due = compaction_tail_has(
+                   state, MAX(state->manifest->retention.horizon, tablet->compact_version)) ||
+               compaction_tail_has(state, state->manifest->clustered);
 
     if (c->options.flush_rowsets > 0)
-        due =
-            due || tail_is_long(c, &work->state, idle) ||
-            compaction_next_restore(&work->state) != UINT64_MAX ||
-            tail_replaces_many(tablet, &work->state, idle) ||
-            (changelog_tail_is_packed(&work->state) && compaction_tail_has(&work->state, visible));
+        due = due || tail_is_long(c, state, idle) || compaction_next_restore(state) != UINT64_MAX ||
+              tail_replaces_many(tablet, state, idle) ||
+              (changelog_tail_is_packed(state) && compaction_tail_has(state, state->visible));
     tablet->flushed = idle && !due;
-    if (!due || in_backoff(c, tablet, WORK_FLUSH))
-        return false;
-    pthread_mutex_unlock(&c->lock);
-    tablet_set_note_tail_read(c->options.tablets, tablet->id, false);
-    int err = compaction_flush(work);
-    refresh_state(c, work);
+    return due;
+}
+
+static struct compaction begin_work(struct compactor *c, tablet_id tablet)
+{
+    struct compaction work = {.options = &c->options,
+                              .stop = &c->stop,
+                              .flush_memory = FLUSH_MEMORY_BYTES,
+                              .flush_rows = FLUSH_ROWS,
+                              .feature_level = atomic_load(&c->feature_level)};
+
+    tablet_set_state(c->options.tablets, tablet, &work.state);
+    return work;
+}
+
+/* A tablet that is due for a flush, or may join one. */
+struct candidate {
+    table_id table;
+    tablet_id tablet;
+    uint32_t tail; /* rowsets */
+    bool due;
+};
+
+static int by_table(const void *a, const void *b)
+{
+    const struct candidate *x = a, *y = b;
+
+    if (x->table != y->table)
+        return x->table < y->table ? -1 : 1;
+    return (x->tablet > y->tablet) - (x->tablet < y->tablet);
+}
+
+/* Keeps the lock. If memory runs out, the remaining tablets wait for the next round. */
+static void list_candidates(struct compactor *c, struct buf *list)
+{
+    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
+        struct tablet_state state;
+
+        tablet_set_state(c->options.tablets, tablet->id, &state);
+        const struct candidate candidate = {state.table, tablet->id, compaction_tail(&state).count,
+                                            flush_is_due(c, tablet, &state)};
+        tablet_state_close(&state);
+        if ((candidate.due ||
+             (c->options.flush_rowsets > 0 && candidate.tail >= IDLE_FLUSH_ROWSETS)) &&
+            !in_backoff(c, tablet, WORK_FLUSH))
+            buf_append(list, &candidate, sizeof candidate);
+    }
+}
+
+/* Called without the lock. Returns true if a flush could not take the whole tail. */
+static bool commit_flushes(struct compactor *c, struct compaction *works, uint32_t count)
+{
+    bool more = false;
+
+    compaction_commit_flushes(works, count);
     pthread_mutex_lock(&c->lock);
-    record_result(c, tablet, WORK_FLUSH, work, err);
-    if (err != 0)
+    for (struct compaction *work = works; work < works + count; work++) {
+        struct tablet_work *tablet = find_or_add(c, work->state.tablet);
+        version_t visible = work->state.visible;
+
+        record_result(c, tablet, WORK_FLUSH, work, work->err);
+        if (work->err == 0) {
+            c->stats.flushes++;
+            c->stats.flushed_bytes += work->read_bytes;
+            c->stats.written_bytes += work->written_bytes;
+            add_work(&tablet->report.compaction, work->read_bytes, work->written_bytes);
+            refresh_state(c, work);
+            more = more || compaction_tail_has(&work->state, visible);
+        }
+        tablet_state_close(&work->state);
+    }
+    pthread_mutex_unlock(&c->lock);
+    return more;
+}
+
+/* Flushes the candidates of one table that are due, and those with at least half as long a tail as one of
+ * them. Called without the lock. Returns as commit_flushes does. */
+static bool flush_table(struct compactor *c, const struct candidate *list, size_t count)
+{
+    uint32_t due_tail = 0, prepared = 0;
+    uint64_t bytes = 0;
+    bool any_due = false, more = false;
+
+    for (size_t i = 0; i < count; i++) {
+        any_due = any_due || list[i].due;
+        due_tail = MAX(due_tail, list[i].due ? list[i].tail : 0);
+    }
+    if (!any_due)
         return false;
-    c->stats.flushes++;
-    c->stats.flushed_bytes += work->read_bytes;
-    c->stats.written_bytes += work->written_bytes;
-    add_work(&tablet->report.compaction, work->read_bytes, work->written_bytes);
-    return compaction_tail_has(&work->state, visible);
+    struct compaction *works = tg_must_calloc(MIN(count, TABLET_COMMITS_MAX), sizeof *works);
+    struct flush_batch *batch = flush_batch_open(c->options.memory, FLUSH_BATCH_BYTES);
+    for (size_t i = 0; i < count && !atomic_load(&c->stop); i++) {
+        struct compaction *work = &works[prepared];
+
+        if (!list[i].due && (due_tail < IDLE_FLUSH_ROWSETS || 2 * list[i].tail < due_tail))
+            continue;
+        tablet_set_note_tail_read(c->options.tablets, list[i].tablet, false);
+        *work = begin_work(c, list[i].tablet);
+        work->batch = batch;
+        compaction_prepare_flush(work);
+        bytes += work->written_bytes;
+        if (++prepared < TABLET_COMMITS_MAX && bytes < RUN_WRITE_BYTES)
+            continue;
+        more |= commit_flushes(c, works, prepared);
+        bytes = prepared = 0;
+    }
+    more |= commit_flushes(c, works, prepared);
+    flush_batch_close(batch);
+    free(works);
+    return more;
 }
 
 static void collect_garbage(struct compactor *c)
@@ -583,31 +676,44 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
 
 /* ---- workers ---- */
 
-/* Returns the milliseconds until the next round. */
-static uint64_t run_round(struct compactor *c, enum worker worker)
+/* Both return the milliseconds until their next round. */
+static uint64_t flush_round(void *data)
 {
+    struct compactor *c = data;
+    struct buf candidates = BUF_INIT;
+    bool more = false;
+
+    pthread_mutex_lock(&c->lock);
+    activate_changed(c);
+    list_candidates(c, &candidates);
+    pthread_mutex_unlock(&c->lock);
+    struct candidate *list = (void *)candidates.data;
+    size_t count = candidates.len / sizeof *list;
+    if (count > 0)
+        qsort(list, count, sizeof *list, by_table);
+    for (size_t begin = 0, end = 0; begin < count; begin = end) {
+        while (end < count && list[end].table == list[begin].table)
+            end++;
+        more |= flush_table(c, list + begin, end - begin);
+    }
+    buf_close(&candidates);
+    return more ? 0 : POLL_MS;
+}
+
+static uint64_t merge_round(void *data)
+{
+    struct compactor *c = data;
     uint64_t wait_ms = POLL_MS;
 
     pthread_mutex_lock(&c->lock);
-    if (worker == WORKER_MERGE) {
-        collect_garbage(c);
-        forget_dropped(c);
-    }
+    collect_garbage(c);
+    forget_dropped(c);
     activate_changed(c);
     for (struct tablet_work *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
          tablet = next) {
-        struct compaction work = {.options = &c->options,
-                                  .stop = &c->stop,
-                                  .flush_memory = FLUSH_MEMORY_BYTES,
-                                  .flush_rows = FLUSH_ROWS,
-                                  .feature_level = atomic_load(&c->feature_level)};
-        struct visit visit = {.pending = true};
+        struct compaction work = begin_work(c, tablet->id);
+        struct visit visit = visit_to_merge(c, tablet, &work);
 
-        tablet_set_state(c->options.tablets, tablet->id, &work.state);
-        if (worker == WORKER_FLUSH)
-            visit.worked = visit_to_flush(c, tablet, &work);
-        else
-            visit = visit_to_merge(c, tablet, &work);
         if (visit.worked)
             wait_ms = 0;
         tablet_state_close(&work.state);
@@ -620,16 +726,6 @@ static uint64_t run_round(struct compactor *c, enum worker worker)
     }
     pthread_mutex_unlock(&c->lock);
     return wait_ms;
-}
-
-static uint64_t flush_round(void *data)
-{
-    return run_round(data, WORKER_FLUSH);
-}
-
-static uint64_t merge_round(void *data)
-{
-    return run_round(data, WORKER_MERGE);
 }
 
 struct compactor *compactor_open(const struct compactor_options *options)

@@ -93,8 +93,11 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
                                    const struct merge_policy *policy, uint32_t first, uint32_t end)
 {
     const struct run *runs = manifest->runs + first;
-    struct merge_plan plan = {
-        .first = first, .count = 1, .backlog = end - first, .frozen = should_freeze(runs, policy)};
+    struct merge_plan plan = {.first = first,
+                              .count = 1,
+                              .tiered = true,
+                              .backlog = end - first,
+                              .frozen = should_freeze(runs, policy)};
     struct size own = add_run((struct size){0}, runs, plan.frozen);
     struct size all = own;
     uint64_t later_keys = 0;

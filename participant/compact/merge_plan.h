@@ -29,6 +29,7 @@ struct merge_plan {
     bool may_freeze; /* it is to be frozen if the second run, which is one version, replaces it */
     bool large;      /* exceeds the limits of an ordinary merge */
     bool clusters;   /* copies bulk DUPLICATE versions, and chooses its own runs */
+    bool tiered;     /* its purpose is only to leave fewer runs */
     bool cleans;     /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
     uint32_t backlog;       /* runs from the first onward, if current reads use them */

@@ -3,14 +3,17 @@
 #include "participant/compact/run_builder.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
+#include "participant/compact/block_copies.h"
 #include "participant/compact/garbage.h"
 #include "participant/compact/history_hash.h"
 #include "participant/rowset/input_schema.h"
+#include "participant/rowset/key_order.h"
 #include "participant/rowset/rowset_writer.h"
 #include "participant/store/rowset_reader.h"
 
@@ -59,10 +62,10 @@ struct builder {
     struct part_writer parts[TO_NOWHERE];
 };
 
-/* Describes a row of the batch. Its successor, if it has one, must be in the batch too. A row of a
+/* Describes a row of the batch. `ties` marks the rows that have the key of the one before. A row of a
  * keyed table is a complete image, with the delete sign marking a tombstone, so no values are
  * combined. Pure and infallible, which makes all replicas derive the same images. */
-static struct image image_at(const struct builder *b, uint32_t row)
+static struct image image_at(const struct builder *b, const uint8_t *ties, uint32_t row)
 {
     const struct vector *const *columns = b->batch.columns;
     const struct vector *versions = columns[b->stored];
@@ -71,8 +74,7 @@ static struct image image_at(const struct builder *b, uint32_t row)
     if (b->schema.key_model == KEY_DUPLICATE)
         return image;
     image.tombstone = *(const int8_t *)vector_fixed(columns[b->schema.column_count], row) != 0;
-    if (row + 1 < versions->rows &&
-        row_key_compare(columns, row, columns, row + 1, b->schema.key_count) == 0)
+    if (row + 1 < versions->rows && ties[row + 1])
         image.superseded = load_u64le(vector_fixed(versions, row + 1));
     return image;
 }
@@ -185,19 +187,27 @@ static unsigned write_flags(const struct builder *b)
     return b->build->reclaims ? RUN_RECLAIMS : 0;
 }
 
-static int write_block(struct builder *b, struct part_writer *w)
+/* Called after each block. */
+static int store_pending(struct builder *b, struct part_writer *w)
 {
     if (w->part->pin == NULL) {
         w->part->pin = tablet_set_new_part(b->build->tablets, b->build->tablet);
         w->part->id = w->writer.meta.rowset = w->part->pin->key.part;
     }
+    return w->pending.len < RUN_WRITE_BYTES
+               ? 0
+               : run_store_write(b->build->store, &w->writer.meta, &w->pending, write_flags(b));
+}
+
+static int write_block(struct builder *b, struct part_writer *w)
+{
+    if (w->block.vectors[0].rows == 0)
+        return 0;
     int err = rowset_writer_block(&w->writer, b->encoder, w->block.columns, b->ids, w->column_count,
                                   0, w->block.vectors[0].rows, &w->pending);
     for (uint32_t i = 0; i < w->column_count; i++)
         vector_clear(&w->block.vectors[i]);
-    if (err == 0 && w->pending.len >= RUN_WRITE_BYTES)
-        err = run_store_write(b->build->store, &w->writer.meta, &w->pending, write_flags(b));
-    return err;
+    return err != 0 ? err : store_pending(b, w);
 }
 
 static size_t decoded_bytes(const struct rows *rows, uint32_t column_count)
@@ -222,6 +232,7 @@ static int append_selected(struct builder *b, struct part_writer *w)
 
         count = w->selected_count - at < space ? w->selected_count - at : space;
         count = count < step ? count : (uint32_t)step;
+        const bool adjacent = w->selected[at + count - 1] - w->selected[at] == count - 1;
         for (uint32_t i = 0; i < w->column_count && err == 0; i++) {
             const struct vector *from = b->batch.columns[i];
 
@@ -230,7 +241,8 @@ static int append_selected(struct builder *b, struct part_writer *w)
                 for (uint32_t j = at; j < at + count; j++)
                     w->selected[j]++;
             }
-            err = vector_gather(&w->block.vectors[i], from, w->selected + at, count);
+            err = adjacent ? vector_append_range(&w->block.vectors[i], from, w->selected[at], count)
+                           : vector_gather(&w->block.vectors[i], from, w->selected + at, count);
         }
         if (err == 0 &&
             (count == space || decoded_bytes(&w->block, w->column_count) >= b->block_bytes))
@@ -244,7 +256,7 @@ static int finish_part(struct builder *b, struct part_writer *w, struct tg_errms
 {
     const struct rowset_meta *meta = &w->writer.meta;
     struct rowset_reader reader;
-    int err = w->block.vectors[0].rows > 0 ? write_block(b, w) : 0;
+    int err = write_block(b, w);
 
     if (err != 0 || meta->rows == 0)
         return err;
@@ -288,15 +300,21 @@ static int distribute(struct builder *b, const struct image *images, uint32_t co
 }
 
 /* A row's image depends on its successor, so the last row stays for the next batch. */
-static int consume_batch(struct builder *b, bool write, bool at_end)
+static int consume_batch(struct builder *b, bool write, bool at_end, struct tg_errmsg *msg)
 {
     uint32_t columns = b->parts[TO_NEWEST].column_count;
     uint32_t count = b->batch.vectors[0].rows - !at_end;
     struct image images[BATCH_ROWS];
     uint64_t hashes[BATCH_ROWS];
+    uint8_t ties[BATCH_ROWS + 1];
 
+    if (b->schema.key_model != KEY_DUPLICATE &&
+        !key_order_check(b->batch.columns, b->schema.key_count, b->batch.vectors[0].rows, ties)
+             .sorted)
+        return tg_fail(msg, TG_CORRUPT, "the rows of tablet %lu are not in key order",
+                       b->build->tablet);
     for (uint32_t row = 0; row < count; row++)
-        images[row] = image_at(b, row);
+        images[row] = image_at(b, ties, row);
     if (b->cleans) {
         row_key_hash(b->batch.columns, columns, 0, count, hashes);
         for (uint32_t row = 0; row < count; row++)
@@ -316,38 +334,121 @@ static int consume_batch(struct builder *b, bool write, bool at_end)
     return err;
 }
 
-/* Hashes the rows of `inputs` and, with `write`, copies them into the run. */
-static int scan(struct builder *b, const struct merge_input *inputs, uint32_t input_count,
-                uint64_t expected_rows, bool write, struct tg_errmsg *msg)
+/* No image that was read so far has a successor in the block. */
+static int copy_block(struct builder *b, struct block_copies *copies, uint32_t *rows,
+                      struct tg_errmsg *msg)
 {
-    const struct run_build *build = b->build;
-    struct vector *versions = &b->batch.vectors[b->stored];
-    uint64_t total = 0;
+    struct part_writer *w = &b->parts[TO_NEWEST];
+    const struct rowset_block_ref *ref;
+    struct slice bytes;
+    int err = consume_batch(b, true, true, msg);
+
+    if (err == 0)
+        err = write_block(b, w);
+    if (err != 0 || (err = block_copies_next(copies, &bytes, &ref, msg)) != 0)
+        return err;
+    *rows = ref->rows;
+    err = rowset_writer_copy(&w->writer, ref, bytes, &w->pending);
+    return err != 0 ? err : store_pending(b, w);
+}
+
+/* Where a scan gets its rows. */
+struct source {
+    struct merge_cursor *cursor; /* NULL if they come from build->batch */
+    struct block_copies *copies; /* the blocks that the cursor leaves out; may be NULL */
+    uint64_t rows;               /* read so far, including those that rules ignored */
+};
+
+static struct vector *ordinals_of(struct builder *b)
+{
+    return b->schema.key_model == KEY_DUPLICATE ? &b->batch.vectors[b->stored + 1] : NULL;
+}
+
+static int open_cursor(struct builder *b, const struct merge_input *inputs, uint32_t input_count,
+                       uint32_t previous_count, struct source *source, struct tg_errmsg *msg)
+{
     const struct merge_options options = {
         .schema = &b->schema,
         .column_count = b->stored,
         .columns = b->ids,
         .merge = true,
-        .previous_count = write ? build->previous_count : 0,
-        .part_failed = build->part_failed,
-        .ignored = &total,
-        .ordinals = b->schema.key_model == KEY_DUPLICATE ? versions + 1 : NULL};
-    struct merge_cursor *cursor = NULL;
-    int err =
-        merge_cursor_open(build->store, build->tablet, inputs, input_count + options.previous_count,
-                          &options, slice_of(NULL, 0), &cursor, msg);
+        .previous_count = previous_count,
+        .part_failed = b->build->part_failed,
+        .ignored = &source->rows,
+        .ordinals = ordinals_of(b),
+        .filter = source->copies != NULL ? block_copies_filter(source->copies) : NULL};
+
+    return merge_cursor_open(b->build->store, b->build->tablet, inputs,
+                             input_count + previous_count, &options, slice_of(NULL, 0),
+                             &source->cursor, msg);
+}
+
+/* Whether destination_of keeps every image. */
+static bool keeps_all(const struct builder *b)
+{
+    return !b->cleans && !b->build->splits && !b->build->filtered && b->build->top == UINT64_MAX;
+}
+
+static int open_inputs(struct builder *b, struct source *source, struct tg_errmsg *msg)
+{
+    const struct run_build *build = b->build;
+    const struct block_sources sources = {build->store, build->tablet, build->inputs,
+                                          build->input_count, build->stop};
+    const struct block_shape shape = {b->batch.vectors, b->ids, b->parts[TO_NEWEST].column_count,
+                                      b->block_rows};
+    int result = 0;
+
+    if (build->batch != NULL)
+        result = flush_batch_start(build->batch, build->store, build->tablet, build->inputs,
+                                   build->input_count, &b->schema, msg);
+    else if (build->copies_blocks && keeps_all(b))
+        result = block_copies_open(&sources, shape, &source->copies, msg);
+    if (result != 0)
+        return MIN(result, 0);
+    return open_cursor(b, build->inputs, build->input_count, build->previous_count, source, msg);
+}
+
+static int scan_step(struct builder *b, struct source *source, bool write, uint32_t *rows,
+                     struct tg_errmsg *msg)
+{
+    struct vector *out = b->batch.vectors, *versions = &out[b->stored];
+    const uint64_t until =
+        source->copies != NULL ? block_copies_position(source->copies) : UINT64_MAX;
+    const uint32_t max = (uint32_t)MIN(BATCH_ROWS, until - source->rows);
+
+    if (atomic_load(b->build->stop))
+        return TG_CANCELED;
+    if (max == 0)
+        return copy_block(b, source->copies, rows, msg);
+    int err = source->cursor != NULL
+                  ? merge_cursor_next(source->cursor, max, out, versions, rows, msg)
+                  : flush_batch_next(b->build->batch, max, out, versions, ordinals_of(b), rows);
+    return err != 0 ? err : consume_batch(b, write, *rows == 0, msg);
+}
+
+/* Hashes the rows of the source and, with `write`, copies them into the run. */
+static int scan(struct builder *b, struct source *source, uint64_t expected_rows, bool write,
+                struct tg_errmsg *msg)
+{
+    int err = 0;
 
     b->hash.sum = 0;
-    for (uint32_t rows = 1; err == 0 && rows > 0; total += rows) {
-        err = atomic_load(build->stop)
-                  ? TG_CANCELED
-                  : merge_cursor_next(cursor, BATCH_ROWS, b->batch.vectors, versions, &rows, msg);
-        if (err == 0)
-            err = consume_batch(b, write, rows == 0);
-    }
-    merge_cursor_close(cursor);
-    if (err == 0 && total != expected_rows && !(write && build->filtered))
-        err = tg_fail(msg, TG_CORRUPT, "read %lu rows instead of %lu", total, expected_rows);
+    for (uint32_t rows = 1; err == 0 && rows > 0; source->rows += rows)
+        err = scan_step(b, source, write, &rows, msg);
+    if (err == 0 && source->rows != expected_rows && !(write && b->build->filtered))
+        err = tg_fail(msg, TG_CORRUPT, "read %lu rows instead of %lu", source->rows, expected_rows);
+    return err;
+}
+
+static int write_rows(struct builder *b, struct tg_errmsg *msg)
+{
+    struct source source = {0};
+    int err = open_inputs(b, &source, msg);
+
+    if (err == 0)
+        err = scan(b, &source, b->build->rows, true, msg);
+    merge_cursor_close(source.cursor);
+    block_copies_close(source.copies);
     return err;
 }
 
@@ -355,13 +456,17 @@ static int scan(struct builder *b, const struct merge_input *inputs, uint32_t in
 static int check_output(struct builder *b, struct tg_errmsg *msg)
 {
     struct merge_input parts[TO_NOWHERE] = {{0}};
+    struct source source = {0};
     uint64_t expected = b->hash.sum;
     uint32_t count = 0;
 
     for (int i = 0; i < TO_NOWHERE; i++)
         if (b->parts[i].part->id != 0)
             parts[count++].rowset = b->parts[i].part->id;
-    int err = scan(b, parts, count, b->run->newest.rows + b->run->history.rows, false, msg);
+    int err = open_cursor(b, parts, count, 0, &source, msg);
+    if (err == 0)
+        err = scan(b, &source, b->run->newest.rows + b->run->history.rows, false, msg);
+    merge_cursor_close(source.cursor);
     if (rowset_error_is_corruption(err))
         return tg_wrap(msg, TG_IO, "could not read back the new run");
     if (err == 0 && b->hash.sum != expected)
@@ -409,7 +514,7 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     if (err == 0)
         err = builder_init(b, edit);
     if (err == 0)
-        err = scan(b, build->inputs, build->input_count, build->rows, true, msg);
+        err = write_rows(b, msg);
     for (int i = 0; i < TO_NOWHERE && err == 0; i++)
         err = finish_part(b, &b->parts[i], msg);
     if (err == 0 && b->cleans && b->run->newest.rows + b->run->history.rows < build->rows)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Merges load rowsets or run parts into a new run, holding one block per input segment. */
+/* Merges load rowsets or run parts into a new run. */
 #ifndef TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
 #define TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
 
 #include "common/base/memory_budget.h"
+#include "participant/compact/flush_batch.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/tablet/tablet_set.h"
 
@@ -27,6 +28,8 @@ struct run_build {
     bool splits; /* DUPLICATE: takes exactly the rows of the run's versions, expired or not */
     /* If not NULL, small parts may be appended to it instead of written (run_store_defer). */
     struct buf *deferred;
+    struct flush_batch *batch; /* if not NULL, the inputs are load rowsets that it may read */
+    bool copies_blocks;        /* the inputs are parts, whose blocks need not be encoded again */
     uint32_t block_rows;
     const atomic_bool *stop; /* cancels the build with TG_CANCELED */
 };

@@ -100,6 +100,30 @@ static bool is_full(const struct rowset_meta *meta)
            ROWSET_WRITER_META_BYTES_MAX;
 }
 
+static int record_block(struct rowset_writer *w, struct slice block, uint32_t rows,
+                        struct slice first_key, struct slice last_key)
+{
+    int err = rowset_meta_add_block(&w->meta, w->meta.bytes, (uint32_t)block.len, rows, w->segments,
+                                    first_key, last_key);
+
+    if (err != 0)
+        return err;
+    w->meta.rows += rows;
+    w->meta.bytes += block.len;
+    digest_stream_add(w->digest, block.data, block.len);
+    return 0;
+}
+
+int rowset_writer_copy(struct rowset_writer *w, const struct rowset_block_ref *ref,
+                       struct slice block, struct buf *out)
+{
+    if (is_full(&w->meta))
+        return TG_LIMIT;
+    buf_append(out, block.data, block.len);
+    return out->err != 0 ? out->err
+                         : record_block(w, block, ref->rows, ref->first_key, ref->last_key);
+}
+
 int rowset_writer_block(struct rowset_writer *w, struct block_encoder *encoder,
                         const struct vector *const *columns, const uint32_t *ids,
                         uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out)
@@ -117,17 +141,9 @@ int rowset_writer_block(struct rowset_writer *w, struct block_encoder *encoder,
     row_key_encode(columns, w->schema->key_count, begin + rows - 1, &w->last_key);
     if (w->first_key.err != 0 || w->last_key.err != 0)
         return TG_NOMEM;
-    uint32_t len = (uint32_t)(out->len - before);
-    err = rowset_meta_add_block(&w->meta, w->meta.bytes, len, rows, w->segments,
-                                slice_of(w->first_key.data, w->first_key.len),
-                                slice_of(w->last_key.data, w->last_key.len));
-    if (err != 0)
-        return err;
-    w->meta.rows += rows;
     w->meta.delete_rows += count_deletes(w, columns, begin, rows);
-    w->meta.bytes += len;
-    digest_stream_add(w->digest, out->data + before, len);
-    return 0;
+    return record_block(w, slice_of(out->data + before, out->len - before), rows,
+                        buf_slice(&w->first_key), buf_slice(&w->last_key));
 }
 
 int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *encoder,

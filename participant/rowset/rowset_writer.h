@@ -41,6 +41,11 @@ int rowset_writer_block(struct rowset_writer *writer, struct block_encoder *enco
                         const struct vector *const *columns, const uint32_t *ids,
                         uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out);
 
+/* Appends an encoded block without tombstones to the current segment. `ref` describes it in the rowset that
+ * it comes from. Errors as above. */
+int rowset_writer_copy(struct rowset_writer *writer, const struct rowset_block_ref *ref,
+                       struct slice block, struct buf *out);
+
 /* Sets writer->meta.digest. No segment may follow. */
 void rowset_writer_finish(struct rowset_writer *writer);
 

@@ -77,45 +77,29 @@ struct deferred_part {
     size_t len;
 };
 
-struct change {
+struct part_record {
     MDB_dbi database;
     struct store_key key;
     struct buf value;
-    struct slice parts; /* from run_store_defer: a struct deferred_part before each value */
-    MDB_dbi part_database;
-    bool remove;
-    bool essential;
 };
 
-static int apply_change(void *data, struct lmdb_txn *txn)
+static int apply_part(void *data, struct lmdb_txn *txn)
 {
-    const struct change *change = data;
-    struct slice key = store_key_slice(&change->key);
-    struct deferred_part part;
+    const struct part_record *record = data;
 
-    for (size_t at = 0; at < change->parts.len; at += sizeof part + part.len) {
-        memcpy(&part, change->parts.data + at, sizeof part);
-        lmdb_txn_put(txn, change->part_database, store_key_slice(&part.key),
-                     slice_of(change->parts.data + at + sizeof part, part.len));
-    }
-    if (change->remove)
-        lmdb_txn_delete(txn, change->database, key);
-    else
-        lmdb_txn_put(txn, change->database, key,
-                     change->value.len > 0 ? slice_of(change->value.data, change->value.len)
-                                           : slice_str(""));
+    lmdb_txn_put(txn, record->database, store_key_slice(&record->key),
+                 record->value.len > 0 ? buf_slice(&record->value) : slice_str(""));
     return txn->err;
 }
 
-/* Closes change->value. */
-static int commit_change(struct store *store, struct change *change)
+/* Closes record->value. */
+static int commit_part(struct store *store, struct part_record *record, unsigned flags)
 {
-    int err = change->value.err;
+    int err = record->value.err;
     if (err == 0)
-        err = store_writer_run(store->meta_writer, change->essential,
-                               change->value.len + change->parts.len + RECORD_OVERHEAD_BYTES,
-                               apply_change, change);
-    buf_close(&change->value);
+        err = store_writer_run(store->meta_writer, flags & RUN_RECLAIMS,
+                               record->value.len + RECORD_OVERHEAD_BYTES, apply_part, record);
+    buf_close(&record->value);
     return err;
 }
 
@@ -203,12 +187,12 @@ int run_store_write(struct store *store, const struct rowset_meta *meta, struct 
 {
     bool finish = flags & RUN_FINISH;
     bool is_inline = finish && run_store_is_small(meta);
-    struct change record = {.database = store->db_run, .essential = flags & RUN_RECLAIMS};
+    struct part_record record = {.database = store->db_run};
     int err = 0;
 
     store_key_rowset(&record.key, meta->tablet, meta->rowset);
     if (!is_inline && pending->len == meta->bytes)
-        err = commit_change(store, &record); /* empty: marks the part as unfinished */
+        err = commit_part(store, &record, flags); /* empty: marks the part as unfinished */
     if (err == 0 && !is_inline)
         err = write_extents(store, meta, pending, flags);
     if (err == 0)
@@ -216,7 +200,7 @@ int run_store_write(struct store *store, const struct rowset_meta *meta, struct 
     if (err != 0 || !finish)
         return err;
     encode_part(&record.key, meta, pending, &record.value);
-    return commit_change(store, &record);
+    return commit_part(store, &record, flags);
 }
 
 int run_store_defer(const struct rowset_meta *meta, const struct buf *content, struct buf *parts)
@@ -308,22 +292,59 @@ int run_store_list(struct store *store, struct buf *keys)
 
 /* ---- manifests ---- */
 
-int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record)
+struct manifests {
+    struct store *store;
+    const struct stored_manifest *list;
+    size_t count;
+};
+
+static void put_manifest(struct store *store, struct lmdb_txn *txn,
+                         const struct stored_manifest *manifest)
 {
-    return run_store_commit(store, tablet, record, slice_of(NULL, 0));
+    const struct slice parts = manifest->parts; /* a struct deferred_part before each value */
+    struct deferred_part part;
+    struct store_key key;
+    struct buf value = BUF_INIT;
+
+    for (size_t at = 0; at < parts.len; at += sizeof part + part.len) {
+        memcpy(&part, parts.data + at, sizeof part);
+        lmdb_txn_put(txn, store->db_run, store_key_slice(&part.key),
+                     slice_of(parts.data + at + sizeof part, part.len));
+    }
+    store_key_tablet(&key, manifest->tablet);
+    if (manifest->record.len == 0) {
+        lmdb_txn_delete(txn, store->db_manifest, store_key_slice(&key));
+        return;
+    }
+    record_value_encode(store_key_slice(&key), manifest->record, &value);
+    lmdb_txn_put_buf(txn, store->db_manifest, store_key_slice(&key), &value);
 }
 
-int run_store_commit(struct store *store, tablet_id tablet, struct slice record, struct slice parts)
+static int apply_manifests(void *data, struct lmdb_txn *txn)
 {
-    struct change change = {.database = store->db_manifest,
-                            .parts = parts,
-                            .part_database = store->db_run,
-                            .remove = record.len == 0,
-                            .essential = parts.len == 0};
-    store_key_tablet(&change.key, tablet);
-    if (!change.remove)
-        record_value_encode(store_key_slice(&change.key), record, &change.value);
-    return commit_change(store, &change);
+    const struct manifests *self = data;
+
+    for (size_t i = 0; i < self->count; i++)
+        put_manifest(self->store, txn, &self->list[i]);
+    return txn->err;
+}
+
+int run_store_commit(struct store *store, const struct stored_manifest *manifests, size_t count)
+{
+    size_t bytes = 0, part_bytes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        bytes += manifests[i].record.len + RECORD_OVERHEAD_BYTES;
+        part_bytes += manifests[i].parts.len;
+    }
+    return store_writer_run(store->meta_writer, part_bytes == 0, bytes + part_bytes,
+                            apply_manifests, &(struct manifests){store, manifests, count});
+}
+
+int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record)
+{
+    return run_store_commit(store, &(struct stored_manifest){.tablet = tablet, .record = record},
+                            1);
 }
 
 int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record)

@@ -42,9 +42,14 @@ int run_store_list(struct store *store, struct buf *keys);
 
 /* Durably replaces a tablet's manifest. An empty record deletes it. May use the disk reserve. */
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record);
-/* The same, and writes deferred parts in that transaction. With any, it may not use the reserve. */
-int run_store_commit(struct store *store, tablet_id tablet, struct slice record,
-                     struct slice parts);
+struct stored_manifest {
+    tablet_id tablet;
+    struct slice record;
+    struct slice parts; /* deferred */
+};
+/* The same for several tablets and their deferred parts, in one transaction. With any part, it may not use
+ * the reserve. */
+int run_store_commit(struct store *store, const struct stored_manifest *manifests, size_t count);
 /* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
  * Returns TG_NOT_FOUND after the last. */
 int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record);

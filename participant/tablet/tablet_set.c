@@ -59,6 +59,7 @@ static void reader_group_release(struct reader_group *group)
 
 struct tablet {
     tablet_id id;
+    table_id table;
     bool suspect;
     atomic_bool tail_read;    /* see tablet_set_note_tail_read; needs only the read lock */
     bool changed;             /* listed in set->changed */
@@ -187,6 +188,7 @@ static void discard_runs(struct tablet_set *set, struct tablet *tablet)
 static int append(struct tablet_set *set, struct tablet *tablet, const struct publish_bind *bind)
 {
     int err = version_map_append(&tablet->map, bind);
+    tablet->table = bind->table;
     if (err == 0 && bind->version <= tablet->visible)
         mark_changed(set, tablet);
     return err;
@@ -549,6 +551,7 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
         state->manifest = manifest_acquire(found->manifest);
         state->readers = found->readers;
         atomic_fetch_add(&state->readers->refs, 1);
+        state->table = found->table;
         state->visible = found->visible;
         state->tail_read = atomic_load(&found->tail_read);
         state->loss_generation = found->loss_generation;
@@ -607,37 +610,66 @@ static int install(struct tablet_set *set, const struct tablet_state *state,
     return found != NULL ? 0 : TG_STALE;
 }
 
-int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
-                      const struct manifest_edit *edit)
+/* Applies an edit to the current manifest and encodes the result. Requires commit_lock. */
+static int edit_manifest(struct tablet_set *set, const struct tablet_commit *commit,
+                         struct manifest **manifest, struct buf *record)
 {
+    const struct tablet_state *state = commit->state;
+    const struct manifest_edit *edit = commit->edit;
     struct tablet_state now;
-    struct manifest *manifest = NULL;
-    struct buf record = BUF_INIT;
-    int err = FAILPOINT_ERROR("compact.before_swap", TG_NOSPACE);
 
     if (!matches_changelog(&state->map, state->manifest))
         return TG_BEHIND; /* see awaits_repair */
-    pthread_mutex_lock(&set->commit_lock);
     tablet_set_state(set, state->tablet, &now);
-    if (err == 0)
-        err = now.generation == state->generation ? manifest_apply(now.manifest, edit, &manifest)
+    int err = now.generation == state->generation ? manifest_apply(now.manifest, edit, manifest)
                                                   : TG_STALE;
     /* Reads would silently skip a bulk version that packing has removed from the map. */
     for (uint32_t i = 0; i < edit->span_count && err == 0; i++)
         err = version_map_has(&now.map, edit->spans[i].last) ? 0 : TG_CORRUPT;
-    if (err == 0) {
-        manifest_encode(manifest, &record);
-        err = record.err;
-    }
-    if (err == 0)
-        err = run_store_commit(set->store, state->tablet, buf_slice(&record), edit->deferred);
-    if (err == 0)
-        err = install(set, state, manifest);
-    pthread_mutex_unlock(&set->commit_lock);
-    buf_close(&record);
-    manifest_release(manifest);
     tablet_state_close(&now);
-    return err;
+    if (err != 0)
+        return err;
+    manifest_encode(*manifest, record);
+    return record->err;
+}
+
+void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits, uint32_t count)
+{
+    struct {
+        struct manifest *manifest;
+        struct buf record;
+    } edited[TABLET_COMMITS_MAX] = {{0}};
+    struct stored_manifest stored[TABLET_COMMITS_MAX];
+    size_t stored_count = 0;
+    int err = FAILPOINT_ERROR("compact.before_swap", TG_NOSPACE);
+
+    TG_CHECK(count <= TABLET_COMMITS_MAX);
+    pthread_mutex_lock(&set->commit_lock);
+    for (uint32_t i = 0; i < count; i++) {
+        commits[i].err = edit_manifest(set, &commits[i], &edited[i].manifest, &edited[i].record);
+        if (commits[i].err == 0)
+            stored[stored_count++] = (struct stored_manifest){
+                commits[i].state->tablet, buf_slice(&edited[i].record), commits[i].edit->deferred};
+    }
+    if (err == 0 && stored_count > 0)
+        err = run_store_commit(set->store, stored, stored_count);
+    for (uint32_t i = 0; i < count; i++)
+        if (commits[i].err == 0)
+            commits[i].err = err != 0 ? err : install(set, commits[i].state, edited[i].manifest);
+    pthread_mutex_unlock(&set->commit_lock);
+    for (uint32_t i = 0; i < count; i++) {
+        buf_close(&edited[i].record);
+        manifest_release(edited[i].manifest);
+    }
+}
+
+int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
+                      const struct manifest_edit *edit)
+{
+    struct tablet_commit commit = {state, edit, 0};
+
+    tablet_set_commit_all(set, &commit, 1);
+    return commit.err;
 }
 
 void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state)

@@ -65,6 +65,7 @@ struct tablet_state {
     struct store *store;
     struct reader_group *readers; /* private */
     tablet_id tablet;
+    table_id table; /* 0 if no version has said */
     struct version_map map;
     struct manifest *manifest; /* never NULL */
     version_t visible;
@@ -86,6 +87,14 @@ struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet);
  * has changed. A tablet may have one flush and one merge in progress. */
 int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
                       const struct manifest_edit *edit);
+struct tablet_commit {
+    const struct tablet_state *state;
+    const struct manifest_edit *edit;
+    int err; /* the result */
+};
+enum { TABLET_COMMITS_MAX = 128 };
+/* The same for different tablets, in one transaction. An edit that is refused does not affect the others. */
+void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits, uint32_t count);
 /* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
  * changelog. Once it is trimmed that is impossible, and the tablet becomes suspect instead. No I/O. */
 void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state);

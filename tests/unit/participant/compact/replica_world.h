@@ -45,6 +45,7 @@ struct replica {
     struct test_dir dir;
     bool down; /* misses loads */
     uint64_t flush_memory, flush_rows;
+    size_t batch_bytes; /* a flush of more uses a merge cursor */
     struct compactor_options options;
 };
 
@@ -106,6 +107,7 @@ static inline void open_world(bool unique, bool text_keys, uint64_t seed)
                                                                .history_rows = 8,
                                                                .idle_ms = 20};
         world.replicas[i].flush_memory = world.replicas[i].flush_rows = UINT64_MAX;
+        world.replicas[i].batch_bytes = i == 0 ? FLUSH_BATCH_BYTES : 1000;
         test_dir_make(&world.replicas[i].dir);
         restart(&world.replicas[i]);
     }
@@ -295,8 +297,10 @@ static inline struct compaction begin_work(struct replica *r)
 static inline int flush(struct replica *r)
 {
     struct compaction work = begin_work(r);
-    int err = compaction_tail_has(&work.state, UINT64_MAX) ? compaction_flush(&work) : 0;
 
+    work.batch = flush_batch_open(NULL, r->batch_bytes);
+    int err = compaction_tail_has(&work.state, UINT64_MAX) ? compaction_flush(&work) : 0;
+    flush_batch_close(work.batch);
     tablet_state_close(&work.state);
     return err;
 }

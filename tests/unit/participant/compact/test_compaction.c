@@ -506,134 +506,6 @@ static void test_background_compaction_settles(void **state)
     assert_no_garbage();
 }
 
-static void wait_for_flush(void)
-{
-    for (version_t flushed = 0; flushed < world.version; usleep(1000)) {
-        struct compaction work = begin_work(first);
-
-        flushed = work.state.manifest->flushed;
-        tablet_state_close(&work.state);
-    }
-}
-
-/* Only into the first replica, and unknown to the model. */
-static void load_mebibyte(void)
-{
-    enum { ROWS = 24, BYTES = 60000 };
-    static char values[ROWS][BYTES + 1];
-    struct made_row rows[ROWS];
-
-    for (int32_t k = 0; k < ROWS; k++) {
-        for (int i = 0; i < BYTES; i++)
-            values[k][i] = (char)(1 + below(255));
-        rows[k] = (struct made_row){k, values[k], false};
-    }
-    world.replicas[1].down = true;
-    world.loads[0].rowset = ++world.rowset;
-    world.loads[world.load_count++].digest =
-        rowset_maker_write_txn(local->store, &world.schema, TABLET, world.rowset, world.rowset,
-                               rows, (const uint32_t[]){ROWS}, 1, ROWS);
-    publish(false, true);
-}
-
-/* Each tail is flushed only once it is complete, so it takes one flush. */
-static void test_tail_is_flushed_when_long_read_or_large(void **state)
-{
-    struct compactor_stats stats;
-    struct tablet_backlog backlog;
-
-    (void)state;
-    open_world(false, true, 1); /* a large keyed tail has a rule of its own */
-    local->flush_rowsets = 40;
-    local->block_rows = 1024;
-    local->idle_ms = UINT32_MAX;
-    struct compactor *compactor = compactor_open(local);
-    for (int i = 0; i < 40; i++) {
-        load_keys(1);
-        assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
-    }
-    wait_for_flush();
-    for (int i = 0; i < 5; i++)
-        load_keys(1);
-    check_read((struct msg_read_tablet){.version = world.version}, 0, 1, false);
-    wait_for_flush();
-    for (int i = 0; i < 4; i++)
-        load_keys(1);
-    load_mebibyte();
-    wait_for_flush();
-    do
-        compactor_stats(compactor, &stats);
-    while (stats.flushes < 3 && usleep(1000) == 0);
-    compactor_close(compactor);
-    assert_int_equal(stats.flushes, 3);
-}
-
-static size_t last_commit(void)
-{
-    MDB_envinfo info;
-
-    assert_int_equal(mdb_env_info(local->store->meta.env, &info), 0);
-    return info.me_last_txnid;
-}
-
-static void test_small_run_and_manifest_take_one_commit(void **state)
-{
-    (void)state;
-    open_world(true, false, 1);
-    for (int i = 0; i < 2; i++) {
-        load_keys(5);
-        size_t before = last_commit();
-        assert_int_equal(flush(first), 0);
-        assert_int_equal(last_commit(), before + 1);
-    }
-    size_t before = last_commit();
-    assert_int_equal(merge(first, false, false).count, 2);
-    assert_int_equal(last_commit(), before + 1);
-    assert_true(manifest()->runs[0].history.id != 0);
-    restart(first);
-    check_local_scans();
-    assert_int_equal(tablet_set_take_suspect(local->tablets), 0);
-    assert_no_garbage();
-}
-
-static void test_keyed_tablet_flushes_one_large_load(void **state)
-{
-    for (int idle = 0; idle < 2; idle++) {
-        open_world(true, true, 1);
-        local->block_rows = 1000;
-        local->idle_ms = idle ? 1 : UINT32_MAX;
-        load_keys(1);
-        assert_int_equal(flush(first), 0);
-        load_keys(idle ? 50000 : 190000);
-        struct compactor *compactor = compactor_open(local);
-        for (struct compactor_stats stats = {0}; stats.flushes == 0; usleep(1000))
-            compactor_stats(compactor, &stats);
-        compactor_close(compactor);
-        assert_int_equal(manifest()->flushed, 2);
-        close_world(state);
-    }
-}
-
-static void test_failing_flush_is_not_backlog(void **state)
-{
-    struct compactor *compactor;
-    struct compactor_stats stats = {0};
-    struct tablet_backlog backlog;
-
-    (void)state;
-    open_world(true, false, 1);
-    for (int i = 0; i < 3; i++)
-        load_keys(3);
-    assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
-    compactor = compactor_open(local);
-    for (; stats.failures == 0; usleep(1000))
-        compactor_stats(compactor, &stats);
-    assert_int_equal(stats.tail_max, 3);
-    assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
-    assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
-    compactor_close(compactor);
-}
-
 /* ---- cleaning ---- */
 
 static void test_random_histories_with_rules(void **state)
@@ -982,7 +854,6 @@ static void test_long_packed_changelog(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
         cmocka_unit_test(test_random_histories),
         cmocka_unit_test(test_long_packed_changelog),
         cmocka_unit_test_teardown(test_gets_across_all_kinds_of_input, close_world),
@@ -1005,9 +876,6 @@ int main(void)
         cmocka_unit_test_teardown(test_corrupt_manifest_is_discarded, close_world),
         cmocka_unit_test_teardown(test_flush_leaves_space_for_loads, close_world),
         cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
-        cmocka_unit_test_teardown(test_tail_is_flushed_when_long_read_or_large, close_world),
-        cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),
-        cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
         cmocka_unit_test(test_random_histories_with_cleaning),
         cmocka_unit_test(test_random_histories_with_rules),
         cmocka_unit_test(test_idle_merge_on_write_tablet_has_one_run),

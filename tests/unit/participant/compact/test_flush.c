@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* When tails are flushed, and what flushes of small loads cost. */
+#include "participant/compact/compaction.h"
+#include "tests/lib/rowset_maker.h"
+#include "tests/lib/test_dir.h"
+#include "tests/unit/participant/compact/replica_world.h"
+
+static void wait_for_flush(void)
+{
+    for (version_t flushed = 0; flushed < world.version; usleep(1000)) {
+        struct compaction work = begin_work(first);
+
+        flushed = work.state.manifest->flushed;
+        tablet_state_close(&work.state);
+    }
+}
+
+/* Only into the first replica, and unknown to the model. */
+static void load_mebibyte(void)
+{
+    enum { ROWS = 24, BYTES = 60000 };
+    static char values[ROWS][BYTES + 1];
+    struct made_row rows[ROWS];
+
+    for (int32_t k = 0; k < ROWS; k++) {
+        for (int i = 0; i < BYTES; i++)
+            values[k][i] = (char)(1 + below(255));
+        rows[k] = (struct made_row){k, values[k], false};
+    }
+    world.replicas[1].down = true;
+    world.loads[0].rowset = ++world.rowset;
+    world.loads[world.load_count++].digest =
+        rowset_maker_write_txn(local->store, &world.schema, TABLET, world.rowset, world.rowset,
+                               rows, (const uint32_t[]){ROWS}, 1, ROWS);
+    publish(false, true);
+}
+
+/* Each tail is flushed only once it is complete, so it takes one flush. */
+static void test_tail_is_flushed_when_long_read_or_large(void **state)
+{
+    struct compactor_stats stats;
+    struct tablet_backlog backlog;
+
+    (void)state;
+    open_world(false, true, 1); /* a large keyed tail has a rule of its own */
+    local->flush_rowsets = 40;
+    local->block_rows = 1024;
+    local->idle_ms = UINT32_MAX;
+    struct compactor *compactor = compactor_open(local);
+    for (int i = 0; i < 40; i++) {
+        load_keys(1);
+        assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
+    }
+    wait_for_flush();
+    for (int i = 0; i < 5; i++)
+        load_keys(1);
+    check_read((struct msg_read_tablet){.version = world.version}, 0, 1, false);
+    wait_for_flush();
+    for (int i = 0; i < 4; i++)
+        load_keys(1);
+    load_mebibyte();
+    wait_for_flush();
+    do
+        compactor_stats(compactor, &stats);
+    while (stats.flushes < 3 && usleep(1000) == 0);
+    compactor_close(compactor);
+    assert_int_equal(stats.flushes, 3);
+}
+
+static size_t last_commit(void)
+{
+    MDB_envinfo info;
+
+    assert_int_equal(mdb_env_info(local->store->meta.env, &info), 0);
+    return info.me_last_txnid;
+}
+
+static void test_small_run_and_manifest_take_one_commit(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 2; i++) {
+        load_keys(5);
+        size_t before = last_commit();
+        assert_int_equal(flush(first), 0);
+        assert_int_equal(last_commit(), before + 1);
+    }
+    size_t before = last_commit();
+    assert_int_equal(merge(first, false, false).count, 2);
+    assert_int_equal(last_commit(), before + 1);
+    assert_true(manifest()->runs[0].history.id != 0);
+    restart(first);
+    check_local_scans();
+    assert_int_equal(tablet_set_take_suspect(local->tablets), 0);
+    assert_no_garbage();
+}
+
+static void test_keyed_tablet_flushes_one_large_load(void **state)
+{
+    for (int idle = 0; idle < 2; idle++) {
+        open_world(true, true, 1);
+        local->block_rows = 1000;
+        local->idle_ms = idle ? 1 : UINT32_MAX;
+        load_keys(1);
+        assert_int_equal(flush(first), 0);
+        load_keys(idle ? 50000 : 190000);
+        struct compactor *compactor = compactor_open(local);
+        for (struct compactor_stats stats = {0}; stats.flushes == 0; usleep(1000))
+            compactor_stats(compactor, &stats);
+        compactor_close(compactor);
+        assert_int_equal(manifest()->flushed, 2);
+        close_world(state);
+    }
+}
+
+static void test_failing_flush_is_not_backlog(void **state)
+{
+    struct compactor *compactor;
+    struct compactor_stats stats = {0};
+    struct tablet_backlog backlog;
+
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 3; i++)
+        load_keys(3);
+    assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
+    compactor = compactor_open(local);
+    for (; stats.failures == 0; usleep(1000))
+        compactor_stats(compactor, &stats);
+    assert_int_equal(stats.tail_max, 3);
+    assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
+    assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
+    compactor_close(compactor);
+}
+
+static void test_batch_orders_by_key_and_version(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    world.schema.columns[0].type.kind = TYPE_BIGINT;
+    for (int load = 0; load < 20; load++) {
+        for (int32_t i = 0, k = -10; i < 5; i++)
+            add_row(k += (int32_t)below(8), false);
+        stage(5, 5);
+        publish(false, true);
+    }
+    assert_int_equal(flush(first), 0);
+    check_read((struct msg_read_tablet){.version = world.version}, INT32_MIN, INT32_MAX, true);
+}
+
+/* ---- the tablets of a table ---- */
+
+enum { SIBLINGS = 3 };
+
+/* Only into the first replica, and unknown to the model. */
+static void load_tablet(tablet_id tablet, table_id table, uint32_t loads)
+{
+    for (uint32_t i = 0; i < loads; i++) {
+        struct publish_rowset load = {.rowset = ++world.rowset};
+        const version_t prev = tablet_set_last(local->tablets, tablet);
+        struct publish_bind bind = publish_bind_of(tablet, prev + 1, prev, load.rowset, &load);
+        struct publish_wait wait;
+
+        load.digest = rowset_maker_write(local->store, &world.schema, tablet, load.rowset,
+                                         &(struct made_row){1, "a", false}, &(uint32_t){1}, 1, 1);
+        bind.table = table;
+        bind.visible = bind.version;
+        publish_and_wait(&(struct fixture){.store = local->store}, local->tablets, &bind, 1, &wait);
+        assert_int_equal(wait.status[0], PUBLISH_BOUND);
+    }
+}
+
+static version_t flushed_of(tablet_id tablet)
+{
+    struct tablet_state state;
+
+    tablet_set_state(local->tablets, tablet, &state);
+    const version_t flushed = state.manifest->flushed;
+    tablet_state_close(&state);
+    return flushed;
+}
+
+static void test_tablets_with_long_tails_join_a_flush(void **state)
+{
+    static const struct {
+        table_id table;
+        uint32_t loads;
+        bool joins;
+    } tablets[] = {{7, 6, true}, {8, 11, false}, {7, 12, true}, {7, 5, false}, {7, 11, true}};
+    struct compactor_stats stats = {0};
+
+    (void)state;
+    open_world(false, false, 1);
+    local->flush_rowsets = 12;
+    local->pack_versions = 0;
+    local->idle_ms = UINT32_MAX;
+    for (tablet_id i = 0; i < 5; i++)
+        load_tablet(TABLET + i, tablets[i].table, tablets[i].loads);
+    const size_t before = last_commit();
+    struct compactor *compactor = compactor_open(local);
+    for (; stats.flushes == 0; usleep(1000))
+        compactor_stats(compactor, &stats);
+    compactor_close(compactor);
+    assert_int_equal(last_commit(), before + 1);
+    restart(first);
+    for (tablet_id i = 0; i < 5; i++)
+        assert_int_equal(flushed_of(TABLET + i), tablets[i].joins ? tablets[i].loads : 0);
+    assert_int_equal(tablet_set_take_suspect(local->tablets), 0);
+    assert_int_equal(stored_parts(), 3);
+}
+
+static void test_failed_flushes_leave_the_others_of_their_commit(void **state)
+{
+    struct compaction works[SIBLINGS];
+
+    (void)state;
+    open_world(false, false, 1);
+    for (tablet_id i = 0; i < SIBLINGS; i++)
+        load_tablet(TABLET + i, FIXTURE_TABLE, 1);
+    assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
+    for (tablet_id i = 0; i < SIBLINGS; i++) {
+        works[i] = begin_work(first);
+        tablet_state_close(&works[i].state);
+        tablet_set_state(local->tablets, TABLET + i, &works[i].state);
+        compaction_prepare_flush(&works[i]);
+    }
+    tablet_set_discard_runs(local->tablets, &works[1].state);
+    compaction_commit_flushes(works, SIBLINGS);
+    for (tablet_id i = 0; i < SIBLINGS; i++) {
+        assert_int_equal(works[i].err, ((const int[]){TG_NOT_FOUND, TG_STALE, 0})[i]);
+        tablet_state_close(&works[i].state);
+    }
+    restart(first);
+    for (tablet_id i = 0; i < SIBLINGS; i++)
+        assert_int_equal(flushed_of(TABLET + i), i == 2);
+    assert_int_equal(stored_parts(), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(test_tail_is_flushed_when_long_read_or_large, close_world),
+        cmocka_unit_test_teardown(test_small_run_and_manifest_take_one_commit, close_world),
+        cmocka_unit_test(test_keyed_tablet_flushes_one_large_load),
+        cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
+        cmocka_unit_test_teardown(test_batch_orders_by_key_and_version, close_world),
+        cmocka_unit_test_teardown(test_tablets_with_long_tails_join_a_flush, close_world),
+        cmocka_unit_test_teardown(test_failed_flushes_leave_the_others_of_their_commit,
+                                  close_world),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
