@@ -27,6 +27,8 @@ uint32_t txn_archiver_plan(const struct state *state, uint64_t elapsed_ms, uint6
     for (; txn != NULL && count < TXN_ARCHIVER_BATCH_MAX; txn = txn->next, count++) {
         if (bytes <= budget / 2 && !txn_has_expired(txn, elapsed_ms, after_ms / 2))
             break;
+        if (state->txns.finished_bytes - bytes >= TXN_ARCHIVER_BATCH_BYTES)
+            break;
         bytes -= txn_charged_bytes(txn);
     }
     return count;

@@ -7,7 +7,12 @@
 
 #include "coordinator/daemon/daemon.h"
 
-enum { TXN_ARCHIVER_BATCH_MAX = 4096, TXN_ARCHIVER_RETRY_MS = 500 };
+enum {
+    TXN_ARCHIVER_BATCH_MAX = 4096,
+    /* Of txn_charged_bytes, exceeded by at most one transaction. Packing a batch holds the loop. */
+    TXN_ARCHIVER_BATCH_BYTES = 4 << 20,
+    TXN_ARCHIVER_RETRY_MS = 500
+};
 
 /* The number of transactions to archive now. A batch is due when they use a quarter of
  * label_memory_max or the oldest is after_ms old. It takes those beyond half of either threshold, so

@@ -222,16 +222,43 @@ static size_t add_index_plan(const struct table *table, struct replica_order *or
     return order->index_plan.len;
 }
 
-/* The last result of horizon_allowed, which visits all tablets of the table. */
+/* The result of horizon_allowed, which visits all tablets of the table. */
 struct trim_limit {
-    const struct table *table;
+    table_id table;
     version_t version;
+    UT_hash_handle hh;
 };
+
+static version_t trim_limit_of(struct trim_limit **limits, const struct state *state,
+                               const struct table *table)
+{
+    struct trim_limit *limit;
+
+    HASH_FIND(hh, *limits, &table->id, sizeof table->id, limit);
+    if (limit == NULL) {
+        limit = tg_must_calloc(1, sizeof *limit);
+        limit->table = table->id;
+        limit->version = horizon_allowed(state, table, UINT64_MAX);
+        HASH_ADD(hh, *limits, table, sizeof limit->table, limit);
+    }
+    return limit->version;
+}
+
+static void free_trim_limits(struct trim_limit *limits)
+{
+    struct trim_limit *limit = limits;
+
+    HASH_CLEAR(hh, limits);
+    for (struct trim_limit *next; limit != NULL; limit = next) {
+        next = limit->hh.next;
+        free(limit);
+    }
+}
 
 /* Returns 0 unless the replica's trim mark may rise. Holds and repairs limit it as they limit the horizon. */
 static version_t next_trim_mark(const struct state *state, const struct tablet *tablet,
                                 const struct replica_report *report, uint64_t until_us,
-                                struct trim_limit *limit)
+                                struct trim_limit **limits)
 {
     const struct table *table = tablet->table;
     version_t done = MAX(report->trim_mark, table->retention.horizon);
@@ -242,9 +269,8 @@ static version_t next_trim_mark(const struct state *state, const struct tablet *
     version_t mark = table_version_at(table, until_us);
     if (mark <= done)
         return 0;
-    if (limit->table != table)
-        *limit = (struct trim_limit){table, horizon_allowed(state, table, UINT64_MAX)};
-    mark = MIN(mark, limit->version);
+    version_t limit = trim_limit_of(limits, state, table);
+    mark = MIN(mark, limit);
     return mark > done ? mark : 0;
 }
 
@@ -253,7 +279,8 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
 {
     uint32_t versions = 0;
     size_t plan_bytes = 0;
-    struct trim_limit limit = {0};
+    struct trim_limit *limits = NULL;
+    int err = 0;
 
     for (uint32_t i = 0; i < message->report_count && versions < ORDERED_VERSIONS_MAX; i++) {
         const struct replica_report *report = &message->reports[i];
@@ -269,7 +296,7 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
 
         if (trim_us != 0) /* an action's id is the time of its request */
             order.trim_mark =
-                next_trim_mark(state, tablet, report, MAX(trim_us, order.compact_action), &limit);
+                next_trim_mark(state, tablet, report, MAX(trim_us, order.compact_action), &limits);
         bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
         if (!indexes && report->retention_seq >= retention->issued.seq &&
             order.compact_action == 0 && order.clean_action == 0 && order.trim_mark == 0 &&
@@ -277,8 +304,8 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
             continue;
         if (reply->orders == NULL)
             reply->orders = tg_must_calloc(message->report_count - i, sizeof *reply->orders);
-        if (retention_copy(&order.retention, &retention->issued) != 0)
-            return TG_NOMEM;
+        if ((err = retention_copy(&order.retention, &retention->issued)) != 0)
+            break;
         if (indexes)
             plan_bytes += add_index_plan(tablet->table, &order);
         order.required_version = tablet_required_version(tablet, retention->expired_restore);
@@ -286,5 +313,6 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
         versions += order.retention.kept_count +
                     (uint32_t)(order.retention.expired_columns.len / sizeof(version_t));
     }
-    return 0;
+    free_trim_limits(limits);
+    return err;
 }

@@ -334,6 +334,11 @@ static void decode_groups(struct block_window window, unsigned value_bits, uint6
     uint32_t groups = block_bitpack_groups(window.rows);
     uint32_t offsets[BLOCK_GROUPS_MAX], widths[BLOCK_GROUPS_MAX], rest[BITPACK_GROUP];
     unsigned bits;
+
+    /* A range is written in whole groups, so one that ends within a group would overrun `to`. */
+    TG_CHECK(groups <= BLOCK_GROUPS_MAX && window.begin % BITPACK_GROUP == 0);
+    TG_CHECK(window.selected != NULL || window.count % BITPACK_GROUP == 0 ||
+             window.begin + window.count == window.rows);
     const uint8_t *packed = block_decode_packed(cursor, groups, MIN(value_bits, 32), &bits);
     struct slice packed_widths =
         cursor_bytes(cursor, block_bitpack_size(groups, BLOCK_GROUP_WIDTH_BITS));

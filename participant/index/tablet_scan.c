@@ -277,6 +277,7 @@ static int read_matches(struct tablet_scan *s, uint32_t wanted, bool with_versio
 void tablet_scan_watch(struct tablet_scan *s, const atomic_bool *stop)
 {
     expr_program_watch(s->program.program, stop);
+    s->merged.filter.stop = s->candidates.filter.stop = stop;
 }
 
 int tablet_scan_next(struct tablet_scan *s, uint32_t max, struct vector *out,

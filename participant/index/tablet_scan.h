@@ -20,7 +20,7 @@ int tablet_scan_open(struct store *store, struct tablet_set *tablets,
                      struct tg_errmsg *msg);
 void tablet_scan_close(struct tablet_scan *scan); /* accepts NULL */
 
-/* See expr_program_watch, for the condition. */
+/* Once *stop is set, the scan fails with TG_CANCELED at its next block or within the condition. */
 void tablet_scan_watch(struct tablet_scan *scan, const atomic_bool *stop);
 /* As tablet_cursor_next, but its work is bounded, so it may advance without returning rows. Only
  * tablet_scan_is_done marks the end. A fault in the condition is TG_INVALID. */

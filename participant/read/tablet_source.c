@@ -208,7 +208,8 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         return tg_fail(msg, TG_UNREACHABLE, "participant %u has no address", node);
     source->message.row_limit = max;
     source->message.user = memory_account_user(memory_account_current());
-    if (source->message.condition.where != NULL) /* without one, a block is little work */
+    const bool has_condition = source->message.condition.where != NULL;
+    if (has_condition || source->message.mode == READ_TABLET_CHANGES) /* else it is little work */
         source->message.call = new_call_id(source);
     msg_read_tablet_encode(&source->message, &head);
     if (head.err != 0) {
@@ -217,16 +218,17 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
     }
     err = peer_call_wait(source->context->peers, node, address, MSG_READ_TABLET, &head, NULL,
                          TABLE_READER_PEER_MS, source->stop, &reply_head, &payload, msg);
-    if (source->message.call != 0 && (err == TG_CANCELED || tg_err_may_have_applied(err)))
+    /* After a timeout, a scan for changes continues, so that a retry finds its window. */
+    if (source->message.call != 0 &&
+        (err == TG_CANCELED || (has_condition && tg_err_may_have_applied(err))))
         cancel_call(source, node, address);
     if (err == 0)
         err = msg_read_tablet_reply_decode(slice_of(reply_head.data, reply_head.len), &reply);
     if (err == 0 && reply.rows > 0)
         err = decode_block(source, slice_of(payload.data, payload.len), out, versions, rows, msg);
-    bool advanced =
-        *rows > 0 || reply.done ||
-        (source->message.condition.where != NULL &&
-         !slice_equal(buf_slice(&reply.position), buf_slice(&source->message.position)));
+    bool advanced = *rows > 0 || reply.done ||
+                    (has_condition && !slice_equal(buf_slice(&reply.position),
+                                                   buf_slice(&source->message.position)));
     if (err == 0 && (reply.rows != *rows || *rows > max || !advanced ||
                      reply.stats.rows_skipped > source->message.skip_rows))
         err = tg_fail(msg, TG_CORRUPT,

@@ -3,6 +3,8 @@
 #ifndef TG_PARTICIPANT_ROWSET_BLOCK_FILTER_H
 #define TG_PARTICIPANT_ROWSET_BLOCK_FILTER_H
 
+#include <stdatomic.h>
+
 #include "common/catalog/rowset.h"
 
 struct block_filter {
@@ -10,6 +12,7 @@ struct block_filter {
      * older row of a key in that block. */
     bool (*excludes)(void *data, const struct rowset_meta *meta, uint32_t block);
     void *data;
+    const atomic_bool *stop; /* optional; once it is set, loading a block fails with TG_CANCELED */
     uint64_t read;
     uint64_t skipped; /* excluded, or outside the key range */
 };

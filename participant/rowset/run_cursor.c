@@ -568,8 +568,11 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     struct slice bytes;
     make_vectors(run);
 
-    if (run->plan->filter != NULL)
-        run->plan->filter->read++;
+    struct block_filter *filter = run->plan->filter;
+    if (filter != NULL && filter->stop != NULL && atomic_load(filter->stop))
+        return tg_fail(msg, TG_CANCELED, "read was canceled");
+    if (filter != NULL)
+        filter->read++;
     run->filled = false;
     if (run->ahead.end == 0)
         run->ahead.end = range_end(run);

@@ -210,13 +210,13 @@ static int open_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
 }
 
 /* While runs are being rebuilt, the tail reaches back into the packs. */
-static int load_tail(struct tablet_cursor *c, struct tg_errmsg *msg)
+static int load_tail(struct tablet_cursor *c, version_t until, struct tg_errmsg *msg)
 {
     const struct version_map *map = &c->state.map;
 
-    if (!changelog_tail_is_packed(&c->state) || c->request.version <= c->state.manifest->flushed)
+    if (!changelog_tail_is_packed(&c->state) || until <= c->state.manifest->flushed)
         return 0;
-    int err = changelog_load_tail(&c->state, c->request.version, PACKED_TAIL_MAX);
+    int err = changelog_load_tail(&c->state, until, PACKED_TAIL_MAX);
     if (err != 0)
         return changelog_failed(c, err, msg);
     if (map->version_count - map->checkpoint.resident == PACKED_TAIL_MAX)
@@ -309,7 +309,7 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
                        r->required_version);
     if (changes)
         return open_changes(c, msg);
-    err = load_tail(c, msg);
+    err = load_tail(c, c->request.version, msg);
     if (err == 0 && (err = add_eras(c, msg)) == 0)
         apply_mark(c);
     return err != 0 ? err : c->sequential.err;
@@ -423,7 +423,7 @@ static int choose_added(struct tablet_cursor *c, bool *all, struct tg_errmsg *ms
     int err =
         from_runs ? 0 : list_written(c, after, WRITTEN_ROWSETS_MAX, &c->merged, &from_runs, msg);
 
-    if (err != 0 || !from_runs)
+    if (err != 0 || !from_runs || (err = load_tail(c, until, msg)) != 0)
         return err;
     buf_clear(&c->merged);
     *all = end > 0 && manifest->runs[end - 1].era > after;

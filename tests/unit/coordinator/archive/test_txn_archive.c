@@ -625,6 +625,16 @@ static void test_plan(void **state)
     assert_int_equal(txn_archiver_plan(f->state, start + 999, 9000), 0);
     load(f, "a", "abort");
     assert_int_equal(txn_archiver_plan(f->state, start + 999, 9000), 5);
+
+    /* Many loads pack well, so the size of a put does not limit the work. */
+    char label[] = "a";
+    struct txn large[64];
+    struct state many = {.txns.finished.first = large, .txns.finished_bytes = UINT32_MAX};
+    for (int i = 0; i < 64; i++)
+        large[i] =
+            (struct txn){.label = label, .load_count = 1000, .next = i < 63 ? &large[i + 1] : NULL};
+    assert_int_equal(txn_archiver_plan(&many, 0, 9000),
+                     TXN_ARCHIVER_BATCH_BYTES / txn_charged_bytes(large) + 1);
 }
 
 static void test_lagging_archive_delays_then_refuses(void **state)

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -16,6 +17,7 @@
 #include "coordinator/retention/clustering_plan.h"
 #include "coordinator/state/read_point.h"
 #include "tests/lib/coordinator_scene.h"
+#include "tests/lib/state_builder.h"
 
 enum { NODES = 3, BUCKETS = 2, TICK_MS = 100, LEASE_MS = 5000, VERSION_BYTES = 100 };
 
@@ -350,6 +352,52 @@ static void test_trim_mark(void **state)
     OK(f, QUERY_COMPACT, "");
     assert_int_equal(trim_mark(f), 10);
     replicated->feature_level = level;
+}
+
+/* The least CPU time for a full heartbeat whose reports change tables after every `run` of them. */
+static clock_t time_orders(struct state_builder *b, uint32_t run)
+{
+    static struct replica_report reports[HEARTBEAT_TABLETS_MAX];
+    const struct msg_heartbeat message = {
+        .node = 1, .reports = reports, .report_count = HEARTBEAT_TABLETS_MAX};
+    clock_t least = 0;
+
+    for (uint32_t i = 0; i < HEARTBEAT_TABLETS_MAX; i++)
+        reports[i].tablet = state_builder_find(b, "d", i / run % 2 ? "a" : "b")->tablets[0]->id;
+    for (int round = 0; round < 5; round++) {
+        struct msg_heartbeat_reply reply = {0};
+        clock_t start = clock();
+
+        assert_int_equal(replica_orders_build(&b->state, &message, UINT64_MAX, &reply), 0);
+        clock_t used = clock() - start;
+        least = round == 0 || used < least ? used : least;
+        assert_int_equal(reply.orders[HEARTBEAT_TABLETS_MAX - 1].trim_mark, 1);
+        msg_heartbeat_reply_close(&reply);
+    }
+    return least;
+}
+
+/* Tables that add partitions over time have interleaved tablet ids. */
+static void test_trim_marks_visit_each_table_once(void **state)
+{
+    struct state_builder b;
+
+    (void)state;
+    state_builder_init_at(&b, 2);
+    state_builder_participants(&b, 1, 1);
+    state_builder_db(&b, "d");
+    for (const char *const *name = (const char *[]){"a", "b", NULL}; *name != NULL; name++) {
+        const struct state_builder_table table = {
+            .db = "d", .table = *name, .buckets = 1024, .replication = 1};
+
+        assert_int_equal(state_builder_table(&b, &table), 0);
+        assert_int_equal(state_builder_begin(&b, 1, "d", *name, *name, false), 0);
+        txn_id txn = b.last.txn;
+        assert_int_equal(state_builder_done(&b, txn, b.last.rowset, 1, 1), 0);
+        assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, txn, 1), 0);
+    }
+    assert_in_range(time_orders(&b, 1), 0, 5 * time_orders(&b, HEARTBEAT_TABLETS_MAX / 2));
+    state_builder_close(&b);
 }
 
 static void test_invalid_requests(void **state)
@@ -802,6 +850,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_pass_over_many_tablets_takes_several_rounds, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_trim_mark, setup, teardown),
+        cmocka_unit_test(test_trim_marks_visit_each_table_once),
         cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
         cmocka_unit_test_setup_teardown(test_either_property_keeps_a_version, setup, teardown),
         cmocka_unit_test_setup_teardown(test_age_is_elapsed_time_since_superseded, setup, teardown),

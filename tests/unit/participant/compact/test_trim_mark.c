@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicas return the same changes, whether from their changelogs or from their runs. */
+#include "common/base/completion.h"
 #include "participant/compact/run_builder.h"
 #include "participant/store/rowset_reader.h"
 #include "tests/lib/rowset_maker.h"
@@ -169,6 +170,80 @@ static void test_pages_share_a_scan(void **state)
         assert_in_range(blocks_of_pages(), 2 * 20, 16 * 20);
 }
 
+static bool stop_at_second_block(void *data, const struct rowset_meta *meta, uint32_t block)
+{
+    (void)meta;
+    atomic_store((atomic_bool *)data, block > 0);
+    return false;
+}
+
+static void test_scan_for_a_window_can_be_canceled(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    local->block_rows = 20;
+    load_keys(400);
+    trim_to(first, 1);
+    atomic_bool canceled = false;
+    struct block_filter filter = {
+        .excludes = stop_at_second_block, .data = &canceled, .stop = &canceled};
+    const struct msg_read_tablet read = {
+        .tablet = TABLET, .mode = READ_TABLET_CHANGES, .version = 1, .schema = world.schema};
+    struct tablet_cursor *cursor;
+    uint32_t rows;
+    assert_int_equal(tablet_cursor_open_filtered(local->store, local->tablets, &read, &filter,
+                                                 false, &cursor, NULL),
+                     0);
+    int err = tablet_cursor_next(cursor, 1, NULL, NULL, &rows, NULL);
+    tablet_cursor_close(cursor);
+    assert_int_equal(err, TG_CANCELED);
+    assert_int_equal(filter.read, 1);
+    check_changes(0, 1, 0, INT32_MAX);
+}
+
+static void on_published(void *data, int err, struct msg_publish_reply *reply)
+{
+    msg_publish_reply_close(reply);
+    completion_signal(data, err);
+}
+
+/* Without its runs, the replica would merge the rowsets of its whole changelog. */
+static void test_difference_waits_for_rebuilt_runs(void **state)
+{
+    enum { LOADS = 260, LAST = LOADS + PUBLISH_BINDS_MAX };
+    struct msg_publish empty = {.bind_count = PUBLISH_BINDS_MAX,
+                                .binds = calloc(PUBLISH_BINDS_MAX, sizeof *empty.binds)};
+    struct completion published = COMPLETION_INIT;
+    struct tablet_cursor *cursor = NULL;
+    struct tablet_state tablet;
+
+    (void)state;
+    open_world(false, false, 1);
+    second->down = true;
+    while (world.version < LOADS)
+        load_keys(1);
+    for (version_t v = LOADS + 1; v <= LAST; v++)
+        empty.binds[v - LOADS - 1] = publish_bind_of(TABLET, v, v - 1, v, NULL);
+    publish_apply(local->store, local->tablets, clock_system(), &empty, on_published, &published);
+    assert_int_equal(completion_wait(&published), 0);
+    tablet_set_note_visible(local->tablets, TABLET, LAST);
+    while (manifest()->flushed < LAST)
+        assert_int_equal(flush(first), 0);
+    assert_int_equal(raise_trim_mark(first, 0), 0); /* packs */
+    tablet_set_state(local->tablets, TABLET, &tablet);
+    tablet_set_discard_runs(local->tablets, &tablet);
+    tablet_state_close(&tablet);
+    const struct msg_read_tablet read = {.tablet = TABLET,
+                                         .version = LAST,
+                                         .schema = world.schema,
+                                         .in_key_order = true,
+                                         .written_until = LAST,
+                                         .only_added = true};
+    int err = tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL);
+    tablet_cursor_close(cursor);
+    assert_int_equal(err, TG_BUSY);
+}
+
 static void test_version_larger_than_a_window(void **state)
 {
     (void)state;
@@ -216,6 +291,8 @@ int main(void)
         cmocka_unit_test_teardown(test_mark_does_not_pass_rows_that_runs_lack, close_world),
         cmocka_unit_test(test_large_runs_and_trimmed_versions_stay_apart),
         cmocka_unit_test_teardown(test_pages_share_a_scan, close_world),
+        cmocka_unit_test_teardown(test_difference_waits_for_rebuilt_runs, close_world),
+        cmocka_unit_test_teardown(test_scan_for_a_window_can_be_canceled, close_world),
         cmocka_unit_test_teardown(test_version_larger_than_a_window, close_world),
         cmocka_unit_test_teardown(test_requested_compaction_raises_the_mark, close_world),
     };
