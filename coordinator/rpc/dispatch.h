@@ -29,6 +29,16 @@ struct dispatch_peer {
 };
 enum { DISPATCH_PEERS_MAX = 2 * COORDINATORS_MAX };
 
+enum { DISPATCH_POINTS = 16, DISPATCH_POINT_BYTES = 4096 };
+
+/* The encoded read point of a table's latest version. It is valid until the next command is applied. */
+struct dispatch_point {
+    table_id table; /* 0 if unused */
+    uint64_t seq;   /* of the state */
+    size_t len;
+    uint8_t bytes[DISPATCH_POINT_BYTES];
+};
+
 struct dispatch {
     struct consensus *consensus;
     struct txn_manager *txns;
@@ -52,6 +62,7 @@ struct dispatch {
     const struct peer_table *peer_status;
     uint32_t peer_count;
     struct dispatch_peer peers[DISPATCH_PEERS_MAX];
+    struct dispatch_point points[DISPATCH_POINTS]; /* by table id; they start zeroed */
 };
 
 /* Called exactly once, possibly before dispatch_call returns. The error message and the reply

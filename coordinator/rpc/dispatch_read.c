@@ -9,6 +9,7 @@
  * the leader, or resolves a local read of the latest version to the published one. */
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -139,10 +140,46 @@ static int resolve_published(const struct dispatch_request *request, uint64_t no
     return err;
 }
 
+/* Whether the point depends on nothing but the table and the commands applied, and need not be held. */
+static bool is_reusable(const struct table *table, const struct msg_read_point *message)
+{
+    return table != NULL && message->bound.at == READ_LATEST && !message->with_changes &&
+           !message->wants_lease && table->partitions.kind == PARTITION_NONE &&
+           table->schema.ttl.seconds == 0 && table->unpublished == 0;
+}
+
+static void reply_and_keep(struct dispatch_request *request, struct dispatch_point *kept)
+{
+    const struct msg_read_point_reply *reply = request->reply;
+    struct buf header = BUF_INIT;
+
+    msg_read_point_reply_encode(reply, &header);
+    if (header.err == 0 && header.len <= sizeof kept->bytes) {
+        kept->table = reply->table;
+        kept->seq = request->state->seq;
+        kept->len = header.len;
+        memcpy(kept->bytes, header.data, header.len);
+    }
+    if (header.err == 0)
+        dispatch_reply_encoded(request, buf_slice(&header));
+    else
+        dispatch_fail(request, header.err, "");
+    buf_close(&header);
+}
+
 static void resolve(struct dispatch_request *request)
 {
     const struct consensus *consensus = request->dispatch->consensus;
     const struct msg_read_point *message = request->message;
+    const struct table *table = find_table(request->state, message);
+    struct dispatch_point *kept = is_reusable(table, message)
+                                      ? &request->dispatch->points[table->id % DISPATCH_POINTS]
+                                      : NULL;
+
+    if (kept != NULL && kept->table == table->id && kept->seq == request->state->seq) {
+        dispatch_reply_encoded(request, slice_of(kept->bytes, kept->len));
+        return;
+    }
     const uint64_t now_us = consensus->ops->now_us(consensus);
     struct unpublished found = {0};
     struct tg_errmsg msg = {{0}};
@@ -159,7 +196,10 @@ static void resolve(struct dispatch_request *request)
     fill_nodes(request->state, request->reply);
     if (message->wants_lease)
         grant_lease(request, request->reply);
-    reply_when_bound(request, &found);
+    if (kept != NULL)
+        reply_and_keep(request, kept);
+    else
+        reply_when_bound(request, &found);
 }
 
 static void resolve_database(struct dispatch_request *request)

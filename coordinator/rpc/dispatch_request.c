@@ -50,18 +50,22 @@ void dispatch_fail(struct dispatch_request *request, int err, const char *error)
     dispatch_release(request);
 }
 
+void dispatch_reply_encoded(struct dispatch_request *request, struct slice header)
+{
+    request->done(request->data, 0, "", header);
+    dispatch_release(request);
+}
+
 void dispatch_reply(struct dispatch_request *request)
 {
     struct buf header = BUF_INIT;
 
     if (request->info->reply != NULL)
         record_encode(request->info->reply, request->reply, &header);
-    if (header.err != 0) {
+    if (header.err != 0)
         dispatch_fail(request, header.err, "");
-    } else {
-        request->done(request->data, 0, "", slice_of(header.data, header.len));
-        dispatch_release(request);
-    }
+    else
+        dispatch_reply_encoded(request, buf_slice(&header));
     buf_close(&header);
 }
 

@@ -33,6 +33,7 @@ int dispatch_request_open(const struct message_info *info, struct slice header,
 
 /* Succeeds with request->reply. */
 void dispatch_reply(struct dispatch_request *request);
+void dispatch_reply_encoded(struct dispatch_request *request, struct slice header);
 /* An empty error message stands for the default message of err. */
 void dispatch_fail(struct dispatch_request *request, int err, const char *error);
 /* Continues with `next` after consensus_barrier(), or fails the request. */

@@ -23,6 +23,13 @@ struct cached_point *point_cache_share(const struct msg_read_point_reply *point,
     return cached;
 }
 
+void point_cache_reuse(struct cached_point *cached, unsigned users,
+                       struct msg_read_point_reply *point)
+{
+    atomic_fetch_add(&cached->refs, users);
+    *point = cached->point;
+}
+
 void point_cache_release(struct cached_point *cached)
 {
     if (atomic_fetch_sub(&cached->refs, 1) != 1)
@@ -106,9 +113,8 @@ struct cached_point *point_cache_find(struct point_cache *cache,
     if (entry == NULL || now_us - entry->asked_us > POINT_CACHE_AGE_US ||
         entry->point->point.read_epoch < request->read_epoch)
         return NULL;
-    *point = entry->point->point;
+    point_cache_reuse(entry->point, 1, point);
     if (point->ttl_us != 0 && request->bound.at == READ_TIME)
         point->ttl_us = request->bound.value;
-    atomic_fetch_add(&entry->point->refs, 1);
     return entry->point;
 }

@@ -48,6 +48,10 @@ struct cached_point *point_cache_find(struct point_cache *cache,
 /* Makes the result the owner of the point's memory, without caching it. Each user must release it. */
 struct cached_point *point_cache_share(const struct msg_read_point_reply *point, unsigned users);
 
+/* Adds users to a shared point, and sets *point to a shallow copy. */
+void point_cache_reuse(struct cached_point *cached, unsigned users,
+                       struct msg_read_point_reply *point);
+
 void point_cache_release(struct cached_point *cached);
 
 #endif

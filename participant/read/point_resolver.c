@@ -30,6 +30,8 @@ struct shared_table {
     char db[NAME_BYTES], name[NAME_BYTES]; /* empty if the slot is unused */
     bool in_flight;
     struct point_call *waiting;
+    struct buf response;        /* the last one; the next is often the same */
+    struct cached_point *point; /* decoded from it, or NULL */
 };
 
 struct point_resolver {
@@ -42,10 +44,20 @@ struct point_resolver {
     unsigned next_victim;
 };
 
+static void forget_point(struct shared_table *table)
+{
+    if (table->point != NULL)
+        point_cache_release(table->point);
+    table->point = NULL;
+    buf_close(&table->response);
+}
+
 static void release(struct point_resolver *resolver)
 {
     if (atomic_fetch_sub(&resolver->refs, 1) != 1)
         return;
+    for (unsigned i = 0; i < SHARED_TABLES; i++)
+        forget_point(&resolver->tables[i]);
     point_cache_clear(&resolver->cache);
     free(resolver);
 }
@@ -91,6 +103,7 @@ static void add_table(struct point_resolver *resolver, const struct msg_read_poi
 
     if (table->in_flight || table->waiting != NULL)
         return;
+    forget_point(table);
     memcpy(table->db, request->db, sizeof table->db);
     memcpy(table->name, request->table, sizeof table->name);
 }
@@ -101,6 +114,7 @@ static void remove_table(struct shared_table *table)
     const uint64_t now_us = clock_monotonic_us(clock_system());
 
     table->name[0] = '\0';
+    forget_point(table);
     for (struct point_call *call; (call = table->waiting) != NULL;) {
         const uint64_t waited_ms = (now_us - call->asked_us) / 1000;
 
@@ -155,28 +169,50 @@ static void update_table(const struct point_call *calls, bool can_share)
 
 /* ---- Requests ---- */
 
+static int decode_point(const struct point_call *calls, struct slice response,
+                        struct resolved_point *resolved)
+{
+    struct shared_table *table = calls->table;
+    const struct point_call *call;
+    unsigned count;
+
+    LL_COUNT(calls, call, count);
+    if (table != NULL && table->point != NULL &&
+        slice_equal(buf_slice(&table->response), response)) {
+        resolved->shared = table->point;
+        point_cache_reuse(table->point, count, &resolved->point);
+        return 0;
+    }
+    int err = msg_read_point_reply_decode(response, &resolved->point);
+    if (err != 0)
+        return err;
+    if (calls->request.wants_lease) {
+        resolved->shared = point_cache_add(&calls->resolver->cache, &calls->request,
+                                           &resolved->point, response.len, calls->asked_us);
+    } else if (table != NULL) {
+        forget_point(table);
+        if (response.len <= POINT_CACHE_POINT_BYTES)
+            buf_append(&table->response, response.data, response.len);
+        const bool keeps = table->response.len == response.len;
+        resolved->shared = point_cache_share(&resolved->point, count + keeps);
+        table->point = keeps ? resolved->shared : NULL;
+    }
+    return 0;
+}
+
 static void on_reply(void *data, const struct rpc_reply *reply)
 {
-    struct point_call *calls = data, *call, *next;
+    struct point_call *calls = data;
     struct point_resolver *resolver = calls->resolver;
     struct resolved_point resolved = {.bytes = reply->header.len};
-    unsigned count = 0;
-    int err = reply->err;
+    int err = reply->err != 0 ? reply->err : decode_point(calls, reply->header, &resolved);
 
-    if (err == 0)
-        err = msg_read_point_reply_decode(reply->header, &resolved.point);
-    LL_COUNT(calls, call, count);
     if (err != 0)
         msg_read_point_reply_init(&resolved.point);
-    else if (calls->request.wants_lease)
-        resolved.shared = point_cache_add(&resolver->cache, &calls->request, &resolved.point,
-                                          resolved.bytes, calls->asked_us);
-    else if (count > 1)
-        resolved.shared = point_cache_share(&resolved.point, count);
     if (calls->shares)
         update_table(calls, err == 0 && resolved.point.partitions.kind == PARTITION_NONE);
-    LL_FOREACH_SAFE(calls, call, next)
-    {
+    for (struct point_call *call = calls, *next; call != NULL; call = next) {
+        next = call->next;
         call->done(call->data, err, reply->message, &resolved);
         free(call);
     }

@@ -390,6 +390,35 @@ static void test_leader_holds_reads_until_bound(void **state)
     daemon_close(f->dispatch.publisher);
 }
 
+static uint32_t nodes_of_latest_point(struct fixture *f)
+{
+    struct msg_read_point_reply reply;
+
+    read_at(f, (struct read_bound){.at = READ_LATEST}, false);
+    assert_int_equal(f->responses, 0); /* it always waits for the barrier */
+    fake_consensus_run(f->scene.fake);
+    assert_int_equal(msg_read_point_reply_decode(reply_header(f), &reply), 0);
+    uint32_t count = reply.node_count;
+    msg_read_point_reply_close(&reply);
+    return count;
+}
+
+static void test_latest_point_is_reused_until_the_next_command(void **state)
+{
+    struct fixture *f = *state;
+    const struct command command = {
+        .type = COMMAND_PARTICIPANT_REGISTER,
+        .participant.message = {
+            .requested_id = 4, .new_nonce = 104, .node_uuid = "new", .rpc = "127.0.0.1:9004"}};
+
+    assert_int_equal(nodes_of_latest_point(f), 3);
+    fake_consensus_state(f->scene.fake)->participants.count--;
+    assert_int_equal(nodes_of_latest_point(f), 3);
+    fake_consensus_state(f->scene.fake)->participants.count++;
+    assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
+    assert_int_equal(nodes_of_latest_point(f), 4);
+}
+
 static void test_follower_behind_read_epoch(void **state)
 {
     struct fixture *f = *state;
@@ -540,6 +569,7 @@ int main(void)
         TEST(test_local_read_skips_barrier),
         TEST(test_follower_resolves_only_published_versions),
         TEST(test_leader_holds_reads_until_bound),
+        TEST(test_latest_point_is_reused_until_the_next_command),
         TEST(test_follower_behind_read_epoch),
         TEST(test_historical_read_skips_barrier),
         TEST(test_read_lease_delays_ddl_but_not_loads),

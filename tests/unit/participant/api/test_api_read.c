@@ -809,6 +809,10 @@ static void test_gets_share_only_a_later_request(void **state)
         assert_int_equal(points(f), fails ? 11 : 2);
         read_request_close(&gets.request);
     }
+    for (int i = 0; i < 3; i++) /* the last reuses the decoded point */
+        expect(f, "/api/db/t/_get?key=2&format=csv", 200, "2,B\n");
+    read_api_load(f, &(struct made_row){2, "new", false}, 1, 2);
+    expect(f, "/api/db/t/_get?key=2&format=csv", 200, "2,new\n");
 }
 
 static void evict(void *unused)
