@@ -10,6 +10,10 @@ FILES = {"lock", "coordinators", "reserve", "blocks-64k", "blocks-256k", "meta",
 VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/internals/formats.md
 VERSION_HEADER = 56  # offset of the first rowset
 ROWSET_ITEM = 24
+VERSION_FLAGS = 9  # offset
+BATCH_FLAG = 4
+BATCH_HEADER = 34
+DIGEST = 16
 
 
 def dump(environment, table):
@@ -28,18 +32,39 @@ def numbers(key):
     return list(struct.unpack(f">{len(key) // 8}Q", key))
 
 
+def read_integer(value, at):
+    """A msgpack integer, and the offset after it."""
+    tag = value[at]
+    if not 0xCC <= tag <= 0xD3:
+        return struct.unpack_from("b", value, at)[0], at + 1
+    end = at + 1 + (1 << tag % 4)
+    return int.from_bytes(value[at + 1 : end], "big", signed=tag >= 0xD0), end
+
+
+def rowsets_of(value):
+    """The rowset ids in a version record of either kind."""
+    if value[0] != 2:
+        raise RuntimeError(f"a version's record has format {value[0]}")
+    if value[VERSION_FLAGS] != BATCH_FLAG:
+        for item in range(struct.unpack_from("<I", value, VERSION_COUNT)[0]):
+            yield struct.unpack_from("<Q", value, VERSION_HEADER + item * ROWSET_ITEM)[0]
+        return
+    at, rowset = BATCH_HEADER, 0
+    while at < len(value):
+        for field in ("version", "txn", "rowset", "bytes"):
+            number, at = read_integer(value, at)
+            rowset += number if field == "rowset" else 0
+        at += DIGEST
+        yield rowset
+
+
 def inspect(data, tablets):
     """Summarizes a store for the history. `tablets` is {id: [version, digest]}, as served."""
     meta = os.path.join(data, "meta")
     # Read versions first: a version published meanwhile already has its rowsets.
     bound = set()
     for key, value in dump(meta, "version") + dump(meta, "external"):
-        if value[0] != 2:
-            raise RuntimeError(f"a version's record has format {value[0]}")
-        count = struct.unpack_from("<I", value, VERSION_COUNT)[0]
-        for item in range(count):
-            at = VERSION_HEADER + item * ROWSET_ITEM
-            bound.add((numbers(key)[0], struct.unpack_from("<Q", value, at)[0]))
+        bound.update((numbers(key)[0], rowset) for rowset in rowsets_of(value))
     blocks = set()
     for environment in ("blocks-64k", "blocks-256k"):
         for key, _ in dump(os.path.join(data, environment), "block"):
