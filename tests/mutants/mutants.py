@@ -61,9 +61,11 @@ unpatched_output_of = functools.cache(output_of)
 
 
 def outcome(output, test):
-    """A crash or hang during `test` counts as its failure."""
+    """A crash or hang counts as a failure. A test may run several times, with different set-ups."""
     events = re.findall(rf"\[ +(RUN|OK|SKIPPED) +\] {test}$", output, re.M)
-    return "passed" if "OK" in events else "failed" if events == ["RUN"] else "did not run"
+    if 2 * events.count("RUN") > len(events):
+        return "failed"
+    return "passed" if "OK" in events else "did not run"
 
 
 def check(patch):

@@ -173,10 +173,12 @@ unsigned sim_check_load(struct sim_check *check, const struct msg_txn_begin_repl
     for (uint32_t i = 0; i < count; i++) {
         struct sim_row row = rows[i];
         row.tablet = sim_tablet_bit(model, tablet_of(plan, intent->partitions, row.key));
-        /* The others are filtered. The column may be narrower than the client believed. */
-        if (row.tablet != 0 &&
-            (load->extra.id == 0 ||
-             sim_sign_extend((uint64_t)row.extra, load->extra.width) == row.extra))
+        /* The column may be narrower than the client believed. That filters the row, unless it is a
+         * deletion, which needs only its key. */
+        const bool fits = load->extra.id == 0 ||
+                          sim_sign_extend((uint64_t)row.extra, load->extra.width) == row.extra;
+        row.extra = fits ? row.extra : 0;
+        if (row.tablet != 0 && (fits || row.deleted))
             add_row(model, load, row);
     }
     /* Concurrent loads take effect in the order of the log, whichever is written first. */

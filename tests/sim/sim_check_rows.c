@@ -28,7 +28,8 @@ static uint32_t readable_width(const struct check_table *model, const struct sim
 {
     const struct check_version *read = &model->versions[MAX(query->version, query->columns_of) - 1];
 
-    if (!query->changes && (read->dropped & sim_tablet_bit(model, query->tablet)) != 0)
+    if (!query->changes &&
+        (model->versions[query->version - 1].dropped & sim_tablet_bit(model, query->tablet)) != 0)
         return read->extra.width;
     return sizeof(int64_t);
 }

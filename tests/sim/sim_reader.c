@@ -15,6 +15,7 @@
 #include "coordinator/state/read_point.h"
 #include "coordinator/state/table_schemas.h"
 #include "participant/read/point_resolver.h"
+#include "participant/read/table_reader.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
@@ -26,6 +27,7 @@ enum {
     PAGES_MAX = 4,
     PAGE_ROWS_MAX = 64,
     READ_US_MAX = 500 * 1000,
+    BIND_PAUSE_US = 100 * 1000,
     STALL_US_MAX = 2500 * 1000,
     TIME_SPREAD_US = 3 * 1000 * 1000,
     REPEATS_MAX = 100,
@@ -92,6 +94,7 @@ struct tablet_read {
     unsigned slot;     /* of the replica being read */
     unsigned failures; /* since the last page */
     node_id previous;  /* the replica that returned it */
+    unsigned pauses;   /* spent waiting for a bind */
     struct buf rows;   /* struct sim_row */
 };
 
@@ -253,6 +256,15 @@ static bool take_page(struct tablet_read *part, struct slice header, struct slic
 
 static void tablet_read_send(void *data);
 
+/* Without faults, an unpublished version must reach a replica within the time that readers wait for it. */
+static bool awaits_bind(struct tablet_read *part)
+{
+    const version_t first = part->read != NULL ? part->read->point.first_unpublished : 0;
+    return !part->readers->net->options->inject_faults && first != 0 &&
+           part->tablet.required_version >= first &&
+           part->pauses++ < TABLE_READER_BIND_MS * 1000 / BIND_PAUSE_US;
+}
+
 static void on_page(void *data, int err, struct slice header, struct slice payload)
 {
     struct tablet_read *part = data;
@@ -262,6 +274,11 @@ static void on_page(void *data, int err, struct slice header, struct slice paylo
                     part->tablet.replicas[part->slot], part->query.tablet, part->query.version,
                     part->tablet.required_version, err);
     check_retained(part, err);
+    if (err == TG_BEHIND && part->failures + 1 == count && awaits_bind(part)) {
+        part->failures = 0;
+        sim_world_after(world, BIND_PAUSE_US, tablet_read_send, part, NULL);
+        return;
+    }
     if (err == 0 ? take_page(part, header, payload) : ++part->failures == count) {
         tablet_read_end(part, err);
         return;

@@ -52,13 +52,17 @@ static bool tap_publish(struct sim_participant *participant, struct rpc_request 
     return true;
 }
 
-static bool misses_write(const struct sim_participant *participant, struct slice header)
+static bool misses_write(struct sim_participant *participant, struct slice header)
 {
     struct msg_replicate message;
     TG_CHECK(msg_replicate_decode(header, &message) == 0);
     const bool all_miss = injects_faults(participant) && message.rowset % UNWRITTEN_ROWSETS == 0;
+    const bool misses =
+        all_miss || (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE));
+    if (misses && message.seal_count > 0)
+        participant->unsealed = message.rowset;
     msg_replicate_close(&message);
-    return all_miss || (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE));
+    return misses;
 }
 
 static bool tap_replicate(struct sim_participant *participant, struct rpc_request *request)
@@ -204,18 +208,6 @@ void sim_tap_response(struct sim_participant *participant, const struct rpc_requ
 
 /* ---- requests of the participant ---- */
 
-void sim_tap_outgoing(struct sim_participant *participant, uint16_t type, struct buf *header)
-{
-    struct msg_heartbeat message;
-    if (type != MSG_HEARTBEAT || !is_mutant(participant, MUTANT_FORGETS_PINS))
-        return;
-    TG_CHECK(msg_heartbeat_decode(buf_slice(header), &message) == 0);
-    message.pin_count = 0;
-    buf_clear(header);
-    msg_heartbeat_encode(&message, header);
-    msg_heartbeat_close(&message);
-}
-
 /* NULL if its table was dropped, or if no running coordinator has the latest state. */
 static const struct tablet *find_tablet(const struct sim_participant *participant, tablet_id id)
 {
@@ -224,6 +216,41 @@ static const struct tablet *find_tablet(const struct sim_participant *participan
         return NULL;
     const struct tablet *tablet = catalog_tablet(&sim_coordinator_state(newest)->catalog, id);
     return tablet != NULL && !tablet->table->dropped ? tablet : NULL;
+}
+
+/* A report must not count a replica that refused the seal (rule 6). */
+static void check_report(struct sim_participant *participant, struct slice header)
+{
+    struct msg_load_done report;
+    TG_CHECK(msg_load_done_decode(header, &report) == 0);
+    for (uint32_t i = 0; i < report.tablet_count; i++) {
+        const struct tablet *tablet = find_tablet(participant, report.tablets[i].tablet);
+        if (tablet == NULL || tablet->table->placement_epoch != report.placement_epoch)
+            continue; /* its slots may have other occupants */
+        for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
+            const node_id node = tablet->replicas[slot].node;
+            if ((report.tablets[i].sealed >> slot & 1) != 0 && node != 0 &&
+                participant->all[node - 1].unsealed == report.rowset)
+                sim_net_fail(participant->net,
+                             "rowset %lu is reported as sealed on participant %u, which refused it",
+                             report.rowset, node);
+        }
+    }
+    msg_load_done_close(&report);
+}
+
+void sim_tap_outgoing(struct sim_participant *participant, uint16_t type, struct buf *header)
+{
+    if (type == MSG_LOAD_DONE)
+        check_report(participant, buf_slice(header));
+    struct msg_heartbeat message;
+    if (type != MSG_HEARTBEAT || !is_mutant(participant, MUTANT_FORGETS_PINS))
+        return;
+    TG_CHECK(msg_heartbeat_decode(buf_slice(header), &message) == 0);
+    message.pin_count = 0;
+    buf_clear(header);
+    msg_heartbeat_encode(&message, header);
+    msg_heartbeat_close(&message);
 }
 
 static void *exit_soon(void *data)
