@@ -45,6 +45,8 @@ struct lost_version {
     const struct tablet *tablet;
     version_t version;
     bool replaced;
+    bool
+        has_no_rows; /* in this tablet; a loss is a range of versions, which may include such ones */
 };
 
 const struct txn *sim_check_version_txn(struct sim_net *net, const struct state *state,
@@ -76,7 +78,7 @@ static void check_lost_version(struct sim_check *check, const struct state *stat
     if (!check->loss_injected)
         sim_net_fail(check->net, "version %lu of tablet %lu was declared lost without a data loss",
                      version, tablet);
-    else if (rowset_of(check->net, state, lost) >= check->lost_below)
+    else if (!lost->has_no_rows && rowset_of(check->net, state, lost) >= check->lost_below)
         sim_net_fail(check->net,
                      "version %lu of tablet %lu is lost but was written after the data loss",
                      version, tablet);
@@ -125,6 +127,8 @@ void sim_check_record_lost(struct sim_check *check, const struct state *state,
             if ((model->lost[lost.version - 1] & bit) == 0) {
                 model->lost[lost.version - 1] |= bit;
                 check->net->result->lost_versions++;
+                lost.has_no_rows = lost.version <= model->count &&
+                                   (model->versions[lost.version - 1].written & bit) == 0;
                 check_lost_version(check, state, &lost);
             }
             lost.replaced = lost.replaced ||
