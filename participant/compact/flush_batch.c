@@ -277,6 +277,8 @@ int flush_batch_start(struct flush_batch *b, struct store *store, tablet_id tabl
 {
     struct memory_account *outer = memory_account_enter(b->account);
 
+    if (b->bytes > b->bytes_max / 32) /* or each column would keep the most that it ever held */
+        close_columns(b);
     use_schema(b, schema);
     clear_rows(b);
     int err = add_inputs(b, store, tablet, inputs, input_count, msg);

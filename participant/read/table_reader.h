@@ -65,7 +65,7 @@ struct table_read {
     struct slice from, to;                  /* encoded keys: [from, to) */
     const struct read_condition *condition; /* READ_TABLET_ROWS; may be NULL */
     struct read_stats *stats;               /* if not NULL, the work is added to it */
-    uint64_t examined_max;   /* if not 0, TG_LIMIT once stats->rows_examined exceeds it */
+    uint64_t examined_max;   /* if not 0, TG_LIMIT beyond it, or instead of waiting for a bind */
     uint64_t limit;          /* rows; 0 = all */
     const atomic_bool *stop; /* optional cancellation flag, checked between blocks */
     struct unresponsive_nodes *unresponsive; /* optional; shares them with related reads */

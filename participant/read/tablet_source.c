@@ -343,6 +343,11 @@ static int next_when_bound(struct tablet_source *source, uint32_t max, struct ve
         int err = next_from_any(source, max, out, versions, rows, msg);
 
         if (err == TG_UNREACHABLE && source->awaits_bind && source->context->peers != NULL) {
+            if (source->examined_max != 0) { /* a small read, which starts over on another pool */
+                source->awaits_bind = false;
+                return tg_fail(msg, TG_LIMIT, "tablet %lu is waiting for its latest version",
+                               source->tablet->tablet);
+            }
             uint64_t now_ms = clock_monotonic_ms(clock_system());
 
             until_ms = until_ms != 0 ? until_ms : now_ms + TABLE_READER_BIND_MS;

@@ -470,8 +470,8 @@ static int choose_written(struct tablet_cursor *c, struct tg_errmsg *msg)
                        r->tablet, r->required_version);
     if (c->state.manifest->flushed < c->state.map.checkpoint.trimmed)
         return changelog_failed(c, TG_CORRUPT, msg);
-    if (r->required_version > r->version) /* it covers written_until too */
-        c->request.required_version = r->version;
+    c->request.required_version =
+        0; /* it covers written_until, and load_tail may shorten the map */
     if (!r->only_added)
         return (err = open_written(c, msg)) != 0 ? err : choose_inputs(c, msg);
     if (r->mode != READ_TABLET_ROWS || !r->in_key_order || r->schema.key_model != KEY_DUPLICATE ||
@@ -533,10 +533,15 @@ static int take_state(struct tablet_cursor *c)
         return 0;
     int err = pending_binds_extend(tablet_set_pending(c->tablets), c->store, r->tablet,
                                    r->required_version, &c->state.map, &c->map_charge);
-    if (err != 0 || version_map_last(&c->state.map) >= r->required_version)
+    const bool is_complete = version_map_last(&c->state.map) >= r->required_version;
+    if (err != 0 || (is_complete && c->state.readers != NULL))
         return err;
-    /* The binds may have become durable since the state was taken. */
     tablet_state_close(&c->state);
+    if (is_complete) { /* the state of an unknown tablet would not keep its rowsets on disk */
+        tablet_set_add(c->tablets, r->tablet);
+        return take_state(c);
+    }
+    /* The binds may have become durable since the state was taken. */
     tablet_set_state(c->tablets, r->tablet, &c->state);
     return 0;
 }

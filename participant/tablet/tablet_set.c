@@ -194,6 +194,13 @@ static int append(struct tablet_set *set, struct tablet *tablet, const struct pu
     return err;
 }
 
+void tablet_set_add(struct tablet_set *set, tablet_id tablet)
+{
+    pthread_rwlock_wrlock(&set->lock);
+    find_or_insert(set, tablet);
+    pthread_rwlock_unlock(&set->lock);
+}
+
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
 {
     pthread_rwlock_wrlock(&set->lock);
@@ -212,37 +219,42 @@ static void note_visible(struct tablet_set *set, struct tablet *tablet, version_
 }
 
 /* Completions arrive in commit order, so bind->prev is normally the map's last version. */
-static enum publish_status expose(struct tablet_set *set, struct tablet *tablet,
-                                  const struct publish_bind *bind)
+static int expose(struct tablet_set *set, struct tablet *tablet, const struct publish_bind *bind)
 {
     bool already;
     if (bind->version <= version_map_last(&tablet->map) &&
         version_map_bind_check(&tablet->map, bind, &already) == PUBLISH_BOUND && already)
-        return PUBLISH_BOUND;
-    int err = append(set, tablet, bind);
-    if (err == 0)
-        return PUBLISH_BOUND;
-    /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
-     * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
-    log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s", bind->tablet,
-              bind->version, log_quote(tg_strerror(err)));
-    return err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
+        return 0;
+    return append(set, tablet, bind);
 }
 
 void tablet_set_expose(struct tablet_set *set, const struct publish_bind *binds, uint32_t count,
                        uint8_t *status)
 {
+    const struct publish_bind *failed = NULL; /* the first, which is logged without the lock */
+    int failed_err = 0;
+
     for (uint32_t i = 0; i < count;) {
         pthread_rwlock_wrlock(&set->lock);
         for (uint32_t end = i + BINDS_PER_LOCK; i < count && i < end; i++) {
             bool bound = status[i] == PUBLISH_BOUND;
             struct tablet *tablet = (bound ? find_or_insert : find)(set, binds[i].tablet);
-            if (bound)
-                status[i] = (uint8_t)expose(set, tablet, &binds[i]);
+            int err = bound ? expose(set, tablet, &binds[i]) : 0;
+            if (err != 0)
+                status[i] = err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
+            if (err != 0 && failed == NULL) {
+                failed = &binds[i];
+                failed_err = err;
+            }
             note_visible(set, tablet, binds[i].visible);
         }
         pthread_rwlock_unlock(&set->lock);
     }
+    /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
+     * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
+    if (failed != NULL)
+        log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s",
+                  failed->tablet, failed->version, log_quote(tg_strerror(failed_err)));
 }
 
 static void suspect(struct tablet_set *set, struct tablet *tablet)

@@ -23,6 +23,8 @@ void tablet_set_close(struct tablet_set *set);
  * empty map. */
 void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot);
 
+/* Adds the tablet, without versions, unless it is known. */
+void tablet_set_add(struct tablet_set *set, tablet_id tablet);
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);
 
@@ -63,7 +65,7 @@ void tablet_set_note_tail_read(struct tablet_set *set, tablet_id tablet, bool re
 /* A consistent snapshot of a tablet, which keeps its runs and its changelog on disk. An unknown tablet is empty. */
 struct tablet_state {
     struct store *store;
-    struct reader_group *readers; /* private */
+    struct reader_group *readers; /* NULL if the tablet is unknown */
     tablet_id tablet;
     table_id table; /* 0 if no version has said */
     struct version_map map;

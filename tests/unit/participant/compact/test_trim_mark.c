@@ -244,6 +244,63 @@ static void test_difference_waits_for_rebuilt_runs(void **state)
     assert_int_equal(err, TG_BUSY);
 }
 
+/* Version 4 does not write the tablet, so the packed tail up to it ends below the required version. */
+static void test_difference_across_truncate_while_runs_are_rebuilt(void **state)
+{
+    struct tablet_cursor *cursor = NULL;
+    struct tablet_state tablet;
+
+    (void)state;
+    open_world(false, false, 1);
+    second->down = true;
+    load_keys(1);
+    load_keys(1);
+    publish(true, true);
+    publish(false, true);
+    load_keys(1);
+    while (manifest()->flushed < 5)
+        assert_int_equal(flush(first), 0);
+    assert_int_equal(raise_trim_mark(first, 0), 0); /* packs */
+    tablet_set_state(local->tablets, TABLET, &tablet);
+    tablet_set_discard_runs(local->tablets, &tablet);
+    tablet_state_close(&tablet);
+    const struct msg_read_tablet read = {.tablet = TABLET,
+                                         .version = 4,
+                                         .required_version = 4,
+                                         .schema = world.schema,
+                                         .in_key_order = true,
+                                         .written_until = 4,
+                                         .only_added = true};
+    int err = tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL);
+    tablet_cursor_close(cursor);
+    assert_int_equal(err, 0);
+}
+
+static void test_read_of_pending_first_version_delays_trimming(void **state)
+{
+    struct tablet_cursor *cursor;
+    struct rowset_reader reader;
+    struct tablet_state oldest = {0};
+
+    (void)state;
+    open_world(false, false, 1);
+    load_keys(1);
+    assert_int_equal(rowset_reader_open(local->store, TABLET, 1, &reader), 0);
+    struct publish_rowset rowset = {1, reader.meta->digest};
+    const struct publish_bind bind = publish_bind_of(TABLET, 1, 0, 1, &rowset);
+    const struct msg_read_tablet read = {
+        .tablet = TABLET, .version = 1, .required_version = 1, .schema = world.schema};
+    rowset_reader_close(&reader);
+    tablet_set_remove(local->tablets, TABLET); /* as before its first bind */
+    pending_binds_set(tablet_set_pending(local->tablets), &bind, 1);
+    assert_int_equal(tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL), 0);
+    assert_int_equal(tablet_set_append(local->tablets, &bind), 0);
+    int err = tablet_set_oldest_state(local->tablets, TABLET, &oldest);
+    tablet_state_close(&oldest);
+    tablet_cursor_close(cursor);
+    assert_int_equal(err, TG_BUSY);
+}
+
 static void test_version_larger_than_a_window(void **state)
 {
     (void)state;
@@ -292,6 +349,9 @@ int main(void)
         cmocka_unit_test(test_large_runs_and_trimmed_versions_stay_apart),
         cmocka_unit_test_teardown(test_pages_share_a_scan, close_world),
         cmocka_unit_test_teardown(test_difference_waits_for_rebuilt_runs, close_world),
+        cmocka_unit_test_teardown(test_difference_across_truncate_while_runs_are_rebuilt,
+                                  close_world),
+        cmocka_unit_test_teardown(test_read_of_pending_first_version_delays_trimming, close_world),
         cmocka_unit_test_teardown(test_scan_for_a_window_can_be_canceled, close_world),
         cmocka_unit_test_teardown(test_version_larger_than_a_window, close_world),
         cmocka_unit_test_teardown(test_requested_compaction_raises_the_mark, close_world),

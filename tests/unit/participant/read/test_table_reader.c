@@ -401,6 +401,10 @@ static void test_read_waits_for_unpublished_version(void **state)
 
     read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
     f->first_unpublished = 1;
+    /* The few threads of small reads do not wait. */
+    struct read_stats stats = {0};
+    const struct table_read small = {.stats = &stats, .examined_max = 100};
+    assert_int_equal(run(f, 0, 1, 0, small, &t, &msg), TG_LIMIT);
     log_set_sink(count_refusals, &late);
     assert_int_equal(pthread_create(&thread, NULL, bind_late, &late), 0);
     int err = run(f, 0, 1, 0, ORDERED, &t, &msg);
