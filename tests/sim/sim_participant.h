@@ -28,7 +28,7 @@ struct sim_participant {
     bool rejoins;                   /* start with --rejoin */
     bool auto_restart;              /* restart automatically after an exit */
     bool has_rot;                   /* corruption was injected into its disk */
-    rowset_id unsealed;             /* the last one whose seal it was made to refuse */
+    rowset_id unsealed;             /* the last one of which it refuses all writes */
     /* When clean was last entitled to overlook its pins: it died, a leader considered it dead, or a
      * deposed leader lowered its read epoch. */
     uint64_t pins_lost_us;

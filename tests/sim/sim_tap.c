@@ -59,8 +59,9 @@ static bool misses_write(struct sim_participant *participant, struct slice heade
     const bool all_miss = injects_faults(participant) && message.rowset % UNWRITTEN_ROWSETS == 0;
     const bool misses =
         all_miss || (!participant->net->settling && chance(participant, MISSED_WRITE_PERMILLE));
-    if (misses && message.seal_count > 0)
-        participant->unsealed = message.rowset;
+    /* Requests may be delivered twice, so a single refusal says nothing. */
+    if (all_miss || participant->unsealed == message.rowset)
+        participant->unsealed = all_miss ? message.rowset : 0;
     msg_replicate_close(&message);
     return misses;
 }
