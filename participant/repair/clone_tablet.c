@@ -519,6 +519,8 @@ static int run_held(struct clone_tablet *clone, struct clone_result *end, struct
     }
     if ((err == TG_DIGEST || err == TG_NOT_FOUND) && clone->request.trusted)
         suspect_source(clone);
+    if (err == 0)
+        store_resume_leak_drop(clone->store, clone->request.tablet);
     return err != 0 ? err : note_loss(clone);
 }
 

@@ -270,17 +270,22 @@ static int resume_drops(struct store *store)
     return 0;
 }
 
-/* Skips a tablet that lacks version records, because a repair may bind their rowsets again. */
+void store_resume_leak_drop(struct store *store, tablet_id tablet)
+{
+    version_t missing;
+    if (rowset_drop_next_leaked(store, tablet - 1) != tablet)
+        return;
+    int err = version_store_check(store, tablet, &missing);
+    if (err == 0 && missing == 0)
+        err = rowset_drop_leaked(store, tablet);
+    if (err != 0)
+        log_warn("store", "delete_failed tablet=%lu error=%s", tablet, tg_err_name(err));
+}
+
 static void resume_leak_drops(struct store *store)
 {
-    for (tablet_id tablet = 0; (tablet = rowset_drop_next_leaked(store, tablet)) != 0;) {
-        version_t missing;
-        int err = version_store_check(store, tablet, &missing);
-        if (err == 0 && missing == 0)
-            err = rowset_drop_leaked(store, tablet);
-        if (err != 0)
-            log_warn("store", "delete_failed tablet=%lu error=%s", tablet, tg_err_name(err));
-    }
+    for (tablet_id tablet = 0; (tablet = rowset_drop_next_leaked(store, tablet)) != 0;)
+        store_resume_leak_drop(store, tablet);
 }
 
 /* The block environments are created only once the header of `meta` is durable. */

@@ -51,6 +51,11 @@ struct memory_budget *store_memory(const struct store *store);
  * monotonic clock. That leaves the page faults of one B-tree lookup. */
 void store_set_read_deadline(uint64_t deadline_us);
 
+/* Drops the rowsets that a deleted corrupt record has orphaned, if that is still to be done. Does nothing
+ * while the tablet lacks version records, because a repair may bind their rowsets again. Startup calls it,
+ * and so must a repair. Blocks, and logs a failure. */
+void store_resume_leak_drop(struct store *store, tablet_id tablet);
+
 /* Returns the free pages of a store that is not open to the file system, by replacing each file with
  * a compact copy. It is safe to interrupt. Errors as for store_open. */
 int store_shrink(const char *dir, const struct store_options *options, uint64_t *freed_bytes,

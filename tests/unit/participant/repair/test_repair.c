@@ -2,6 +2,7 @@
 /* Repairs compacted and cleaned replicas, and compares every retained version with the loaded rows. */
 #include "participant/compact/compaction.h"
 #include "participant/repair/clone_tablet.h"
+#include "participant/store/rowset_drop.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/repair/repair_world.h"
@@ -565,6 +566,28 @@ static void test_corrupt_records_never_yield_an_empty_tablet(void **state)
     }
 }
 
+/* Packing deletes the first record. Its rowset is an orphan, but cannot be dropped before the second is repaired. */
+static void test_repair_resumes_dropping_orphans(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    load_keys(3);
+    assert_int_equal(flush(first), 0);
+    load_keys(3);
+    for (version_t v = 1; v <= 2; v++) {
+        struct rot rot = {local->store->db_version, .from_end = 1};
+        store_key_version(&rot.key, TABLET, v);
+        rot_record(local->store, rot);
+    }
+    struct compaction work = begin_work(first);
+    assert_int_equal(changelog_pack(local->tablets, &work.state, &(struct pack_stats){0}), 0);
+    tablet_state_close(&work.state);
+    assert_int_equal(rowset_drop_next_leaked(local->store, 0), TABLET);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_int_equal(rowset_drop_next_leaked(local->store, 0), 0);
+    check_first();
+}
+
 static void test_missing_part_keeps_other_runs(void **state)
 {
     (void)state;
@@ -605,6 +628,7 @@ int main(void)
         cmocka_unit_test(test_inline_and_incomplete_rowsets_heal_in_place),
         TEST(test_manifest_of_newer_format_is_not_discarded),
         cmocka_unit_test(test_corrupt_records_never_yield_an_empty_tablet),
+        TEST(test_repair_resumes_dropping_orphans),
         TEST(test_missing_part_keeps_other_runs),
         cmocka_unit_test(test_range_repair_copies_expired_restore),
     };
