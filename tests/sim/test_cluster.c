@@ -103,6 +103,23 @@ static void test_with_faults(void **state)
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }
 
+/* The first seeds may have no failed load into the archive table. */
+static void test_failed_archive_loads(void **state)
+{
+    (void)state;
+    uint64_t reads = 0;
+    for (uint64_t seed = 26; seed <= 28; seed++) {
+        struct cluster_sim_options options = {
+            .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .inject_faults = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("seed %lu: %s", seed, result.failure);
+        reads += result.archive_table_reads;
+    }
+    assert_true(reads > 0);
+}
+
 static void test_deposed_leader_serves_no_stale_read(void **state)
 {
     (void)state;
@@ -210,6 +227,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_without_faults),
         cmocka_unit_test(test_deposed_leader_serves_no_stale_read),
         cmocka_unit_test(test_with_faults),
+        cmocka_unit_test(test_failed_archive_loads),
         cmocka_unit_test(test_load_jobs_and_read_leases),
         cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),
