@@ -25,6 +25,7 @@
 #include "participant/sql/key_scan.h"
 #include "participant/sql/rebucketer.h"
 #include "participant/store/rowset_store.h"
+#include "participant/store/shared_store.h"
 #include "participant/task/kafka/kafka_source.h"
 #include "participant/task/object/object_source.h"
 
@@ -275,6 +276,10 @@ static void refresh_metrics(void *data)
     uint64_t open_bytes;
     rowset_store_open_count(p->core.store, &open_rowsets, &open_bytes);
     metrics_set_gauge("tidegate_rowsets_open", "rowsets being written", open_rowsets);
+    uint64_t shared_blocks;
+    if (shared_store_count(p->core.store, &shared_blocks) == 0)
+        metrics_set_gauge("tidegate_shared_blocks",
+                          "small loads that are stored once for several tablets", shared_blocks);
     metrics_set_gauge("tidegate_staged_transactions",
                       "transactions with staged rowsets, in the last heartbeat",
                       atomic_load(&p->core.heartbeat.staged));

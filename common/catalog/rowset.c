@@ -5,12 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/endian.h"
 #include "common/base/err.h"
 #include "common/catalog/column_set.h"
 #include "common/codec/msgpack.h"
 #include "common/codec/record.h"
 
 enum { BLOCK_FIELDS = 5, BLOCKS_FIRST_CAPACITY = 8 };
+enum { RANGE_ROWS = 8, RANGE_DELETE_ROWS = 10, RANGE_BYTES = 12 }; /* offsets after the tablet */
 
 void rowset_meta_init(struct rowset_meta *meta)
 {
@@ -24,6 +26,7 @@ void rowset_meta_close(struct rowset_meta *meta)
     buf_close(&meta->key_bytes);
     buf_close(&meta->rules);
     buf_close(&meta->columns);
+    buf_close(&meta->ranges);
     rowset_meta_init(meta);
 }
 
@@ -99,6 +102,61 @@ int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t le
     return 0;
 }
 
+uint32_t rowset_range_count(const struct rowset_meta *meta)
+{
+    return (uint32_t)(meta->ranges.len / RANGE_BYTES);
+}
+
+struct rowset_range rowset_range_at(const struct rowset_meta *meta, uint32_t index)
+{
+    const uint8_t *at = meta->ranges.data + (size_t)index * RANGE_BYTES;
+
+    return (struct rowset_range){load_u64le(at), load_u16le(at + RANGE_ROWS),
+                                 load_u16le(at + RANGE_DELETE_ROWS)};
+}
+
+void rowset_range_add(struct rowset_meta *meta, struct rowset_range range)
+{
+    uint8_t bytes[RANGE_BYTES];
+
+    store_u64le(bytes, range.tablet);
+    store_u16le(bytes + RANGE_ROWS, (uint16_t)range.rows);
+    store_u16le(bytes + RANGE_DELETE_ROWS, (uint16_t)range.delete_rows);
+    buf_append(&meta->ranges, bytes, sizeof bytes);
+    meta->shared_rows += range.rows;
+}
+
+bool rowset_meta_view(const struct rowset_meta *meta, tablet_id tablet, struct rowset_meta *view,
+                      struct rowset_block_ref *block)
+{
+    struct rowset_range own = {0};
+    uint32_t first_row = 0;
+
+    for (uint32_t i = 0, count = rowset_range_count(meta); i < count; i++) {
+        const struct rowset_range range = rowset_range_at(meta, i);
+
+        if (tablet == 0) {
+            own.rows += range.rows;
+            own.delete_rows += range.delete_rows;
+        } else if (range.tablet == tablet) {
+            own = range;
+            break;
+        } else {
+            first_row += range.rows;
+        }
+    }
+    if (own.rows == 0 || meta->block_count != 1)
+        return false;
+    *view = *meta;
+    *block = meta->blocks[0];
+    view->tablet = tablet;
+    view->rows = block->rows = own.rows;
+    view->delete_rows = own.delete_rows;
+    view->first_row = first_row;
+    view->blocks = block;
+    return true;
+}
+
 /* Offsets are not written: each block begins where the one before ends. */
 static void encode_blocks(const void *record, struct buf *out)
 {
@@ -148,9 +206,30 @@ static void close_blocks(void *record)
 
 static const struct record_hooks block_hooks = {encode_blocks, decode_blocks, close_blocks};
 
+/* Also sets the members that follow from the ranges. */
+static bool validate_ranges(struct rowset_meta *meta)
+{
+    struct rowset_meta view;
+    struct rowset_block_ref block;
+
+    meta->shared_rows = 0;
+    for (uint32_t i = 0; i < rowset_range_count(meta); i++) {
+        const struct rowset_range range = rowset_range_at(meta, i);
+
+        if (range.tablet == 0 || range.rows == 0 || range.delete_rows > range.rows)
+            return false;
+        meta->shared_rows += range.rows;
+    }
+    if (meta->ranges.len % RANGE_BYTES != 0 || meta->shared_rows > BLOCK_ROWS_MAX ||
+        !rowset_meta_view(meta, meta->tablet, &view, &block))
+        return false;
+    meta->first_row = view.first_row;
+    return view.rows == meta->rows && view.delete_rows == meta->delete_rows;
+}
+
 static bool validate_meta(void *record)
 {
-    const struct rowset_meta *meta = record;
+    struct rowset_meta *meta = record;
     uint64_t bytes = 0, rows = 0;
     for (uint32_t i = 0; i < meta->block_count; i++) {
         bytes += meta->blocks[i].len;
@@ -159,7 +238,8 @@ static bool validate_meta(void *record)
     for (size_t i = 0; i < meta->rules.len; i++)
         if (meta->rules.data[i] >= RULE_END)
             return false;
-    return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows;
+    return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows &&
+           (!rowset_is_shared(meta) || validate_ranges(meta));
 }
 
 #define META_FIELDS(F)                                          \
@@ -179,7 +259,8 @@ static bool validate_meta(void *record)
     F(ADDED(BOOL), merge_on_write)                              \
     F(ADDED(BOOL), has_sequence)                                \
     F(ADDED(BUF(COLUMN_IDS_MAX)), rules)                        \
-    F(ADDED(BUF(COLUMN_SET_BYTES_MAX)), columns)
+    F(ADDED(BUF(COLUMN_SET_BYTES_MAX)), columns)                \
+    F(ADDED(BUF(ROWSET_RANGES_MAX *RANGE_BYTES)), ranges)
 RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
 
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)

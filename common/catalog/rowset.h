@@ -1,6 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A rowset holds the rows that one load wrote to one tablet. Its content is a sequence of blocks
- * (rowset_block.h), identical on every replica; the digest is the XXH3-128 of that content. */
+ * (rowset_block.h), identical on every replica; the digest is the XXH3-128 of that content.
+ *
+ * The rowsets of a small load may be *shared*: all have the same content, one block with the rows of one
+ * tablet after another. A tablet's metadata then counts only its own rows, and the block's keys are merely
+ * bounds of them. Metadata whose tablet is 0 describes the whole block. */
 #ifndef TG_COMMON_CATALOG_ROWSET_H
 #define TG_COMMON_CATALOG_ROWSET_H
 
@@ -13,6 +17,7 @@
 
 enum {
     ROWSET_BLOCKS_MAX = 1 << 20,
+    ROWSET_RANGES_MAX = 1024,
     ROWSET_SEGMENTS_MAX = 1 << 16,
     BLOCK_ROWS_MAX = 65536,
     BLOCK_BYTES_MAX = 256 * 1024 * 1024
@@ -54,7 +59,40 @@ struct rowset_meta {
     uint32_t block_capacity;         /* allocated entries of `blocks` */
     struct rowset_block_ref *blocks; /* owned; keys point into key_bytes */
     struct buf key_bytes;
+    /* Of a shared rowset; feature level 2. */
+    struct buf ranges;    /* owned; see rowset_range_at */
+    uint32_t first_row;   /* of the tablet, within the block */
+    uint32_t shared_rows; /* of the whole block */
 };
+
+/* One tablet's rows in a shared block. They start where those of the previous range end. */
+struct rowset_range {
+    tablet_id tablet;
+    uint32_t rows, delete_rows; /* below 65,536 */
+};
+
+static inline bool rowset_is_shared(const struct rowset_meta *meta)
+{
+    return meta->ranges.len > 0;
+}
+/* The part of a shared block's bytes that is attributed to so many of its rows; at least 1. */
+static inline uint64_t rowset_share(const struct rowset_meta *meta, uint64_t rows)
+{
+    return (meta->bytes * rows + meta->shared_rows - 1) / meta->shared_rows;
+}
+/* The bytes to count in sums over tablets. */
+static inline uint64_t rowset_own_bytes(const struct rowset_meta *meta)
+{
+    return rowset_is_shared(meta) ? rowset_share(meta, meta->rows) : meta->bytes;
+}
+uint32_t rowset_range_count(const struct rowset_meta *meta);
+struct rowset_range rowset_range_at(const struct rowset_meta *meta, uint32_t index);
+/* Errors are sticky in meta->ranges.err. */
+void rowset_range_add(struct rowset_meta *meta, struct rowset_range range);
+/* Describes another tablet's rows of a shared block, or all rows if `tablet` is 0. `view` borrows from
+ * `meta` and points to `block`; do not close it. Returns false if the block has no such rows. */
+bool rowset_meta_view(const struct rowset_meta *meta, tablet_id tablet, struct rowset_meta *view,
+                      struct rowset_block_ref *block);
 
 static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
 {

@@ -19,7 +19,10 @@ enum { REPLICATE_PIECES_MAX = 4096, REPLICATE_SEALS_MAX = 4096 };
 RECORD_DECLARE(replicate_piece, REPLICATE_PIECE_FIELDS);
 
 /* Errors: TG_NOSPACE, TG_DIGEST (the data does not match a seal), TG_STALE (a gap in the offsets),
- * TG_REFUSED (the transaction is known to be aborted). */
+ * TG_REFUSED (the transaction is known to be aborted).
+ *
+ * A shared rowset (feature level 2) is its message's only seal. It is sealed for `tablets`, which start with
+ * the seal's and are in the order of its ranges, or only for the seal's if there are none. */
 #define MSG_REPLICATE_FIELDS(F)                                                 \
     F(UINT(node_id), sender)                                                    \
     F(UINT(uint64_t), sender_epoch)                                             \
@@ -28,7 +31,8 @@ RECORD_DECLARE(replicate_piece, REPLICATE_PIECE_FIELDS);
     F(UINT(rowset_id), rowset)                                                  \
     F(UINT(table_id), table)                                                    \
     F(LIST(RECORD(replicate_piece), piece_count, REPLICATE_PIECES_MAX), pieces) \
-    F(LIST(RECORD(rowset_meta), seal_count, REPLICATE_SEALS_MAX), seals)
+    F(LIST(RECORD(rowset_meta), seal_count, REPLICATE_SEALS_MAX), seals)        \
+    F(ADDED(LIST(UINT(tablet_id), tablet_count, ROWSET_RANGES_MAX)), tablets)
 MESSAGE_DECLARE(msg_replicate, MSG_REPLICATE_FIELDS);
 
 #endif

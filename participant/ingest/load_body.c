@@ -364,6 +364,11 @@ static int seal(struct load_pipeline *pipeline)
 
     if (err != 0)
         return pipeline->msg.text[0] != 0 ? err : internal_error(pipeline, err);
+    if (router->shared.len > 0) {
+        replicator_seal_shared(pipeline->replicator, router->touched, router->touched_count,
+                               &router->shared_writer.meta, buf_slice(&router->shared));
+        return 0;
+    }
     const struct rowset_meta **metas =
         tg_must_calloc((size_t)router->touched_count + 1, sizeof(struct rowset_meta *));
     for (uint32_t i = 0; i < router->touched_count; i++)
@@ -529,7 +534,7 @@ static void make_report(struct load_pipeline *pipeline, struct msg_load_done *me
         message->tablets[message->tablet_count++] =
             (struct load_report_tablet){.tablet = meta->tablet,
                                         .rows = meta->rows,
-                                        .bytes = meta->bytes,
+                                        .bytes = rowset_own_bytes(meta),
                                         .digest = meta->digest};
     }
 }

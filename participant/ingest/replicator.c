@@ -404,14 +404,15 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
     return request;
 }
 
-/* Sends the link's buffered pieces together with the given seals. */
+/* Sends the link's buffered pieces together with the seals of `count` buckets: one each, or one shared by
+ * `tablets`, unless that is NULL. */
 static void send_message(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
-                         struct rowset_meta *seals, uint32_t seal_count)
+                         uint32_t count, struct rowset_meta *seals, tablet_id *tablets)
 {
     struct shared *shared = r->shared;
     struct link *link = &shared->links[link_index];
     const struct msg_txn_begin_reply *plan = r->options.plan;
-    struct request *request = new_request(r, link_index, buckets, seal_count);
+    struct request *request = new_request(r, link_index, buckets, count);
 
     struct msg_replicate message = {.sender = r->options.node,
                                     .sender_epoch = r->options.epoch,
@@ -421,8 +422,10 @@ static void send_message(struct replicator *r, uint32_t link_index, const uint32
                                     .table = plan->table,
                                     .piece_count = link->piece_count,
                                     .pieces = link->pieces,
-                                    .seal_count = seal_count,
-                                    .seals = seals};
+                                    .seal_count = tablets != NULL ? 1 : count,
+                                    .seals = seals,
+                                    .tablet_count = tablets != NULL ? count : 0,
+                                    .tablets = tablets};
     pthread_mutex_lock(&shared->lock);
     shared->refcount++;
     shared->in_flight++;
@@ -501,7 +504,7 @@ static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket,
         return 0;
     if (r->options.holds_pieces)
         return tg_fail(msg, TG_BUSY, DORIS_INTERNAL "the rows need more than one message");
-    send_message(r, link_index, NULL, NULL, 0);
+    send_message(r, link_index, NULL, 0, NULL, NULL);
     return 0;
 }
 
@@ -528,6 +531,16 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
 
 /* ---- Sealing ---- */
 
+static bool is_on_link(const struct replicator *r, uint32_t bucket, uint32_t link_index)
+{
+    const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
+
+    for (uint32_t i = 0; i < tablet->replica_count; i++)
+        if (is_target(tablet, i) && r->link_of[(size_t)bucket * REPLICAS_MAX + i] == link_index)
+            return true;
+    return false;
+}
+
 /* Sends a node its seals in as few messages as possible. The first carries the remaining pieces. */
 static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
                        const struct rowset_meta *const *metas, uint32_t count)
@@ -538,17 +551,12 @@ static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t
     size_t bytes = 0;
 
     for (uint32_t b = 0; b < count; b++) {
-        const struct load_plan_tablet *tablet = &r->options.plan->tablets[buckets[b]];
-        bool on_node = false;
-        for (uint32_t i = 0; i < tablet->replica_count; i++)
-            on_node |= is_target(tablet, i) &&
-                       r->link_of[(size_t)buckets[b] * REPLICAS_MAX + i] == link_index;
-        if (!on_node)
+        if (!is_on_link(r, buckets[b], link_index))
             continue;
         size_t size = (size_t)metas[b]->block_count * BLOCK_REF_BYTES + metas[b]->rules.len +
                       metas[b]->columns.len;
         if (n > 0 && (bytes + size > SEAL_HEAD_BYTES || n == REPLICATE_SEALS_MAX)) {
-            send_message(r, link_index, seal_buckets, seals, n);
+            send_message(r, link_index, seal_buckets, n, seals, NULL);
             n = 0;
             bytes = 0;
         }
@@ -557,9 +565,18 @@ static void send_seals(struct replicator *r, uint32_t link_index, const uint32_t
         bytes += size;
     }
     if (n > 0)
-        send_message(r, link_index, seal_buckets, seals, n);
+        send_message(r, link_index, seal_buckets, n, seals, NULL);
     free(seal_buckets);
     free(seals);
+}
+
+static void begin_seals(struct replicator *r, const uint32_t *buckets, uint32_t count)
+{
+    TG_CHECK(r->seal_buckets == NULL);
+    r->seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *r->seal_buckets);
+    for (; r->seal_count < count; r->seal_count++)
+        r->seal_buckets[r->seal_count] = buckets[r->seal_count];
+    r->seal_deadline_ms = clock_monotonic_ms(r->options.clock) + REPLICATOR_SEAL_MS;
 }
 
 void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
@@ -567,16 +584,57 @@ void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
 {
     struct replicator *r = replicator;
 
-    TG_CHECK(r->seal_buckets == NULL);
-    r->seal_buckets = tg_must_calloc((size_t)count + 1, sizeof *r->seal_buckets);
-    for (; r->seal_count < count; r->seal_count++)
-        r->seal_buckets[r->seal_count] = buckets[r->seal_count];
+    begin_seals(r, buckets, count);
     for (uint32_t i = 0; i < r->shared->link_count; i++) {
         if (link_is_healthy(r, i))
             send_seals(r, i, buckets, metas, count);
         buf_close(&r->shared->links[i].payload);
     }
-    r->seal_deadline_ms = clock_monotonic_ms(r->options.clock) + REPLICATOR_SEAL_MS;
+}
+
+static void send_shared(struct replicator *r, uint32_t link_index, const struct rowset_meta *whole,
+                        struct slice content)
+{
+    struct link *link = &r->shared->links[link_index];
+    uint32_t buckets[ROWSET_RANGES_MAX];
+    tablet_id tablets[ROWSET_RANGES_MAX];
+    struct rowset_block_ref block;
+    struct rowset_meta seal;
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < r->seal_count; i++) {
+        if (!is_on_link(r, r->seal_buckets[i], link_index))
+            continue;
+        buckets[count] = r->seal_buckets[i];
+        tablets[count++] = r->options.plan->tablets[r->seal_buckets[i]].tablet;
+    }
+    if (count == 0)
+        return;
+    const bool found = rowset_meta_view(whole, tablets[0], &seal, &block);
+    TG_CHECK(found && link->piece_count == 0);
+    buf_append(&link->payload, content.data, content.len);
+    if (link->payload.err != 0 || grow_pieces(link) != 0) {
+        pthread_mutex_lock(&r->shared->lock);
+        link->err = TG_NOMEM;
+        pthread_mutex_unlock(&r->shared->lock);
+        return;
+    }
+    link->pieces[link->piece_count++] =
+        (struct replicate_piece){.tablet = tablets[0], .len = (uint32_t)content.len};
+    send_message(r, link_index, buckets, count, &seal, tablets);
+}
+
+void replicator_seal_shared(struct replicator *replicator, const uint32_t *buckets, uint32_t count,
+                            const struct rowset_meta *whole, struct slice content)
+{
+    struct replicator *r = replicator;
+
+    TG_CHECK(count == rowset_range_count(whole) && count <= ROWSET_RANGES_MAX);
+    begin_seals(r, buckets, count);
+    for (uint32_t i = 0; i < r->shared->link_count; i++) {
+        send_shared(r, i, whole, content);
+        buf_close(&r->shared->links[i].payload);
+    }
 }
 
 /* Returns the first bucket whose count_healthy() is below its quorum, or NULL. Requires the lock. */

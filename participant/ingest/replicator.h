@@ -62,6 +62,11 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
 void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
                      const struct rowset_meta *const *metas, uint32_t count);
 
+/* The same for rowsets that share one block, which is sent with the seals instead of as pieces. The buckets
+ * are those of its ranges, in order. */
+void replicator_seal_shared(struct replicator *replicator, const uint32_t *buckets, uint32_t count,
+                            const struct rowset_meta *whole, struct slice content);
+
 /* Returns true once the seals have an outcome: *err is 0 if every rowset is durable on a quorum,
  * otherwise TG_QUORUM or TG_CANCELED. Does not wait.
  *

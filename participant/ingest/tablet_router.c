@@ -8,12 +8,17 @@
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
+#include "participant/store/rowset_store.h"
 
 enum {
     SEGMENT_BYTES_MIN = 2 * 1024 * 1024,
     /* A first batch that is held back fits a memtable and cannot exceed LOAD_TABLETS_MAX. */
     FIRST_ROWS_MAX = 4096,
     FIRST_BYTES_MAX = 256 * 1024,
+    SHARED_COMPRESSION_MAX = 4, /* what encoding is assumed to achieve at best */
+    /* What a rowset of its own at least adds to a pack, and each of its columns. */
+    PACKED_ROWSET_BYTES = 32,
+    PACKED_COLUMN_BYTES = 2,
     HELPER_BYTES_MIN = 256 * 1024, /* a smaller memtable is not worth a change of threads */
     /* A flush holds a memtable and a sorted copy. All of them together stay within the limit. */
     HELPER_LIMIT_DIVISOR = 2 * ROUTER_FLUSHES_MAX
@@ -53,12 +58,14 @@ void tablet_router_close(struct tablet_router *router)
     close_helper_flushes(r);
     close_flush(&r->own);
     memtable_close(&r->first);
-    for (uint32_t i = 0; i < r->touched_count; i++) {
+    rowset_writer_close(&r->shared_writer);
+    for (uint32_t i = 0; i < r->touched_count && r->shared.len == 0; i++) {
         struct tablet_output *output = r->outputs[r->touched[i]];
         memtable_close(&output->memtable);
         rowset_writer_close(&output->writer);
         free(output);
     }
+    buf_close(&r->shared);
     free(r->outputs);
     free(r->touched);
     free(r->starts);
@@ -69,6 +76,20 @@ void tablet_router_close(struct tablet_router *router)
     *r = (struct tablet_router){0};
 }
 
+static int open_writer(const struct tablet_router *r, tablet_id tablet,
+                       struct rowset_writer *writer)
+{
+    int err = rowset_writer_init(writer, &r->plan->schema);
+
+    writer->meta.tablet = tablet;
+    writer->meta.rowset = r->plan->rowset;
+    writer->meta.table = r->plan->table;
+    writer->meta.txn = r->plan->txn;
+    writer->meta.schema_id = r->plan->schema.id;
+    writer->meta.load_no = r->plan->load_no;
+    return err;
+}
+
 static int open_output(struct tablet_router *r, uint32_t bucket)
 {
     if (r->touched_count == LOAD_TABLETS_MAX)
@@ -77,15 +98,7 @@ static int open_output(struct tablet_router *r, uint32_t bucket)
     r->touched[r->touched_count++] = bucket;
     output->flushing = false;
     memtable_init(&output->memtable, &r->plan->schema);
-    struct rowset_writer *writer = &output->writer;
-    int err = rowset_writer_init(writer, &r->plan->schema);
-    writer->meta.tablet = r->plan->tablets[bucket].tablet;
-    writer->meta.rowset = r->plan->rowset;
-    writer->meta.table = r->plan->table;
-    writer->meta.txn = r->plan->txn;
-    writer->meta.schema_id = r->plan->schema.id;
-    writer->meta.load_no = r->plan->load_no;
-    return err;
+    return open_writer(r, r->plan->tablets[bucket].tablet, &output->writer);
 }
 
 /* ---- Flushing ---- */
@@ -356,6 +369,73 @@ static int flush_first(struct tablet_router *r)
     return err;
 }
 
+/* Whether a shared block of this size takes less space than separate rowsets. Every node stores all of it,
+ * including the rows of tablets that it does not have. */
+static bool is_worth_sharing(const struct tablet_router *r, uint64_t bytes)
+{
+    const uint64_t overhead = PACKED_ROWSET_BYTES + PACKED_COLUMN_BYTES * r->first.column_count;
+    uint64_t tablets = 0, replicas = 0;
+
+    for (uint32_t b = 0; b < r->bucket_count; b++) {
+        if (r->starts[b] == r->starts[b + 1])
+            continue;
+        tablets++;
+        for (uint32_t i = 0; i < r->plan->tablets[b].replica_count; i++)
+            replicas += r->plan->tablets[b].replicas[i] != 0;
+    }
+    return tablets > 1 && tablets <= ROWSET_RANGES_MAX && bytes <= ROWSET_INLINE_BYTES_MAX &&
+           MIN(r->plan->node_count, replicas) * bytes <=
+               replicas * bytes / tablets + replicas * overhead;
+}
+
+/* A version has at most one shared rowset, so that a bulk version keeps at most one such block. */
+static bool may_share(const struct tablet_router *r)
+{
+    uint64_t bytes = 0;
+
+    if (r->plan->feature_level < 2 || r->plan->load_no > 1 || r->first.rows == 0)
+        return false;
+    for (uint32_t i = 0; i < r->first.column_count; i++)
+        bytes +=
+            (uint64_t)r->first.columns[i].width * r->first.rows + r->first.columns[i].bytes_len;
+    return is_worth_sharing(r, bytes / SHARED_COMPRESSION_MAX);
+}
+
+/* Encodes the first batch as one block for all tablets. Leaves r->shared empty if that does not pay. */
+static int share_first(struct tablet_router *r)
+{
+    struct rowset_range *ranges = malloc(ROWSET_RANGES_MAX * sizeof *ranges);
+    uint32_t *sizes = malloc(r->bucket_count * sizeof *sizes);
+    const struct vector *const *columns = NULL;
+    uint32_t count = 0;
+    int err = ranges != NULL && sizes != NULL ? open_writer(r, 0, &r->shared_writer) : TG_NOMEM;
+
+    TG_CHECK(r->touched_count == 0 && r->own.scratch == NULL && r->own.encoder == NULL);
+    r->own.scratch = memtable_scratch_open();
+    r->own.encoder = block_encoder_open();
+    block_encoder_set_level(r->own.encoder, r->plan->feature_level);
+    if (err == 0)
+        err = memtable_sort_groups(&r->first, r->own.scratch, r->order, r->starts, r->bucket_count,
+                                   sizes, &columns);
+    for (uint32_t b = 0; b < r->bucket_count && err == 0; b++) {
+        if (sizes[b] == 0)
+            continue;
+        r->touched[count] = b;
+        ranges[count++] =
+            (struct rowset_range){.tablet = r->plan->tablets[b].tablet, .rows = sizes[b]};
+    }
+    if (err == 0)
+        err = rowset_writer_share(&r->shared_writer, r->own.encoder, columns, ranges, count,
+                                  &r->shared);
+    if (err == 0 && is_worth_sharing(r, r->shared.len))
+        r->touched_count = count;
+    else
+        buf_close(&r->shared);
+    free(sizes);
+    free(ranges);
+    return err;
+}
+
 /* Flushes the largest memtables until none exceeds `each` bytes, and together they do not exceed `all`. */
 static int shrink(struct tablet_router *r, size_t each, size_t all)
 {
@@ -415,8 +495,11 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
 int tablet_router_finish(struct tablet_router *router)
 {
     struct tablet_router *r = router;
-    int err = flush_first(r);
+    int err = may_share(r) ? share_first(r) : 0;
 
+    if (err != 0 || r->shared.len > 0)
+        return err;
+    err = flush_first(r);
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++) {
         uint32_t b = r->touched[i];
         err = flush(r, b);
@@ -428,4 +511,16 @@ int tablet_router_finish(struct tablet_router *router)
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++)
         rowset_writer_finish(&r->outputs[r->touched[i]]->writer);
     return err;
+}
+
+struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket)
+{
+    struct tablet_router *r = router;
+
+    if (r->shared.len == 0)
+        return &r->outputs[bucket]->writer.meta;
+    const bool found = rowset_meta_view(&r->shared_writer.meta, r->plan->tablets[bucket].tablet,
+                                        &r->view, &r->view_block);
+    TG_CHECK(found);
+    return &r->view;
 }

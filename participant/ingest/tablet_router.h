@@ -65,6 +65,11 @@ struct tablet_router {
     /* A small first batch, with its order and starts above. If no other follows, the tablets get
      * their rows one after the other and can share one memtable. */
     struct memtable first;
+    /* From feature level 2, they may instead share one block, which is not emitted. */
+    struct buf shared; /* empty if they do not */
+    struct rowset_writer shared_writer;
+    struct rowset_meta view;
+    struct rowset_block_ref view_block;
 };
 
 void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
@@ -87,10 +92,8 @@ int tablet_router_release(struct tablet_router *router, size_t memory_limit);
 /* Flushes all memtables and finalizes the rowset metadata. */
 int tablet_router_finish(struct tablet_router *router);
 
-/* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). */
-static inline struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket)
-{
-    return &router->outputs[bucket]->writer.meta;
-}
+/* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). That of a shared
+ * rowset is valid until the next call. */
+struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket);
 
 #endif

@@ -332,7 +332,7 @@ int clone_rowset_repair(struct clone_tablet *clone, const struct publish_bind *e
     if (rowset_error_is_corruption(err)) {
         log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
                   clone->request.tablet, entry->version, f.rowset->rowset, clone->request.source);
-        if (known && (err = patch_blocks(&f, &reader)) == 0) {
+        if (known && !rowset_is_shared(reader.meta) && (err = patch_blocks(&f, &reader)) == 0) {
             rowset_reader_close(&reader);
             err = rowset_reader_open_uncached(clone->store, clone->request.tablet, f.rowset->rowset,
                                               &reader);

@@ -163,14 +163,18 @@ static int clone_versions(struct clone_tablet *clone, const struct publish_bind 
 
 /* Replaces the entry's corrupt rowsets. Always binds it again, which rewrites corrupt records and
  * clears staged ones that an interrupted repair may have left. */
-static int repair_entry(struct clone_tablet *clone, const struct publish_bind *entry,
+static int repair_entry(struct clone_tablet *clone, const struct changelog_cursor *cursor,
                         struct tg_errmsg *msg)
 {
+    const struct publish_bind *entry = &cursor->entry;
+    const struct pack_entry *packed = cursor->packed;
     enum publish_status status;
     int err = 0;
 
     for (uint32_t i = 0; i < entry->rowset_count && (err == 0 || clone_peer_lacks(err)); i++)
-        err = clone_rowset_repair(clone, entry, i, msg);
+        if (packed == NULL || packed->kind != ENTRY_EMBEDDED ||
+            pack_rowset_is_shared(&packed->embedded[i]))
+            err = clone_rowset_repair(clone, entry, i, msg);
     int bound = bind_version(clone, entry, &status);
     return err == 0 || clone_peer_lacks(err) ? bound : err;
 }
@@ -198,6 +202,20 @@ static int repair_pack(struct clone_tablet *clone, version_t after, version_t un
     return result;
 }
 
+/* Whether the entry's rowsets may be corrupt although its pack, if any, is intact. */
+static bool may_need_repair(struct clone_tablet *clone, struct changelog_cursor *cursor)
+{
+    const struct pack_entry *packed = cursor->packed;
+
+    if (packed == NULL || packed->kind != ENTRY_EMBEDDED)
+        return true;
+    for (uint32_t i = 0; i < packed->embedded_count; i++)
+        if (pack_rowset_is_shared(&packed->embedded[i]) &&
+            rowset_error_is_corruption(changelog_verify(cursor, i, clone_progress, clone)))
+            return true;
+    return false;
+}
+
 /* Repairs as much as possible from version `from` onward, since other replicas may depend on any part
  * of it. What no replica has is not an error here. */
 static int repair_changelog(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
@@ -213,8 +231,8 @@ static int repair_changelog(struct clone_tablet *clone, version_t from, struct t
 
         changelog_open_stored(&cursor, &state, after, UINT64_MAX);
         while (err == 0 && changelog_next(&cursor))
-            if (cursor.packed == NULL || cursor.packed->kind != ENTRY_EMBEDDED)
-                err = repair_entry(clone, &cursor.entry, msg);
+            if (may_need_repair(clone, &cursor))
+                err = repair_entry(clone, &cursor, msg);
         if (changelog_close(&cursor) != TG_CORRUPT || cursor.corrupt_last <= cursor.after)
             break;
         err = cursor.after == repaired ? TG_CORRUPT

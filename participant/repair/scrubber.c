@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "participant/repair/tablet_verify.h"
 #include "participant/repair/throttle.h"
+#include "participant/store/shared_store.h"
 
 struct scrubber {
     struct scrubber_options options;
@@ -93,6 +94,10 @@ static void scrub_all(struct scrubber *scrubber)
         /* Otherwise a repair is pending. */
         if (corruption_list_find(scrubber->options.corruption, tablet) == 0)
             scrub_tablet(scrubber, tablet);
+    /* Blocks that a sweep had to leave, because a clone held their tablet. */
+    int err = shared_store_sweep(scrubber->options.store, 0, UINT64_MAX, NULL);
+    if (err != 0)
+        log_warn("scrub", "delete_failed error=%s", tg_err_name(err));
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.running = false;
     scrubber->state.tablet = 0;

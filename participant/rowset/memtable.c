@@ -272,13 +272,17 @@ static int permute(struct memtable_scratch *s, const struct memtable *m, uint32_
     return 0;
 }
 
+/* Combining rows with rules would make a floating-point sum depend on where segments end. */
+static bool keeps_newest(const struct schema *schema)
+{
+    return schema->key_model != KEY_DUPLICATE && !schema_has_rules(schema);
+}
+
 int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
                   const struct vector *const **columns, uint32_t *rows)
 {
     const uint32_t key_count = memtable->schema->key_count;
-    /* Combining rows here would make a floating-point sum depend on where segments end. */
-    const bool unique =
-        memtable->schema->key_model != KEY_DUPLICATE && !schema_has_rules(memtable->schema);
+    const bool unique = keeps_newest(memtable->schema);
     uint32_t count = memtable->rows;
     int err = scratch_reserve(scratch, count);
 
@@ -302,4 +306,29 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     *columns = (const struct vector *const *)scratch->pointers;
     *rows = count;
     return err;
+}
+
+int memtable_sort_groups(struct memtable *memtable, struct memtable_scratch *scratch,
+                         const uint32_t *order, const uint32_t *starts, uint32_t group_count,
+                         uint32_t *sizes, const struct vector *const **columns)
+{
+    const uint32_t key_count = memtable->schema->key_count;
+    const bool unique = keeps_newest(memtable->schema);
+    uint32_t count = 0;
+    int err = scratch_reserve(scratch, starts[group_count]);
+
+    if (err != 0)
+        return err;
+    use_columns(scratch, memtable);
+    *columns = (const struct vector *const *)scratch->pointers;
+    for (uint32_t g = 0; g < group_count; count += sizes[g++]) {
+        uint32_t *rows = scratch->order + count;
+
+        sizes[g] = starts[g + 1] - starts[g];
+        memcpy(rows, order + starts[g], sizes[g] * sizeof *rows);
+        merge_sort(rows, scratch->merge, sizes[g], *columns, key_count);
+        if (unique)
+            sizes[g] = keep_newest(rows, sizes[g], *columns, key_count);
+    }
+    return permute(scratch, memtable, count);
 }

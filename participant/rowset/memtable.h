@@ -43,4 +43,10 @@ void memtable_scratch_close(struct memtable_scratch *scratch);
 int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
                   const struct vector *const **columns, uint32_t *rows);
 
+/* Like memtable_sort, but sorts groups of rows separately, and returns one group after another. Group g is
+ * order[starts[g] .. starts[g + 1]), and sizes[g] receives the number of its rows that remain. */
+int memtable_sort_groups(struct memtable *memtable, struct memtable_scratch *scratch,
+                         const uint32_t *order, const uint32_t *starts, uint32_t group_count,
+                         uint32_t *sizes, const struct vector *const **columns);
+
 #endif

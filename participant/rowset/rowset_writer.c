@@ -176,3 +176,38 @@ void rowset_writer_finish(struct rowset_writer *writer)
     writer->meta.digest = digest_stream_value(writer->digest);
     writer->finished = true;
 }
+
+int rowset_writer_share(struct rowset_writer *w, struct block_encoder *encoder,
+                        const struct vector *const *columns, const struct rowset_range *ranges,
+                        uint32_t count, struct buf *out)
+{
+    const uint32_t key_count = w->schema->key_count;
+    struct rowset_meta *meta = &w->meta;
+    uint32_t lowest = 0, highest = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t first = meta->shared_rows, rows = ranges[i].rows;
+
+        if (row_key_compare(columns, first, columns, lowest, key_count) < 0)
+            lowest = first;
+        if (row_key_compare(columns, first + rows - 1, columns, highest, key_count) > 0)
+            highest = first + rows - 1;
+        rowset_range_add(meta,
+                         (struct rowset_range){ranges[i].tablet, rows,
+                                               (uint32_t)count_deletes(w, columns, first, rows)});
+    }
+    int err = rowset_writer_segment(w, encoder, columns, meta->shared_rows, out);
+    if (err != 0 || meta->block_count != 1)
+        return err != 0 ? err : TG_LIMIT;
+    /* The keys of the block's first and last row do not bound the others. */
+    buf_clear(&w->first_key);
+    buf_clear(&w->last_key);
+    row_key_encode(columns, key_count, lowest, &w->first_key);
+    row_key_encode(columns, key_count, highest, &w->last_key);
+    if (meta->ranges.err != 0 || w->first_key.err != 0 || w->last_key.err != 0)
+        return TG_NOMEM;
+    meta->block_count = 0;
+    rowset_writer_finish(w);
+    return rowset_meta_add_block(meta, 0, (uint32_t)meta->bytes, meta->shared_rows, 0,
+                                 buf_slice(&w->first_key), buf_slice(&w->last_key));
+}

@@ -49,4 +49,10 @@ int rowset_writer_copy(struct rowset_writer *writer, const struct rowset_block_r
 /* Sets writer->meta.digest. No segment may follow. */
 void rowset_writer_finish(struct rowset_writer *writer);
 
+/* Encodes the only block of a shared rowset (rowset.h), whose ranges are each sorted, and finishes the
+ * writer. The ranges' delete_rows are ignored. Errors as above, and TG_LIMIT if one block is too small. */
+int rowset_writer_share(struct rowset_writer *writer, struct block_encoder *encoder,
+                        const struct vector *const *columns, const struct rowset_range *ranges,
+                        uint32_t count, struct buf *out);
+
 #endif

@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/catalog/row_key.h"
@@ -313,6 +314,12 @@ struct column_type run_cursor_stored_type(const struct run_cursor *run, uint32_t
     return stored.type;
 }
 
+/* Rows of the loaded block that belong to the rowset. Only decode_rows knows where they are in a shared one. */
+static uint32_t block_rows(const struct run_cursor *run)
+{
+    return run->reader->meta->blocks[run->block].rows;
+}
+
 /* The windows that overlap the rows in range; a point lookup needs just one. */
 static uint32_t windows_begin(const struct run_cursor *run)
 {
@@ -323,7 +330,7 @@ static uint32_t windows_end(const struct run_cursor *run)
 {
     uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
 
-    return end < run->bytes.rows ? end : run->bytes.rows;
+    return end < block_rows(run) ? end : block_rows(run);
 }
 
 /* `count` rows of a block: those listed, or else whole windows from `begin` on. */
@@ -332,9 +339,28 @@ struct row_set {
     const uint32_t *list;
 };
 
+static int decode_shared(const struct run_cursor *run, int column, struct row_set rows,
+                         struct block_decoder *decoder, struct vector *out, struct tg_errmsg *msg)
+{
+    uint32_t list[BLOCK_WINDOW_ROWS];
+    int err = 0;
+
+    for (uint32_t at = 0; at < rows.count && err == 0; at += BLOCK_WINDOW_ROWS) {
+        const uint32_t count = MIN(rows.count - at, BLOCK_WINDOW_ROWS);
+
+        for (uint32_t i = 0; i < count; i++)
+            list[i] = run->reader->meta->first_row +
+                      (rows.list != NULL ? rows.list[at + i] : rows.begin + at + i);
+        err = block_decode_selected(decoder, &run->bytes, (uint32_t)column, list, count, out, msg);
+    }
+    return err;
+}
+
 static int decode_rows(const struct run_cursor *run, int column, struct row_set rows,
                        struct block_decoder *decoder, struct vector *out, struct tg_errmsg *msg)
 {
+    if (rowset_is_shared(run->reader->meta))
+        return decode_shared(run, column, rows, decoder, out, msg);
     return rows.list != NULL ? block_decode_selected(decoder, &run->bytes, (uint32_t)column,
                                                      rows.list, rows.count, out, msg)
                              : block_decode_rows(decoder, &run->bytes, (uint32_t)column, rows.begin,
@@ -583,18 +609,19 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
 
     if (err == 0)
         err = block_open(&run->bytes, bytes.data, bytes.len, msg);
-    if (err == 0 && run->bytes.rows != meta->blocks[run->block].rows)
+    const uint32_t expected = rowset_is_shared(meta) ? meta->shared_rows : block_rows(run);
+    if (err == 0 && run->bytes.rows != expected)
         err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
-                      run->bytes.rows, meta->blocks[run->block].rows);
+                      run->bytes.rows, expected);
     if (err == 0 && run->is_part && run->version != 0 && is_invisible(run)) {
         run->loaded = true;
         run->row = run->rows = 0;
         return 0;
     }
     if (err == 0)
-        err = decode(run, true, (struct row_set){.count = run->bytes.rows}, decoder, msg);
+        err = decode(run, true, (struct row_set){.count = block_rows(run)}, decoder, msg);
     if (err == 0)
-        err = clip_to_range(run, run->bytes.rows);
+        err = clip_to_range(run, block_rows(run));
     if (err == 0 && run->is_part && run->row < run->rows)
         err = decode_hidden(run, decoder, msg);
     if (err == 0 && run->is_part && run->plan->resume_end.len > 0)
@@ -630,7 +657,7 @@ static void build_filter(struct run_cursor *run, uint32_t words)
     TG_CHECK(run->vectors[0].rows == run->reader->meta->rows);
     for (uint32_t i = 0; i < run->plan->key_count; i++)
         columns[i] = &run->vectors[i];
-    for (uint32_t row = 0; row < run->bytes.rows && complete; row++) {
+    for (uint32_t row = 0; row < block_rows(run) && complete; row++) {
         buf_clear(&key);
         row_key_encode(columns, run->plan->key_count, row, &key);
         key_filter_add(filter, words, checksum64(key.data, key.len));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Every bound rowset outside a pack belongs to one record, in `version` if the version map has the
- * entry and in `external` otherwise. Deleting a range therefore never reads a pack. */
+ * entry and in `external` otherwise. Deleting a range therefore never reads a pack. Shared
+ * rowsets belong to no record; a sweep deletes them afterwards. */
 #include "participant/store/changelog_store.h"
 
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_open.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/store/version_batch.h"
@@ -59,6 +61,7 @@ struct work {
     struct lmdb_txn *txn;
     struct tablet_value tablet;
     struct checkpoint checkpoint;
+    struct shared_binder shared;
 };
 
 static void subtract_bytes(struct work *work, uint64_t bytes)
@@ -87,7 +90,11 @@ static void delete_rowset(struct work *work, txn_id txn, rowset_id rowset)
     struct dropped_rowset dropped = {
         .txn = txn, .tablet = work->change->tablet, .rowset = rowset, .extents = true};
     struct store_key key;
+    struct slice bytes;
 
+    store_key_tablet(&key, rowset);
+    if (lmdb_txn_get(work->txn, work->store->db_shared, store_key_slice(&key), &bytes))
+        return;
     if (get_rowset(work, rowset).is_inline) {
         store_key_rowset(&key, dropped.tablet, rowset);
         lmdb_txn_delete(work->txn, work->store->db_rowset, store_key_slice(&key));
@@ -233,7 +240,12 @@ static void put_record(struct work *work, const struct pack_entry *entry)
     lmdb_txn_put_buf(work->txn, database, store_key_slice(&key), &bytes);
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         struct rowset_value rowset = get_rowset(work, bind->rowsets[i].rowset);
+        uint64_t unused;
 
+        if (shared_binder_find(&work->shared, bind->txn, work->change->tablet,
+                               bind->rowsets[i].rowset, true, &rowset.digest, &unused))
+            shared_binder_bind(&work->shared, work->change->tablet, bind->rowsets[i].rowset,
+                               bind->version);
         if (!digest_equal(&rowset.digest, &bind->rowsets[i].digest) && work->txn->err == 0)
             work->txn->err = TG_NOT_FOUND;
         store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, work->change->tablet);
@@ -337,8 +349,10 @@ static int apply_change(void *data, struct lmdb_txn *txn)
     split_batches(work);
     delete_records(work, ENTRY_EXTERNAL);
     delete_records(work, ENTRY_RESIDENT);
+    work->shared = (struct shared_binder){.store = work->store, .txn = txn};
     for (size_t i = 0; i < work->kept_count; i++)
         put_record(work, &work->kept[i]);
+    shared_binder_close(&work->shared);
     checkpoint_put(work->store, txn, work->change->tablet, &work->checkpoint);
     if (work->change->kind >= CHANGE_TRUNCATE)
         put_tablet_and_manifest(work);
@@ -363,17 +377,22 @@ int changelog_store_apply(struct store *store, struct changelog_change *change)
         bytes += packs[i].bytes.len;
     int err =
         store_writer_run(store->meta_writer, change->packs.len == 0, bytes, apply_change, &work);
-    if (err == 0)
+    if (err == 0) {
         change->checkpoint = work.checkpoint;
+        change->table = work.tablet.table;
+    }
     return err;
 }
 
-void changelog_store_finish(struct store *store, const struct changelog_change *change)
+void changelog_store_finish(struct store *store, struct changelog_change *change)
 {
     FAILPOINT("changelog.after_commit");
     int err = rowset_drop_marked(store, (const void *)change->marked.data,
                                  change->marked.len / sizeof(struct dropped_rowset));
 
+    if (err == 0 && change->after < change->checkpoint.trimmed)
+        err = shared_store_sweep(store, change->table, change->checkpoint.trimmed,
+                                 &change->freed_bytes);
     if (err == 0 && change->may_leak)
         err = rowset_drop_leaked(store, change->tablet);
     if (err != 0)

@@ -16,7 +16,7 @@ enum change_kind {
 struct changelog_change {
     enum change_kind kind;
     tablet_id tablet;
-    table_id table;           /* for CHANGE_REPLACE */
+    table_id table;           /* for CHANGE_REPLACE; also a result */
     struct checkpoint before; /* TG_STALE if the stored one differs */
     /* Packs outside its range are deleted. `bytes` starts as the size of the series, and is updated. */
     struct checkpoint checkpoint;
@@ -41,8 +41,8 @@ void changelog_change_close(struct changelog_change *change);
 
 /* Applies a change durably, or not at all. Only a change with packs needs free space. */
 int changelog_store_apply(struct store *store, struct changelog_change *change);
-/* Deletes the extents that an applied change has left. If that fails or is interrupted, they are
- * garbage-collected as staged rowsets. */
-void changelog_store_finish(struct store *store, const struct changelog_change *change);
+/* Deletes the extents and shared blocks that an applied change has left. If that fails or is interrupted,
+ * the extents are garbage-collected as staged rowsets, and the blocks by the next sweep. */
+void changelog_store_finish(struct store *store, struct changelog_change *change);
 
 #endif

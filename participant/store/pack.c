@@ -2,6 +2,7 @@
 /* Encodes, decodes and searches packs. */
 #include "participant/store/pack.h"
 
+#include <string.h>
 #include <zstd.h>
 #include <zstd_errors.h>
 
@@ -34,12 +35,12 @@ RECORD_DEFINE(pack_rowset, PACK_ROWSET_FIELDS);
 RECORD_DEFINE(pack_entry, PACK_ENTRY_FIELDS);
 RECORD_DEFINE(pack, PACK_FIELDS, .version = 1, .validate = is_valid);
 
-int pack_encode(const struct pack *pack, struct buf *out)
+int frame_encode(record_type *type, const void *record, struct buf *out)
 {
     struct buf raw = BUF_INIT;
     ZSTD_CCtx *context = ZSTD_createCCtx();
 
-    record_encode_checked(pack_record, pack, &raw);
+    record_encode_checked(type, record, &raw);
     size_t len = ZSTD_compressBound(raw.len);
     int err = context == NULL        ? TG_NOMEM
               : raw.err != 0         ? raw.err
@@ -59,24 +60,34 @@ int pack_encode(const struct pack *pack, struct buf *out)
     return err;
 }
 
-int pack_decode(struct slice bytes, struct pack *pack)
+int frame_decode(record_type *type, struct slice bytes, void *record)
 {
     struct buf raw = BUF_INIT;
     /* Errors are reported as very large sizes. */
     uint64_t size = ZSTD_getFrameContentSize(bytes.data, bytes.len);
     int err = size == 0 || size > PACK_BYTES_MAX ? TG_CORRUPT : buf_reserve(&raw, size);
 
-    *pack = (struct pack){0};
+    memset(record, 0, type()->size);
     if (err == 0) {
         size_t len = ZSTD_decompress(raw.data, size, bytes.data, bytes.len);
 
         if (len == size)
-            err = record_decode(pack_record, slice_of(raw.data, len), pack);
+            err = record_decode(type, slice_of(raw.data, len), record);
         else
             err = ZSTD_getErrorCode(len) == ZSTD_error_memory_allocation ? TG_NOMEM : TG_CORRUPT;
     }
     buf_close(&raw);
     return err == TG_UNSUPPORTED ? TG_CORRUPT : err;
+}
+
+int pack_encode(const struct pack *pack, struct buf *out)
+{
+    return frame_encode(pack_record, pack, out);
+}
+
+int pack_decode(struct slice bytes, struct pack *pack)
+{
+    return frame_decode(pack_record, bytes, pack);
 }
 
 void pack_close(struct pack *pack)

@@ -25,6 +25,12 @@ enum entry_kind {
     F(BUF(PACK_BYTES_MAX), content)
 RECORD_DECLARE(pack_rowset, PACK_ROWSET_FIELDS);
 
+/* A stored pack leaves shared rowsets empty (shared_store.h). An exported one has them in full. */
+static inline bool pack_rowset_is_shared(const struct pack_rowset *rowset)
+{
+    return rowset->meta.len == 0;
+}
+
 #define PACK_ENTRY_FIELDS(F)                           \
     F(RECORD(publish_bind), bind)                      \
     F(RANGE(enum entry_kind, 0, ENTRY_RESIDENT), kind) \
@@ -45,6 +51,9 @@ int pack_encode(const struct pack *pack, struct buf *out);
 /* Returns 0, TG_CORRUPT or TG_NOMEM. On error the pack is empty. */
 int pack_decode(struct slice bytes, struct pack *pack);
 void pack_close(struct pack *pack);
+/* Like pack_encode and pack_decode, for any record. */
+int frame_encode(record_type *type, const void *record, struct buf *out);
+int frame_decode(record_type *type, struct slice bytes, void *record);
 
 /* The end of the range of versions that the pack describes; 0 if it is empty. */
 version_t pack_last(const struct pack *pack);

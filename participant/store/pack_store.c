@@ -42,11 +42,28 @@ void checkpoint_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
     buf_close(&record);
 }
 
+version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet)
+{
+    struct lmdb_cursor cursor;
+    struct store_key key;
+    uint64_t numbers[2];
+    struct checkpoint checkpoint;
+    version_t last = checkpoint_get(store, txn, tablet, &checkpoint) == 0 ? checkpoint.version : 0;
+    if (!lmdb_cursor_open(&cursor, txn, store->db_version))
+        return 0;
+    store_key_version(&key, tablet, UINT64_MAX);
+    if (lmdb_cursor_seek_back(&cursor, store_key_slice(&key)) &&
+        store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == tablet && numbers[1] > last)
+        last = numbers[1];
+    lmdb_cursor_close(&cursor);
+    return last;
+}
+
 /* ---- reading ---- */
 
 /* Concatenates the chunks of the first pack that ends above `after`, and returns its last version,
  * or 0. Corrupt chunks are left out, which makes decoding fail. Without `out`, only prefetches them. */
-static version_t read_chunks(struct store *store, struct lmdb_txn *txn, tablet_id tablet,
+static version_t read_chunks(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet,
                              uint64_t series, version_t after, struct buf *out)
 {
     struct lmdb_cursor cursor;
@@ -55,7 +72,7 @@ static version_t read_chunks(struct store *store, struct lmdb_txn *txn, tablet_i
     uint64_t at[KEY_NUMBERS];
     version_t last = 0;
 
-    if (!lmdb_cursor_open(&cursor, txn, store->db_pack))
+    if (!lmdb_cursor_open(&cursor, txn, database))
         return 0;
     store_key_pack(&key, tablet, series, after, UINT64_MAX);
     bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
@@ -70,6 +87,13 @@ static version_t read_chunks(struct store *store, struct lmdb_txn *txn, tablet_i
     }
     lmdb_cursor_close(&cursor);
     return last;
+}
+
+version_t chunks_get(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                     version_t after, struct buf *out)
+{
+    (void)read_chunks(txn, database, tablet, series, after, NULL);
+    return read_chunks(txn, database, tablet, series, after, out);
 }
 
 int pack_get(struct store *store, struct lmdb_txn *txn, tablet_id tablet, version_t after,
@@ -87,8 +111,7 @@ int pack_get(struct store *store, struct lmdb_txn *txn, tablet_id tablet, versio
         return TG_EXPIRED;
     if (after >= checkpoint.version)
         return TG_NOT_FOUND;
-    (void)read_chunks(store, txn, tablet, checkpoint.series, after, NULL);
-    version_t last = read_chunks(store, txn, tablet, checkpoint.series, after, &bytes);
+    version_t last = chunks_get(txn, store->db_pack, tablet, checkpoint.series, after, &bytes);
     err = txn->err != 0 ? txn->err : bytes.err;
     if (err == 0)
         err = pack_decode(slice_of(bytes.data, bytes.len), pack);
@@ -137,34 +160,40 @@ int pack_store_chain(struct store *store, tablet_id tablet, version_t version, v
 
 /* ---- writing ---- */
 
-uint64_t pack_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet, uint64_t series,
-                  const struct encoded_pack *pack)
+uint64_t chunks_put(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                    version_t last, struct slice frame)
 {
     uint64_t bytes = 0;
 
-    for (size_t at = 0; at < pack->bytes.len; at += CHUNK_BYTES) {
-        size_t left = pack->bytes.len - at;
+    for (size_t at = 0; at < frame.len; at += CHUNK_BYTES) {
+        size_t left = frame.len - at;
         struct store_key key;
         struct buf value = BUF_INIT;
 
-        store_key_pack(&key, tablet, series, pack->last, at);
-        record_value_encode(
-            store_key_slice(&key),
-            slice_of(pack->bytes.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES), &value);
+        store_key_pack(&key, tablet, series, last, at);
+        record_value_encode(store_key_slice(&key),
+                            slice_of(frame.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES),
+                            &value);
         bytes += value.len;
-        lmdb_txn_put_buf(txn, store->db_pack, store_key_slice(&key), &value);
+        lmdb_txn_put_buf(txn, database, store_key_slice(&key), &value);
     }
     return bytes;
 }
 
+uint64_t pack_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet, uint64_t series,
+                  const struct encoded_pack *pack)
+{
+    return chunks_put(txn, store->db_pack, tablet, series, pack->last, buf_slice(&pack->bytes));
+}
+
 /* Returns the size of the chunks in [from, to). */
-static uint64_t visit_chunks(struct store *store, struct lmdb_txn *txn,
-                             const struct store_key *from, const struct store_key *to, bool remove)
+static uint64_t visit_chunks(struct lmdb_txn *txn, MDB_dbi database, const struct store_key *from,
+                             const struct store_key *to, bool remove)
 {
     struct lmdb_cursor cursor;
     uint64_t bytes = 0;
 
-    if (!lmdb_cursor_open(&cursor, txn, store->db_pack))
+    if (!lmdb_cursor_open(&cursor, txn, database))
         return 0;
     for (bool found = lmdb_cursor_seek(&cursor, store_key_slice(from));
          found && slice_compare(cursor.key, store_key_slice(to)) < 0;
@@ -177,14 +206,20 @@ static uint64_t visit_chunks(struct store *store, struct lmdb_txn *txn,
     return bytes;
 }
 
-uint64_t pack_delete(struct store *store, struct lmdb_txn *txn, tablet_id tablet, uint64_t series,
-                     version_t after, version_t until)
+uint64_t chunks_delete(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                       version_t after, version_t until)
 {
     struct store_key from, to;
 
     store_key_pack(&from, tablet, series, after, UINT64_MAX);
     store_key_pack(&to, tablet, series, until, UINT64_MAX);
-    return visit_chunks(store, txn, &from, &to, true);
+    return visit_chunks(txn, database, &from, &to, true);
+}
+
+uint64_t pack_delete(struct store *store, struct lmdb_txn *txn, tablet_id tablet, uint64_t series,
+                     version_t after, version_t until)
+{
+    return chunks_delete(txn, store->db_pack, tablet, series, after, until);
 }
 
 /* ---- series ---- */
@@ -197,8 +232,8 @@ uint64_t pack_switch_series(struct store *store, struct lmdb_txn *txn, tablet_id
     store_key_tablet(&first, tablet);
     store_key_pack(&begin, tablet, series, 0, 0);
     store_key_pack(&end, tablet, series, UINT64_MAX, UINT64_MAX);
-    visit_chunks(store, txn, &first, &begin, true);
-    return visit_chunks(store, txn, &begin, &end, false);
+    visit_chunks(txn, store->db_pack, &first, &begin, true);
+    return visit_chunks(txn, store->db_pack, &begin, &end, false);
 }
 
 int pack_store_new_series(struct store *store, tablet_id tablet, uint64_t *series)

@@ -9,13 +9,14 @@
 #include "participant/store/store.h"
 
 /* All zero until a tablet is first packed or trimmed. */
-#define CHECKPOINT_FIELDS(F)                                                 \
-    F(UINT(version_t), version)  /* of the last packed or trimmed entry */   \
-    F(RAW(struct digest), chain) /* up to it */                              \
-    F(UINT(uint32_t), resident)  /* entries up to it that stay in the map */ \
-    F(UINT(version_t), trimmed)  /* the changelog is complete above this */  \
-    F(UINT(uint64_t), series)                                                \
-    F(UINT(uint64_t), bytes) /* of the packs and of ENTRY_EXTERNAL rowsets */
+#define CHECKPOINT_FIELDS(F)                                                                \
+    F(UINT(version_t), version)  /* of the last packed or trimmed entry */                  \
+    F(RAW(struct digest), chain) /* up to it */                                             \
+    F(UINT(uint32_t), resident)  /* entries up to it that stay in the map */                \
+    F(UINT(version_t), trimmed)  /* the changelog is complete above this */                 \
+    F(UINT(uint64_t), series)                                                               \
+    F(UINT(uint64_t), bytes)               /* of the packs and of ENTRY_EXTERNAL rowsets */ \
+    F(ADDED(UINT(uint64_t)), shared_bytes) /* estimated own bytes of their shared rowsets */
 RECORD_DECLARE(checkpoint, CHECKPOINT_FIELDS);
 
 struct encoded_pack {

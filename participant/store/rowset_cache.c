@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "participant/store/key_filter.h"
+#include "participant/store/shared_store.h"
 
 enum {
     CACHE_BUCKETS = 8192,
@@ -39,12 +40,33 @@ struct rowset_cached *rowset_cached_new(void)
     return cached;
 }
 
+struct rowset_cached *rowset_cached_view(struct rowset_cached *whole, tablet_id tablet)
+{
+    if (shared_holder_find(&whole->holders, tablet) == NULL)
+        return NULL;
+    struct rowset_cached *view = rowset_cached_new();
+    if (!rowset_meta_view(&whole->meta, tablet, &view->meta, &view->block)) {
+        free(view);
+        return NULL;
+    }
+    atomic_fetch_add(&whole->refs, 1);
+    view->whole = whole;
+    view->is_inline = true;
+    view->content = whole->content;
+    return view;
+}
+
 void rowset_cached_release(struct rowset_cached *cached)
 {
     if (cached == NULL || atomic_fetch_sub(&cached->refs, 1) != 1)
         return;
-    rowset_meta_close(&cached->meta);
-    buf_close(&cached->content);
+    if (cached->whole != NULL) {
+        rowset_cached_release(cached->whole);
+    } else {
+        rowset_meta_close(&cached->meta);
+        buf_close(&cached->content);
+        buf_close(&cached->holders);
+    }
     free(atomic_load(&cached->key_filter));
     free(cached);
 }
@@ -80,7 +102,35 @@ static void evict(struct rowset_cache *cache, struct rowset_cached **link)
     *link = cached->next;
     lru_unlink(cache, cached);
     cache->bytes -= cached->bytes;
+    if (cached->whole != NULL)
+        cached->whole->views--;
+    for (uint32_t i = 0; cached->views > 0 && i < rowset_range_count(&cached->meta); i++) {
+        link = find_link(cache, rowset_range_at(&cached->meta, i).tablet, cached->meta.rowset);
+        if (*link != NULL)
+            evict(cache, link);
+    }
+    TG_CHECK(cached->views == 0);
     rowset_cached_release(cached);
+}
+
+static void touch(struct rowset_cache *cache, struct rowset_cached *cached)
+{
+    for (; cached != NULL; cached = cached->whole) {
+        lru_unlink(cache, cached);
+        lru_push(cache, cached);
+    }
+}
+
+static size_t size_of(const struct rowset_cached *cached)
+{
+    const struct rowset_meta *meta = &cached->meta;
+    size_t bytes = sizeof *cached + key_filter_words(meta) * sizeof(uint64_t);
+
+    if (cached->whole != NULL)
+        return bytes;
+    return bytes + meta->block_capacity * sizeof *meta->blocks + meta->key_bytes.capacity +
+           meta->rules.capacity + meta->columns.capacity + meta->ranges.capacity +
+           cached->content.capacity + cached->holders.capacity;
 }
 
 struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id tablet,
@@ -89,8 +139,7 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
     pthread_mutex_lock(&cache->lock);
     struct rowset_cached *cached = *find_link(cache, tablet, rowset);
     if (cached != NULL) {
-        lru_unlink(cache, cached);
-        lru_push(cache, cached);
+        touch(cache, cached);
         atomic_fetch_add(&cached->refs, 1);
     }
     pthread_mutex_unlock(&cache->lock);
@@ -99,21 +148,22 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
 
 void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached)
 {
-    size_t refs = cached->meta.block_capacity * sizeof *cached->meta.blocks;
-    size_t bytes = sizeof *cached + refs + cached->meta.key_bytes.capacity +
-                   cached->meta.rules.capacity + cached->meta.columns.capacity +
-                   cached->content.capacity + key_filter_words(&cached->meta) * sizeof(uint64_t);
+    size_t bytes = size_of(cached);
     if (bytes > cache->bytes_max / CACHE_LARGE_SHARE)
         return;
     pthread_mutex_lock(&cache->lock);
     struct rowset_cached **link = find_link(cache, cached->meta.tablet, cached->meta.rowset);
-    if (*link == NULL) {
+    if (*link == NULL &&
+        (cached->whole == NULL || *find_link(cache, 0, cached->meta.rowset) == cached->whole)) {
+        if (cached->whole != NULL)
+            cached->whole->views++;
         cached->bytes = bytes;
         cached->next = NULL;
         *link = cached;
         atomic_fetch_add(&cached->refs, 1);
         cache->bytes += bytes;
         lru_push(cache, cached);
+        touch(cache, cached->whole);
         while (cache->bytes > cache->bytes_max) {
             const struct rowset_meta *oldest = &cache->oldest->meta;
             evict(cache, find_link(cache, oldest->tablet, oldest->rowset));

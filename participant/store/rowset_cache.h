@@ -21,6 +21,13 @@ struct rowset_cached {
     struct rowset_meta meta;
     struct buf content;             /* set if is_inline */
     _Atomic(uint64_t *) key_filter; /* set at most once; see key_filter.h */
+    /* A tablet's shared rowset borrows its metadata and content from the entry of the whole block, whose
+     * tablet is 0. It is cached only while that is. */
+    struct rowset_cached *whole;
+    struct rowset_block_ref block;
+    /* Of the whole block. */
+    struct buf holders; /* see shared_store.h */
+    uint32_t views;     /* cached entries that borrow from it */
 };
 
 struct rowset_cache *rowset_cache_init(uint64_t bytes_max);
@@ -29,6 +36,8 @@ void rowset_cache_free(struct rowset_cache *cache);
 
 /* Returns an empty entry with one reference. */
 struct rowset_cached *rowset_cached_new(void);
+/* Returns a tablet's part of a shared block, or NULL if it was no holder when the block was read. */
+struct rowset_cached *rowset_cached_view(struct rowset_cached *whole, tablet_id tablet);
 void rowset_cached_release(struct rowset_cached *cached);
 
 /* Returns a new reference, or NULL. */

@@ -13,6 +13,7 @@
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/rowset_open.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -27,6 +28,7 @@ struct drop {
     struct store *store;
     uint32_t count;
     struct dropped_rowset victims[DROP_ROWSETS];
+    struct buf shared; /* see shared_unstage */
 };
 
 /* ---- extents ---- */
@@ -89,7 +91,8 @@ int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset,
 
 /* ---- a transaction's staged rowsets ---- */
 
-/* Collects a batch of the transaction's staged rowsets, skipping tablets that are being cloned. */
+/* Collects a batch of the transaction's staged rowsets, skipping shared ones and tablets that are being
+ * cloned. */
 static int find_staged(struct store *store, txn_id txn_number, struct drop *drop)
 {
     struct lmdb_txn txn;
@@ -110,7 +113,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
                 break;
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
                 value.extents = true; /* corrupt record: assume it has extents */
-            if (!open_table_is_held(store->open, numbers[2]))
+            if (numbers[2] != 0 && !open_table_is_held(store->open, numbers[2]))
                 drop->victims[drop->count++] = (struct dropped_rowset){.txn = numbers[0],
                                                                        .rowset = numbers[1],
                                                                        .tablet = numbers[2],
@@ -254,21 +257,31 @@ static int drop_batch(struct drop *drop)
     return delete_marked(drop);
 }
 
-static int apply_barrier(void *data, struct lmdb_txn *txn)
+struct txn_drop {
+    struct drop *drop;
+    txn_id txn;
+};
+
+static int apply_unstage_shared(void *data, struct lmdb_txn *txn)
 {
-    (void)data;
+    const struct txn_drop *self = data;
+    shared_unstage(self->drop->store, txn, self->txn, 0, 0, &self->drop->shared);
     return txn->err;
 }
 
 int rowset_drop_txn(struct store *store, txn_id txn)
 {
-    struct drop *drop = tg_must_malloc(sizeof *drop);
+    struct drop *drop = tg_must_calloc(1, sizeof *drop);
     drop->store = store;
     /* Reject new pieces, then flush the writer: every in-flight write is now visible or
      * rejected. */
     open_table_kill(store->open, txn);
-    int err = store_writer_run(store->meta_writer, true, 0, apply_barrier, NULL);
-    uint64_t dropped = 0;
+    pthread_mutex_lock(&store->drop_lock);
+    int err = store_writer_run(store->meta_writer, true, 0, apply_unstage_shared,
+                               &(struct txn_drop){drop, txn});
+    pthread_mutex_unlock(&store->drop_lock);
+    uint64_t dropped = drop->shared.len / sizeof(rowset_id);
+    shared_evict(store, &drop->shared);
     bool more = true;
     while (err == 0 && more) {
         pthread_mutex_lock(&store->drop_lock);
@@ -305,14 +318,16 @@ void rowset_drop_mark(struct store *store, struct lmdb_txn *txn,
 
 static int apply_mark_one(void *data, struct lmdb_txn *txn)
 {
-    const struct drop *drop = data;
-    rowset_drop_mark(drop->store, txn, &drop->victims[0]);
+    struct drop *drop = data;
+    const struct dropped_rowset *victim = &drop->victims[0];
+    rowset_drop_mark(drop->store, txn, victim);
+    shared_unstage(drop->store, txn, victim->txn, victim->rowset, victim->tablet, &drop->shared);
     return txn->err;
 }
 
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset)
 {
-    struct drop *drop = tg_must_malloc(sizeof *drop);
+    struct drop *drop = tg_must_calloc(1, sizeof *drop);
     drop->store = store;
     drop->count = 1;
     drop->victims[0] =
@@ -325,6 +340,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
     pthread_mutex_lock(&store->drop_lock);
     int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_one, drop);
     rowset_cache_remove(store->cache, tablet, rowset);
+    shared_evict(store, &drop->shared);
     if (err == 0)
         err = drop_extents(store, drop->victims, 1);
     if (err == 0)
@@ -339,6 +355,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
 struct tablet_drop {
     struct drop *drop;
     tablet_id tablet;
+    table_id table; /* 0 if unknown */
     bool more;
 };
 
@@ -349,12 +366,12 @@ static int apply_mark_tablet(void *data, struct lmdb_txn *txn)
     struct store_key key;
     struct slice bytes;
     struct tablet_value value;
+    shared_unstage(store, txn, UINT64_MAX, 0, self->tablet, &self->drop->shared);
     store_key_tablet(&key, self->tablet);
     if (!lmdb_txn_get(txn, store->db_tablet, store_key_slice(&key), &bytes))
         return txn->err;
     int err = tablet_value_decode(store_key_slice(&key), bytes, &value);
-    if (err != 0 && err != TG_CORRUPT) /* a corrupt tablet is dropped too */
-        return err;
+    self->table = err == 0 ? value.table : 0; /* a corrupt tablet is dropped too */
     struct buf encoded = BUF_INIT;
     value.state = TABLET_DROPPING;
     tablet_value_encode(store_key_slice(&key), &value, &encoded);
@@ -468,12 +485,15 @@ static int drop_rowsets(struct tablet_drop *self)
 
 int rowset_drop_tablet(struct store *store, tablet_id tablet)
 {
-    struct tablet_drop self = {.drop = tg_must_malloc(sizeof(struct drop)), .tablet = tablet};
+    struct tablet_drop self = {.drop = tg_must_calloc(1, sizeof(struct drop)), .tablet = tablet};
     self.drop->store = store;
     pthread_mutex_lock(&store->drop_lock);
     int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_tablet, &self);
+    shared_evict(store, &self.drop->shared);
     if (err == 0)
         err = drop_rowsets(&self);
+    if (err == 0)
+        err = shared_store_sweep(store, self.table, UINT64_MAX, NULL);
     do {
         if (err == 0)
             err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_drop_versions,

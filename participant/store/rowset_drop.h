@@ -15,7 +15,7 @@
 int rowset_drop_txn(struct store *store, txn_id txn);
 
 /* Drops one rowset, even a bound one, so that a repair can stage it again. A version that binds it
- * still references it. */
+ * still references it. A shared one is only unstaged; sealing it again replaces a corrupt block. */
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset);
 
 /* Drops a rowset's extents from offset `from` onward. */

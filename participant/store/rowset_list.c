@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/endian.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -22,7 +24,9 @@ struct fact {
 };
 
 struct facts {
-    tablet_id only; /* 0 for all tablets */
+    struct store *store;
+    struct lmdb_txn *txn; /* of the meta environment */
+    tablet_id only;       /* 0 for all tablets */
     struct fact *facts;
     uint32_t count;
     uint32_t capacity;
@@ -101,6 +105,24 @@ static int collect_rowset(struct slice key, struct slice bytes, struct facts *fa
                                      .known = KNOWN_RECORD});
 }
 
+/* Adds facts about the holders of a shared block that have one of `flags`, or only about `tablet`. */
+static int add_holders(struct facts *facts, rowset_id rowset, tablet_id tablet, uint8_t flags,
+                       uint8_t known)
+{
+    struct shared_state state;
+    int err = shared_state_get(facts->store, facts->txn, rowset, &state);
+
+    for (size_t at = 0; at < state.holders.len && err == 0; at += SHARED_HOLDER_BYTES) {
+        const tablet_id holder = load_u64le(state.holders.data + at);
+
+        if ((tablet == 0 || holder == tablet) &&
+            (state.holders.data[at + SHARED_HOLDER_FLAGS] & flags) != 0)
+            err = add(facts, &(struct fact){holder, rowset, state.txn, known, STAGED_SEALED});
+    }
+    shared_state_close(&state);
+    return err == TG_NOT_FOUND || err == TG_CORRUPT ? 0 : err;
+}
+
 static int collect_staged(struct slice key, struct slice bytes, struct facts *facts)
 {
     struct staged_value value;
@@ -109,6 +131,8 @@ static int collect_staged(struct slice key, struct slice bytes, struct facts *fa
 
     if (err != 0)
         return err;
+    if (numbers[2] == 0)
+        return add_holders(facts, numbers[1], 0, SHARED_STAGED, KNOWN_STAGED | KNOWN_RECORD);
     if (staged_value_decode(key, bytes, &value) != 0)
         value.state = STAGED_OPEN;
     return add(facts, &(struct fact){.txn = numbers[0],
@@ -136,6 +160,8 @@ static int collect_version(struct slice key, struct slice bytes, struct facts *f
                                             .rowset = rowset.rowset,
                                             .txn = values.items[i].txn,
                                             .known = KNOWN_BOUND});
+            if (err == 0)
+                err = add_holders(facts, rowset.rowset, numbers[0], SHARED_BOUND, KNOWN_RECORD);
         }
     }
     return err;
@@ -164,6 +190,7 @@ static int collect_meta(struct store *store, struct facts *facts)
 
     if (err != 0)
         return err;
+    facts->txn = &txn;
     err = scan_database(&txn, store->db_rowset, collect_rowset, facts);
     if (err == 0)
         err = scan_database(&txn, store->db_staged, collect_staged, facts);
@@ -171,6 +198,7 @@ static int collect_meta(struct store *store, struct facts *facts)
         err = scan_database(&txn, store->db_version, collect_version, facts);
     if (err == 0)
         err = scan_database(&txn, store->db_external, collect_version, facts);
+    facts->txn = NULL;
     lmdb_txn_abort(&txn);
     return err;
 }
@@ -229,7 +257,7 @@ static int join(const struct facts *facts, struct rowset_listed **list, uint32_t
 int rowset_list_tablet(struct store *store, tablet_id tablet, struct rowset_listed **list,
                        uint32_t *count)
 {
-    struct facts facts = {.only = tablet};
+    struct facts facts = {.store = store, .only = tablet};
 
     *list = NULL;
     *count = 0;

@@ -15,6 +15,7 @@
 #include "participant/block/rowset_block.h"
 #include "participant/store/pack_store.h"
 #include "participant/store/rowset_cache.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -69,18 +70,64 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
     return err;
 }
 
+/* Reads a tablet's part of a shared block from disk. With `caches`, replaces the cached block, which may
+ * lack newer holders, and also caches the rest of its pack. */
+static int load_shared(struct store *store, tablet_id tablet, rowset_id rowset, bool caches,
+                       struct rowset_cached **view)
+{
+    struct shared_cursor cursor = {0};
+    struct lmdb_txn txn;
+    int err = lmdb_txn_read(&store->meta, &txn);
+    if (err != 0)
+        return err;
+    struct rowset_cached *whole = rowset_cached_new();
+    err = shared_get(store, &txn, &cursor, rowset, whole);
+    for (uint32_t i = 0; caches && err == 0 && i < cursor.pack.count; i++) {
+        struct rowset_cached *other = rowset_cached_new();
+        if (shared_get(store, &txn, &cursor, cursor.pack.blocks[i].rowset, other) == 0)
+            rowset_cache_put(store->cache, other);
+        rowset_cached_release(other);
+    }
+    lmdb_txn_abort(&txn);
+    shared_cursor_close(&cursor);
+    if (err == 0 && (*view = rowset_cached_view(whole, tablet)) == NULL)
+        err = TG_NOT_FOUND;
+    if (err == 0 && caches) {
+        rowset_cache_remove(store->cache, 0, rowset);
+        rowset_cache_put(store->cache, whole);
+    }
+    rowset_cached_release(whole);
+    if (err == TG_CORRUPT)
+        log_error("store", "corrupt shared rowset tablet=%lu rowset=%lu", tablet, rowset);
+    return err;
+}
+
+static int load_any(struct store *store, tablet_id tablet, rowset_id rowset, bool caches,
+                    struct rowset_cached **cached)
+{
+    int err = load(store, tablet, rowset, *cached = rowset_cached_new());
+    if (err == 0)
+        return 0;
+    rowset_cached_release(*cached);
+    return err == TG_NOT_FOUND && !is_run_part(rowset)
+               ? load_shared(store, tablet, rowset, caches, cached)
+               : err;
+}
+
 int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
                        struct rowset_reader *reader)
 {
     memset(reader, 0, sizeof *reader);
+    if (tablet == 0)
+        return TG_NOT_FOUND;
     struct rowset_cached *cached = rowset_cache_find(store->cache, tablet, rowset);
     if (cached == NULL) {
-        cached = rowset_cached_new();
-        int err = load(store, tablet, rowset, cached);
-        if (err != 0) {
-            rowset_cached_release(cached);
+        struct rowset_cached *whole = rowset_cache_find(store->cache, 0, rowset);
+        cached = whole != NULL ? rowset_cached_view(whole, tablet) : NULL;
+        rowset_cached_release(whole);
+        int err = cached != NULL ? 0 : load_any(store, tablet, rowset, true, &cached);
+        if (err != 0)
             return err;
-        }
         rowset_cache_put(store->cache, cached);
     }
     *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
@@ -94,6 +141,8 @@ static int unpack(struct store *store, const struct pack_entry *entry, rowset_id
     int err = 0;
     for (uint32_t i = 0; i < entry->embedded_count && err == 0; i++) {
         const struct pack_rowset *packed = &entry->embedded[i];
+        if (pack_rowset_is_shared(packed))
+            continue;
         struct rowset_value value = {.is_inline = true,
                                      .meta = slice_of(packed->meta.data, packed->meta.len),
                                      .content =
@@ -152,13 +201,11 @@ int rowset_reader_open_uncached(struct store *store, tablet_id tablet, rowset_id
                                 struct rowset_reader *reader)
 {
     memset(reader, 0, sizeof *reader);
-    struct rowset_cached *cached = rowset_cached_new();
-    int err = load(store, tablet, rowset, cached);
-    if (err != 0) {
-        rowset_cached_release(cached);
+    struct rowset_cached *cached;
+    int err = load_any(store, tablet, rowset, false, &cached);
+    if (err != 0)
         return err;
-    }
-    evict_if_different(store, cached);
+    evict_if_different(store, cached->whole != NULL ? cached->whole : cached);
     *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
     return 0;
 }

@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/codec/record.h"
 #include "participant/store/rowset_open.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -29,7 +30,8 @@ struct seal_item {
     bool skip; /* already sealed */
     struct digest digest;
     uint64_t bytes;
-    struct buf record; /* encoded rowset_value */
+    struct buf record;         /* encoded rowset_value */
+    struct shared_seal shared; /* instead, if its rowset id is not 0 */
 };
 
 /* `waiting` counts the items with extents in flight, plus one while items are being started. The
@@ -44,6 +46,18 @@ struct seal_call {
     uint32_t count;
     struct seal_item items[];
 };
+
+/* A shared rowset counts only while it is staged: its block cannot tell whether the tablet still has the
+ * version that bound it. Sealing it again is harmless. */
+static enum seal_found find_shared(struct store *store, struct lmdb_txn *txn, txn_id txn_number,
+                                   tablet_id tablet, rowset_id rowset, struct digest *digest)
+{
+    struct shared_binder binder = {.store = store, .txn = txn};
+    uint64_t bytes;
+    bool staged = shared_binder_find(&binder, txn_number, tablet, rowset, false, digest, &bytes);
+    shared_binder_close(&binder);
+    return staged ? SEAL_FOUND_SEALED : SEAL_FOUND_NOTHING;
+}
 
 enum seal_found rowset_seal_find(struct store *store, struct lmdb_txn *txn, txn_id txn_number,
                                  tablet_id tablet, rowset_id rowset, struct digest *digest)
@@ -62,7 +76,7 @@ enum seal_found rowset_seal_find(struct store *store, struct lmdb_txn *txn, txn_
     }
     store_key_rowset(&key, tablet, rowset);
     if (!lmdb_txn_get(txn, store->db_rowset, store_key_slice(&key), &bytes))
-        return SEAL_FOUND_NOTHING;
+        return find_shared(store, txn, txn_number, tablet, rowset, digest);
     if (rowset_value_peek(store_key_slice(&key), bytes, &value) != 0)
         return SEAL_FOUND_LEFTOVER;
     *digest = value.digest;
@@ -127,6 +141,8 @@ static int seal_apply(struct store_work *work, struct lmdb_txn *txn)
         if (err != 0)
             return err;
     }
+    if (call->items[0].shared.rowset != 0)
+        return shared_seal_apply(call->store, txn, &call->items[0].shared);
     for (uint32_t i = 0; i < call->count; i++) {
         if (!call->items[i].skip)
             write_item(call->store, &call->items[i], txn);
@@ -144,6 +160,7 @@ static void end_call(struct seal_call *call, int err)
             open_rowset_release(item->open);
         }
         buf_close(&item->record);
+        shared_seal_close(&item->shared);
     }
     FAILPOINT("part.prepared_before_reply");
     call->done(call->data, err);
@@ -192,9 +209,18 @@ static int check_blocks(const struct rowset_meta *meta)
     return at == meta->bytes ? 0 : TG_INVALID;
 }
 
-static int make_record(const struct rowset_meta *meta, bool is_inline, struct slice content,
-                       struct buf *record)
+static int make_record(struct seal_item *item, const struct msg_replicate *message,
+                       const struct rowset_meta *meta, bool is_inline, struct slice content)
 {
+    if (rowset_is_shared(meta)) {
+        const bool listed = message->tablet_count > 0;
+        if (!is_inline || message->seal_count > 1)
+            return TG_INVALID;
+        return shared_seal_init(&item->shared, meta, content,
+                                listed ? message->tablets : &meta->tablet,
+                                listed ? message->tablet_count : 1);
+    }
+    struct buf *record = &item->record;
     TG_CHECK(!is_inline || content.len <= ROWSET_INLINE_BYTES_MAX);
     struct buf encoded = BUF_INIT;
     record_encode_checked(rowset_meta_record, meta, &encoded);
@@ -213,7 +239,8 @@ static int make_record(const struct rowset_meta *meta, bool is_inline, struct sl
 }
 
 /* Verifies length and digest, then flushes or inlines the tail. Requires open->lock. */
-static int finish_content(struct seal_item *item, const struct rowset_meta *meta)
+static int finish_content(struct seal_item *item, const struct msg_replicate *message,
+                          const struct rowset_meta *meta)
 {
     struct open_rowset *open = item->open;
     if (open->err != 0)
@@ -235,21 +262,21 @@ static int finish_content(struct seal_item *item, const struct rowset_meta *meta
         err = open_rowset_flush(item->call->store, open);
     item->extents = open->extents;
     if (err == 0)
-        err =
-            make_record(meta, is_inline, slice_of(open->tail.data, open->tail.len), &item->record);
+        err = make_record(item, message, meta, is_inline, buf_slice(&open->tail));
     return err;
 }
 
-static int start_item(struct seal_item *item, const struct rowset_meta *meta)
+static int start_item(struct seal_item *item, const struct msg_replicate *message,
+                      const struct rowset_meta *meta)
 {
     int err = check_blocks(meta);
     if (err != 0)
         return err;
     item->open = open_table_find(item->call->store->open, meta->tablet, meta->rowset);
     if (item->open == NULL)
-        return make_record(meta, true, slice_of(NULL, 0), &item->record);
+        return make_record(item, message, meta, true, slice_of(NULL, 0));
     pthread_mutex_lock(&item->open->lock);
-    err = finish_content(item, meta);
+    err = finish_content(item, message, meta);
     if (err == 0 && item->open->pending > 0) {
         TG_CHECK(item->open->sealing && item->open->waiter == NULL);
         item->waiter.ready = extents_ready;
@@ -292,8 +319,8 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         item->bytes = meta->bytes;
         item->is_empty = meta->bytes == 0 && digest_equal(&meta->digest, &empty_digest);
         call->count = i + 1;
-        record_error(call, start_item(item, meta));
-        call->work.bytes += item->record.len + STORE_KEY_MAX * 4;
+        record_error(call, start_item(item, message, meta));
+        call->work.bytes += item->record.len + item->shared.value.len + STORE_KEY_MAX * 4;
     }
     count_down(call);
 }

@@ -85,7 +85,7 @@ static int check_message(struct store *store, const struct msg_replicate *messag
         return TG_INVALID;
     for (uint32_t i = 0; i < message->piece_count; i++) {
         bytes += message->pieces[i].len;
-        if (message->pieces[i].offset > INT64_MAX)
+        if (message->pieces[i].offset > INT64_MAX || message->pieces[i].tablet == 0)
             return TG_INVALID;
     }
     if (bytes != payload.len || message->txn == 0 || message->rowset == 0)
@@ -93,7 +93,7 @@ static int check_message(struct store *store, const struct msg_replicate *messag
     for (uint32_t i = 0; i < message->seal_count; i++) {
         const struct rowset_meta *seal = &message->seals[i];
         if (seal->txn != message->txn || seal->rowset != message->rowset ||
-            seal->table != message->table)
+            seal->table != message->table || seal->tablet == 0)
             return TG_INVALID;
     }
     for (uint32_t i = 0; i < message->piece_count; i++) {

@@ -20,6 +20,7 @@
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_open.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/store/version_store.h"
@@ -163,6 +164,12 @@ static int open_databases(struct store *store)
         err = lmdb_env_database(&store->meta, "manifest", &store->db_manifest);
     if (err == 0)
         err = lmdb_env_database(&store->meta, "summary", &store->db_summary);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "shared", &store->db_shared);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "shared_block", &store->db_shared_block);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "shared_pack", &store->db_shared_pack);
     for (int i = 0; i < BLOCK_CLASSES && err == 0; i++)
         err = lmdb_env_database(&store->blocks[i], "block", &store->db_block[i]);
     return err;
@@ -286,6 +293,9 @@ static void resume_leak_drops(struct store *store)
 {
     for (tablet_id tablet = 0; (tablet = rowset_drop_next_leaked(store, tablet)) != 0;)
         store_resume_leak_drop(store, tablet);
+    int err = shared_store_sweep(store, 0, UINT64_MAX, NULL);
+    if (err != 0)
+        log_warn("store", "delete_failed error=%s", tg_err_name(err));
 }
 
 /* The block environments are created only once the header of `meta` is durable. */

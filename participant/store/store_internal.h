@@ -34,6 +34,9 @@ struct store {
     MDB_dbi db_run;
     MDB_dbi db_manifest;
     MDB_dbi db_summary;
+    MDB_dbi db_shared;
+    MDB_dbi db_shared_block;
+    MDB_dbi db_shared_pack;
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
@@ -45,5 +48,15 @@ struct store {
 
 /* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
+
+/* A frame in chunks of one page, under keys of the form of store_key_pack (pack_store.c). Both changes
+ * return the stored size. */
+uint64_t chunks_put(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                    version_t last, struct slice frame);
+uint64_t chunks_delete(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                       version_t after, version_t until);
+/* Appends the first frame that ends above `after`, and returns its `last`, or 0. */
+version_t chunks_get(struct lmdb_txn *txn, MDB_dbi database, tablet_id tablet, uint64_t series,
+                     version_t after, struct buf *out);
 
 #endif

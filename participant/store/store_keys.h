@@ -17,6 +17,10 @@
  *     run      │ tablet 8 │ part 8 │             → struct rowset_value; empty while unfinished
  *     manifest │ tablet 8 │                      → a record (tablet/manifest.h)
  *     summary  │ tablet 8 │ rowset 8 │ fingerprint 8 │ block 8 │ → a record (index/block_summary.h)
+ *     shared   │ rowset 8 │                      → a record (shared_store.h), as are:
+ *     shared_block │ table 8 │ 0 8 │ rowset 8 │  → a shared block that is not packed
+ *                  │ table 8 │ last version 8 │ id 8 │ → the rowset ids in a pack of them
+ *     shared_pack  │ table 8 │ last version 8 │ id 8 │ offset 8 │ → a chunk of that pack
  *   environments blocks-64k and blocks-256k
  *     block    │ tablet 8 │ rowset 8 │ offset 8 │→ content starting at that offset
  *

@@ -11,6 +11,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "participant/store/shared_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/store/version_batch.h"
@@ -36,6 +37,7 @@ struct bind_work {
     uint8_t *status;
     version_store_done done;
     void *data;
+    struct shared_binder shared;
     bool may_batch;
     struct bound_tablet *tablets;
     MDB_dbi database;            /* of the current bind's record */
@@ -88,6 +90,17 @@ static bool same_version(const struct version_value *value, const struct publish
     return true;
 }
 
+static bool read_shared(struct bind_work *self, const struct publish_bind *bind, uint32_t i,
+                        bool or_bound)
+{
+    struct bind_staged *staged = &self->staged[i];
+    *staged = (struct bind_staged){0};
+    staged->sealed =
+        shared_binder_find(&self->shared, bind->txn, bind->tablet, bind->rowsets[i].rowset,
+                           or_bound, &staged->digest, &staged->bytes);
+    return staged->sealed;
+}
+
 /* Determines whether the bind's i-th rowset is sealed. If the staged or version record is corrupt,
  * falls back to the rowset record, which exists from seal to drop. */
 static void read_staged(struct bind_work *self, struct lmdb_txn *txn,
@@ -97,7 +110,8 @@ static void read_staged(struct bind_work *self, struct lmdb_txn *txn,
     struct slice bytes;
     struct staged_value staged;
     struct rowset_value value;
-    self->staged[i] = (struct bind_staged){0};
+    if (read_shared(self, bind, i, corrupt))
+        return;
     store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, bind->tablet);
     if (lmdb_txn_get(txn, self->store->db_staged, store_key_slice(&key), &bytes)) {
         if (staged_value_decode(store_key_slice(&key), bytes, &staged) == 0) {
@@ -182,8 +196,10 @@ static int read_facts(struct bind_work *self, struct lmdb_txn *txn, struct publi
     facts->staged = self->staged;
     self->database = self->store->db_version;
     if (bind->version <= facts->last && !read_bound(self, txn, bind, facts)) {
-        /* No record would own rowsets that were staged again, so they are left as garbage. */
-        memset(self->staged, 0, bind->rowset_count * sizeof *self->staged);
+        /* No record would own rowsets that were staged again, so they are left as garbage. Shared ones
+         * need none. */
+        for (uint32_t i = 0; i < bind->rowset_count; i++)
+            (void)read_shared(self, bind, i, false);
         return txn->err;
     }
     uint64_t staged_bytes = 0;
@@ -204,7 +220,9 @@ static int unstage(struct bind_work *self, struct lmdb_txn *txn, const struct pu
         struct store_key key;
         store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, bind->tablet);
         if (self->staged[i].sealed &&
-            digest_equal(&self->staged[i].digest, &bind->rowsets[i].digest))
+            digest_equal(&self->staged[i].digest, &bind->rowsets[i].digest) &&
+            !shared_binder_bind(&self->shared, bind->tablet, bind->rowsets[i].rowset,
+                                bind->version))
             lmdb_txn_delete(txn, self->store->db_staged, store_key_slice(&key));
     }
     return txn->err;
@@ -291,12 +309,14 @@ static int bind_apply(struct store_work *work, struct lmdb_txn *txn)
 {
     struct bind_work *self = (struct bind_work *)work;
     self->may_batch = version_batch_allowed(self->store, txn);
+    self->shared = (struct shared_binder){.store = self->store, .txn = txn};
     /* An error aborts the transaction, which may already contain earlier binds of this message. */
     for (uint32_t i = 0; i < self->count && txn->err == 0; i++) {
         int err = apply_bind(self, txn, &self->binds[i], &self->status[i]);
         if (err != 0)
             txn->err = err;
     }
+    shared_binder_close(&self->shared);
     write_tablets(self, txn);
     if (txn->err != 0)
         return txn->err;
@@ -474,23 +494,6 @@ static int walk_tablet(struct walk *walk, tablet_id tablet, version_t *first_mis
         log_error("store", "corrupt records tablet=%lu last=%lu first_missing=%lu", tablet, last,
                   *first_missing);
     return err;
-}
-
-version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet)
-{
-    struct lmdb_cursor cursor;
-    struct store_key key;
-    uint64_t numbers[2];
-    struct checkpoint checkpoint;
-    version_t last = checkpoint_get(store, txn, tablet, &checkpoint) == 0 ? checkpoint.version : 0;
-    if (!lmdb_cursor_open(&cursor, txn, store->db_version))
-        return 0;
-    store_key_version(&key, tablet, UINT64_MAX);
-    if (lmdb_cursor_seek_back(&cursor, store_key_slice(&key)) &&
-        store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == tablet && numbers[1] > last)
-        last = numbers[1];
-    lmdb_cursor_close(&cursor);
-    return last;
 }
 
 static int walk_open(struct store *store, struct walk **walk)

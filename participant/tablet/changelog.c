@@ -33,7 +33,7 @@ version_t changelog_expired(const struct tablet_state *state)
 uint64_t changelog_bytes(const struct tablet_state *state, version_t until)
 {
     const struct checkpoint *packs = &state->map.checkpoint;
-    unsigned __int128 packed = until > packs->trimmed ? packs->bytes : 0;
+    unsigned __int128 packed = until > packs->trimmed ? packs->bytes + packs->shared_bytes : 0;
 
     if (packed > 0 && until < packs->version)
         packed = packed * (until - packs->trimmed) / (packs->version - packs->trimmed);
@@ -148,9 +148,20 @@ bool changelog_next(struct changelog_cursor *c)
 int changelog_close(struct changelog_cursor *c)
 {
     pack_close(&c->pack);
+    shared_cursor_close(&c->shared);
     free(c->owned);
     c->owned = NULL;
     return c->err;
+}
+
+static int verify_shared(struct changelog_cursor *c, const struct publish_rowset *rowset,
+                         bool (*progress)(void *data, uint64_t bytes), void *data)
+{
+    struct pack_rowset read = {0};
+    int err = shared_store_read(c->state->store, &c->shared, c->state->tablet, rowset, &read);
+
+    record_close(pack_rowset_record, &read);
+    return err != 0 || progress(data, c->entry.bytes) ? err : TG_CANCELED;
 }
 
 int changelog_verify(struct changelog_cursor *c, uint32_t index,
@@ -184,6 +195,8 @@ int changelog_verify(struct changelog_cursor *c, uint32_t index,
     }
     if (packed == NULL || index >= packed->embedded_count)
         return err;
+    if (pack_rowset_is_shared(&packed->embedded[index]))
+        return verify_shared(c, rowset, progress, data);
     const struct buf *content = &packed->embedded[index].content;
     struct digest digest = digest_of(content->data, content->len);
     if (!digest_equal(&digest, &rowset->digest))
@@ -273,6 +286,10 @@ static int classify(const struct tablet_state *state, struct pack_entry *entry)
     for (uint32_t i = 0; i < bind->rowset_count && entry->kind != ENTRY_RESIDENT && err == 0; i++) {
         struct rowset_reader reader;
 
+        if (shared_store_has(state->store, bind->rowsets[i].rowset)) {
+            entry->embedded_count += entry->kind == ENTRY_EMBEDDED;
+            continue;
+        }
         err = rowset_reader_open_version(state->store, state->tablet, bind->version,
                                          bind->rowsets[i].rowset, &reader);
         if (err != 0)
@@ -283,7 +300,9 @@ static int classify(const struct tablet_state *state, struct pack_entry *entry)
             entry->kind = ENTRY_RESIDENT;
         else if (reader.meta->bytes > ROWSET_INLINE_BYTES_MAX)
             entry->kind = ENTRY_EXTERNAL;
-        if (entry->kind == ENTRY_EMBEDDED)
+        if (entry->kind == ENTRY_EMBEDDED && rowset_is_shared(reader.meta))
+            entry->embedded_count++;
+        else if (entry->kind == ENTRY_EMBEDDED)
             err =
                 embed(&reader, &bind->rowsets[i].digest, &entry->embedded[entry->embedded_count++]);
         rowset_reader_close(&reader);
@@ -336,6 +355,30 @@ int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t 
     return err == 0 && pack->count == 0 ? c->err : err;
 }
 
+/* Fills in the shared rowsets. Ends the pack once it is full, or before an entry that is unreadable. */
+static int embed_shared(struct changelog_cursor *c, struct pack *pack)
+{
+    uint64_t bytes = 0;
+    uint32_t count = 0;
+    int err = 0;
+
+    for (; count < pack->count && bytes < PACK_TARGET_BYTES && err == 0; count += err == 0) {
+        struct pack_entry *entry = &pack->entries[count];
+
+        for (uint32_t i = 0; i < entry->embedded_count && err == 0; i++) {
+            struct pack_rowset *rowset = &entry->embedded[i];
+
+            if (pack_rowset_is_shared(rowset))
+                err = shared_store_read(c->state->store, &c->shared, c->state->tablet,
+                                        &entry->bind.rowsets[i], rowset);
+            bytes += rowset->meta.len + rowset->content.len;
+        }
+    }
+    while (pack->count > count)
+        record_close(pack_entry_record, &pack->entries[--pack->count]);
+    return count > 0 && rowset_error_is_corruption(err) ? 0 : err;
+}
+
 int changelog_export(const struct tablet_state *state, version_t after, version_t until,
                      struct buf *out)
 {
@@ -345,6 +388,8 @@ int changelog_export(const struct tablet_state *state, version_t after, version_
 
     changelog_open_stored(&cursor, state, after, until);
     int err = changelog_next_pack(&cursor, &pack, &bytes);
+    if (err == 0)
+        err = embed_shared(&cursor, &pack);
     changelog_close(&cursor);
     if (err == 0 && pack_last(&pack) != 0)
         err = pack_encode(&pack, out);

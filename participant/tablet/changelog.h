@@ -11,6 +11,7 @@
 #define TG_PARTICIPANT_TABLET_CHANGELOG_H
 
 #include "participant/store/pack.h"
+#include "participant/store/shared_store.h"
 #include "participant/tablet/tablet_set.h"
 
 /* The changelog has all entries above this version. Runs can be rebuilt only if it is 0. */
@@ -48,6 +49,7 @@ struct changelog_cursor {
     struct pack pack;
     const struct pack_entry *packed;
     struct publish_rowset *owned;
+    struct shared_cursor shared;
 };
 
 /* Iterates over the entries in (after, until]. The state must outlive the cursor. Entries up to changelog_start may be trimmed at any time, unless an older state is open. */

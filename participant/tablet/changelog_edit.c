@@ -47,9 +47,14 @@ static int advance(struct changelog_change *change, const struct pack *pack)
     struct checkpoint *checkpoint = &change->checkpoint;
     int err = 0;
 
-    for (uint32_t i = 0; i < pack->count && err == 0; i++)
-        if (pack->entries[i].kind != ENTRY_EMBEDDED)
-            err = changelog_change_keep(change, &pack->entries[i].bind, pack->entries[i].kind);
+    for (uint32_t i = 0; i < pack->count && err == 0; i++) {
+        const struct pack_entry *entry = &pack->entries[i];
+
+        if (entry->kind != ENTRY_EMBEDDED)
+            err = changelog_change_keep(change, &entry->bind, entry->kind);
+        else if (entry->embedded_count == 1 && pack_rowset_is_shared(entry->embedded))
+            checkpoint->shared_bytes += entry->bind.bytes;
+    }
     if (pack->trimmed == 0) {
         checkpoint->version = pack_chain(pack, UINT64_MAX, &checkpoint->chain);
     } else {
@@ -101,6 +106,9 @@ int changelog_pack(struct tablet_set *set, const struct tablet_state *state,
     changelog_close(&cursor);
     if (err == 0 && change.packs.len > 0)
         err = tablet_set_change(set, state, &change, NULL);
+    if (err == 0 && change.checkpoint.shared_bytes > change.before.shared_bytes)
+        err = shared_store_pack(state->store, change.table, change.checkpoint.version,
+                                &sum.read_bytes, &sum.written_bytes);
     if (err == 0)
         *stats = sum;
     else if (rowset_error_is_corruption(err))
@@ -110,6 +118,19 @@ int changelog_pack(struct tablet_set *set, const struct tablet_state *state,
 }
 
 /* ---- trimming ---- */
+
+/* Interpolates the bytes of the shared rowsets that remain when a checkpoint's range has shrunk. */
+static void shrink_shared_bytes(struct changelog_change *change)
+{
+    const struct checkpoint *before = &change->before;
+    struct checkpoint *after = &change->checkpoint;
+
+    after->shared_bytes =
+        after->version <= after->trimmed || before->version <= before->trimmed
+            ? 0
+            : (uint64_t)((unsigned __int128)before->shared_bytes *
+                         (after->version - after->trimmed) / (before->version - before->trimmed));
+}
 
 /* The highest version, at most `trimmed`, up to which all resident entries are kept. */
 static version_t referenced_prefix(const struct tablet_state *state)
@@ -157,6 +178,7 @@ static int plan_trim(const struct tablet_state *state, version_t through,
     TG_CHECK(version_map_count(map, state->manifest->trim_mark) <= checkpoint->resident);
     if (change->until > checkpoint->version)
         err = changelog_find(state, change->until, &checkpoint->version, &checkpoint->chain);
+    shrink_shared_bytes(change);
     uint32_t end = version_map_count(map, change->until);
     for (uint32_t i = version_map_count(map, change->after); i < end && err == 0; i++) {
         struct publish_bind bind;
@@ -206,6 +228,7 @@ static int truncate_packs(const struct tablet_state *state, version_t keep,
     uint64_t unused = 0;
     int err = changelog_find(state, keep, &checkpoint->version, &checkpoint->chain);
 
+    shrink_shared_bytes(change);
     if (err != 0 || checkpoint->version <= checkpoint->trimmed)
         return err;
     err = pack_store_read(state->store, state->tablet, checkpoint->version - 1, &pack, &unused);
@@ -287,6 +310,7 @@ int changelog_repair(struct tablet_set *set, tablet_id tablet, struct slice expo
     struct tablet_state state;
     struct pack pack;
     uint64_t unused = 0;
+    uint32_t shared;
     int err = receive(tablet, exported, &pack);
 
     tablet_set_state(set, tablet, &state);
@@ -298,6 +322,8 @@ int changelog_repair(struct tablet_set *set, tablet_id tablet, struct slice expo
     if (err == 0 &&
         (contradicts(&state, &pack, pack.prev) || contradicts(&state, &pack, pack_last(&pack))))
         err = TG_DIGEST;
+    if (err == 0)
+        err = shared_store_import(state.store, &pack, &shared);
     if (err == 0)
         err = add_pack(&change, &pack, &unused);
     if (err == 0)
@@ -357,6 +383,29 @@ static bool continues(const struct changelog_import *import, const struct pack *
     return pack->trimmed == (import->after < checkpoint->trimmed ? checkpoint->trimmed : 0);
 }
 
+static int stage_pack(struct changelog_import *import, struct pack *pack, struct slice exported)
+{
+    struct changelog_change *change = &import->change;
+    struct buf stripped = BUF_INIT;
+    uint64_t unused = 0;
+    uint32_t shared;
+    int err = shared_store_import(import->store, pack, &shared);
+
+    if (err == 0 && shared > 0) {
+        err = shared_store_pack(import->store, change->table, pack_last(pack), &unused, &unused);
+        if (err == 0 && (err = pack_encode(pack, &stripped)) == 0)
+            exported = buf_slice(&stripped);
+    }
+    const struct encoded_pack borrowed = {
+        .last = pack_last(pack),
+        .bytes = {.data = (uint8_t *)(uintptr_t)exported.data, .len = exported.len}};
+    if (err == 0)
+        err = pack_store_stage(import->store, change->tablet, change->checkpoint.series, &borrowed,
+                               &change->checkpoint.bytes);
+    buf_close(&stripped);
+    return err;
+}
+
 int changelog_import_add(struct changelog_import *import, struct slice exported,
                          int (*stage)(void *data, const struct publish_bind *entry), void *data)
 {
@@ -369,14 +418,8 @@ int changelog_import_add(struct changelog_import *import, struct slice exported,
     for (uint32_t i = 0; i < pack.count && err == 0; i++)
         if (pack.entries[i].kind != ENTRY_EMBEDDED)
             err = stage(data, &pack.entries[i].bind);
-    if (err == 0 && pack.trimmed == 0) {
-        const struct encoded_pack borrowed = {
-            .last = pack_last(&pack),
-            .bytes = {.data = (uint8_t *)(uintptr_t)exported.data, .len = exported.len}};
-
-        err = pack_store_stage(import->store, change->tablet, change->checkpoint.series, &borrowed,
-                               &change->checkpoint.bytes);
-    }
+    if (err == 0 && pack.trimmed == 0)
+        err = stage_pack(import, &pack, exported);
     if (err == 0 && (err = advance(change, &pack)) == 0)
         import->after = pack_last(&pack);
     pack_close(&pack);

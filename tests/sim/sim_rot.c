@@ -73,6 +73,12 @@ static unsigned rot_run(struct sim_participant *participant, tablet_id tablet)
     return flipped;
 }
 
+static bool is_shared(const struct store *store, MDB_dbi database)
+{
+    return database == store->db_shared || database == store->db_shared_block ||
+           database == store->db_shared_pack;
+}
+
 /* Corrupt records are skipped: flipping the same bit again would repair them. */
 static bool is_intact(const struct store *store, MDB_dbi database, const struct lmdb_cursor *at)
 {
@@ -82,7 +88,7 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
     struct rowset_value rowset;
     struct slice record;
     if (database == store->db_manifest || database == store->db_pack ||
-        database == store->db_checkpoint)
+        database == store->db_checkpoint || is_shared(store, database))
         return record_value_decode(at->key, at->value, &record) == 0;
     if (database == store->db_tablet)
         return tablet_value_decode(at->key, at->value, &tablet) == 0;
@@ -97,9 +103,10 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
 static unsigned rot_record(struct sim_participant *participant, tablet_id tablet)
 {
     struct store *store = participant->core.store;
-    const MDB_dbi databases[] = {store->db_tablet, store->db_staged,    store->db_version,
-                                 store->db_rowset, store->db_run,       store->db_manifest,
-                                 store->db_pack,   store->db_checkpoint};
+    const MDB_dbi databases[] = {store->db_tablet,       store->db_staged,     store->db_version,
+                                 store->db_rowset,       store->db_run,        store->db_manifest,
+                                 store->db_pack,         store->db_checkpoint, store->db_shared,
+                                 store->db_shared_block, store->db_shared_pack};
     unsigned kind = below(participant, sizeof databases / sizeof *databases);
     unsigned skip = below(participant, 8);
     unsigned bit = sim_world_chance(&participant->net->world, 500)
@@ -110,7 +117,7 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
     struct store_key key;
     struct buf bytes = BUF_INIT;
     size_t value_at = 0;
-    store_key_tablet(&key, kind == 1 ? 0 : tablet);
+    store_key_tablet(&key, kind == 1 || is_shared(store, databases[kind]) ? 0 : tablet);
     if (lmdb_txn_read(&store->meta, &txn) != 0)
         return 0;
     if (lmdb_cursor_open(&cursor, &txn, databases[kind])) {

@@ -12,6 +12,7 @@
 
 #include "common/base/check.h"
 #include "common/catalog/rowset.h"
+#include "common/codec/record.h"
 #include "participant/block/rowset_block.h"
 
 enum { ROWS = 600, FILE_MAX = 256 * 1024, PATH_BYTES = 4096, COLUMNS_MOST = 32 };
@@ -309,6 +310,47 @@ static void test_v1_rowset_metadata(void **state)
     buf_close(&fresh);
 }
 
+static int decode_changed(const struct buf *encoded, size_t from_end, uint8_t value)
+{
+    static uint8_t bytes[FILE_MAX];
+    struct rowset_meta meta;
+    memcpy(bytes, encoded->data, encoded->len);
+    bytes[encoded->len - from_end] = value;
+    int err = record_decode(rowset_meta_record, slice_of(bytes, encoded->len), &meta);
+    rowset_meta_close(&meta);
+    return err;
+}
+
+static void test_shared_rowset_metadata(void **state)
+{
+    (void)state;
+    struct rowset_meta whole = {.rowset = 70000, .table = 9, .txn = 5, .load_no = 1, .bytes = 900};
+    struct rowset_meta view, back;
+    struct rowset_block_ref block;
+    struct buf fresh = BUF_INIT;
+    static uint8_t bytes[FILE_MAX];
+    rowset_range_add(&whole, (struct rowset_range){.tablet = 12, .rows = 300});
+    rowset_range_add(&whole, (struct rowset_range){.tablet = 11, .rows = 7, .delete_rows = 2});
+    TG_CHECK(rowset_meta_add_block(&whole, 0, 900, 307, 0, slice_str("a"), slice_str("z")) == 0);
+    assert_true(rowset_meta_view(&whole, 11, &view, &block));
+    rowset_meta_encode(&view, &fresh);
+    size_t len = golden_file("rowset-meta-v1-level2.bin", &fresh, bytes);
+    assert_int_equal(len, fresh.len);
+    assert_memory_equal(bytes, fresh.data, len);
+    assert_int_equal(record_decode(rowset_meta_record, slice_of(bytes, len), &back), 0);
+    assert_int_equal(back.first_row, 300);
+    assert_int_equal(back.rows, 7);
+    assert_int_equal(back.shared_rows, 307);
+
+    /* The last range must be the one that the other fields describe. */
+    assert_int_equal(decode_changed(&fresh, 12, 13), TG_CORRUPT);
+    assert_int_equal(decode_changed(&fresh, 4, 8), TG_CORRUPT);
+    assert_int_equal(decode_changed(&fresh, 2, 1), TG_CORRUPT);
+    rowset_meta_close(&back);
+    rowset_meta_close(&whole);
+    buf_close(&fresh);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -316,6 +358,7 @@ int main(void)
         cmocka_unit_test(test_v1_encodings),
         cmocka_unit_test(test_level2_encodings),
         cmocka_unit_test(test_v1_rowset_metadata),
+        cmocka_unit_test(test_shared_rowset_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
