@@ -177,7 +177,7 @@ static int measure_version(struct compaction *work, struct version_view rowsets,
             return err;
         const struct rowset_meta *meta = reader.meta;
         cost->rows += meta->rows;
-        cost->bytes += meta->bytes;
+        cost->bytes += rowset_own_bytes(meta);
         cost->lookups = cost->lookups || meta->rules.len > 0;
         for (uint32_t j = 0; j < meta->block_count; j++) {
             const struct rowset_block_ref *block = &meta->blocks[j];
@@ -444,7 +444,7 @@ static int add_restored(struct compaction *work, struct inputs *inputs, version_
         if (err != 0)
             break;
         inputs->cost.rows += reader.meta->rows;
-        inputs->cost.bytes += reader.meta->bytes;
+        inputs->cost.bytes += rowset_own_bytes(reader.meta);
         rowset_reader_close(&reader);
     }
     return err;

@@ -9,7 +9,7 @@
  * A tablet becomes active when it gets a visible version, loses its runs or receives an order. It stays
  * active until it is idle and nothing is left to do. Two threads each visit the active tablets in turn.
  * One only flushes, so that a long merge does not let the tails grow. It takes the tablets of a table
- * together, so that they share a commit. On each visit, the other:
+ * together, so that they share decoded blocks and a commit. On each visit, the other:
  *
  *   1. Stores the leader's newest retention record, clustering mark and trim mark in the manifest.
  *   2. Trims the changelog, once no reader has an older manifest that needs the expired entries.

@@ -9,15 +9,27 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/base/check.h"
 #include "common/base/endian.h"
+#include "common/base/hash.h"
 #include "common/base/memory_account.h"
 #include "common/catalog/row_key.h"
 #include "common/types/type_widen.h"
 #include "participant/rowset/run_cursor.h"
 
-enum { UNSUITABLE = 1 }; /* a result besides 0 and errors */
+enum { UNSUITABLE = 1, FULL }; /* results besides 0 and errors */
 enum { GATHER_ROWS = 1024 };
+
+struct block_id {
+    rowset_id rowset;
+    struct digest digest;
+};
+
+struct decoded_block {
+    struct block_id id;
+    uint32_t first_row; /* in the vectors */
+    uint32_t rows;
+    UT_hash_handle hh;
+};
 
 /* The rows that the tablet has in one block. */
 struct piece {
@@ -38,11 +50,13 @@ struct flush_batch {
     struct block_decoder *decoder;
     struct buf scratch;
     size_t bytes_max;
+    uint64_t decoded_blocks;
 
     uint32_t column_count;
     uint32_t ids[COLUMNS_MAX + 1];
     struct vector *columns;
-    size_t bytes; /* of the vectors' rows */
+    struct decoded_block *blocks; /* only shared ones, by id */
+    size_t bytes;                 /* of the vectors' rows, and of `blocks` */
 
     /* The current read. */
     uint32_t key_count;
@@ -64,6 +78,13 @@ struct flush_batch *flush_batch_open(struct memory_budget *memory, size_t bytes_
 
 static void clear_rows(struct flush_batch *b)
 {
+    struct decoded_block *block = b->blocks;
+
+    HASH_CLEAR(hh, b->blocks);
+    for (struct decoded_block *next; block != NULL; block = next) {
+        next = block->hh.next;
+        memory_free(block);
+    }
     for (uint32_t i = 0; i < b->column_count; i++)
         vector_clear(&b->columns[i]);
     b->bytes = 0;
@@ -88,6 +109,11 @@ void flush_batch_close(struct flush_batch *b)
     memory_free(b->items);
     memory_account_close(b->account);
     free(b);
+}
+
+uint64_t flush_batch_decoded_blocks(const struct flush_batch *b)
+{
+    return b->decoded_blocks;
 }
 
 /* ---- decoding ---- */
@@ -129,7 +155,7 @@ static int decode_column(struct flush_batch *b, const struct block *block, uint3
     int err = block_decode_column(b->decoder, block, (uint32_t)at, out, msg);
     b->bytes += out->bytes_len - before +
                 (size_t)block->rows * (out->width > 0 ? out->width : sizeof *out->ends);
-    return err == 0 && b->bytes > b->bytes_max ? UNSUITABLE : err;
+    return err == 0 && b->bytes > b->bytes_max ? FULL : err;
 }
 
 /* Unless this returns 0, the vectors may differ in length. */
@@ -144,12 +170,40 @@ static int decode_block(struct flush_batch *b, struct rowset_reader *reader, uin
         return tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
     err = block_open(&block, bytes.data, bytes.len, msg);
     if (err == 0 && block.rows != rows)
-        return UNSUITABLE;
+        err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
+                      block.rows, rows);
     if (err == 0 && rows > VECTOR_ROWS_MAX - b->columns[0].rows)
-        return UNSUITABLE;
+        return FULL;
     for (uint32_t i = 0; i < b->column_count && err == 0; i++)
         err = decode_column(b, &block, i, msg);
+    b->decoded_blocks++;
     return err;
+}
+
+/* Finds the tablet's first row of a block in the vectors, decoding the block if necessary. */
+static int find_block(struct flush_batch *b, struct rowset_reader *reader, uint32_t index,
+                      uint32_t *first_row, struct tg_errmsg *msg)
+{
+    const struct rowset_meta *meta = reader->meta;
+    struct decoded_block *found;
+    const struct block_id id = {meta->rowset, meta->digest};
+
+    *first_row = b->columns[0].rows;
+    if (!rowset_is_shared(meta))
+        return decode_block(b, reader, index, meta->blocks[index].rows, msg);
+    HASH_FIND(hh, b->blocks, &id, sizeof id, found);
+    if (found == NULL) {
+        int err = decode_block(b, reader, index, meta->shared_rows, msg);
+
+        if (err != 0 || (found = memory_alloc(sizeof *found)) == NULL)
+            return err != 0 ? err : TG_NOMEM;
+        *found =
+            (struct decoded_block){.id = id, .first_row = *first_row, .rows = meta->shared_rows};
+        HASH_ADD(hh, b->blocks, id, sizeof id, found);
+        b->bytes += sizeof *found;
+    }
+    *first_row = found->first_row + meta->first_row;
+    return found->rows == meta->shared_rows ? 0 : UNSUITABLE;
 }
 
 /* `load` is the rowset's index in its version. */
@@ -164,10 +218,9 @@ static int add_rowset(struct flush_batch *b, struct rowset_reader *reader, versi
         struct piece piece = {.version = version,
                               .ordinal = load << ORDINAL_LOAD_SHIFT | (uint64_t)i
                                                                           << ORDINAL_BLOCK_SHIFT,
-                              .first_row = b->columns[0].rows,
                               .first_item = b->item_count,
                               .rows = meta->blocks[i].rows};
-        int err = decode_block(b, reader, i, piece.rows, msg);
+        int err = find_block(b, reader, i, &piece.first_row, msg);
 
         if (err < 0)
             tg_wrap(msg, err, "tablet %lu, rowset %lu, block %u", meta->tablet, meta->rowset, i);
@@ -280,8 +333,15 @@ int flush_batch_start(struct flush_batch *b, struct store *store, tablet_id tabl
     if (b->bytes > b->bytes_max / 32) /* or each column would keep the most that it ever held */
         close_columns(b);
     use_schema(b, schema);
-    clear_rows(b);
+    if (b->blocks == NULL)
+        clear_rows(b);
+    const bool was_empty = b->bytes == 0;
     int err = add_inputs(b, store, tablet, inputs, input_count, msg);
+
+    if (err == FULL && !was_empty) {
+        clear_rows(b);
+        err = add_inputs(b, store, tablet, inputs, input_count, msg);
+    }
     if (err == 0)
         err = sort_rows(b);
     if (err != 0) {

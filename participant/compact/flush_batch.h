@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads many small load rowsets in (key, version, ordinal) order, as a merge cursor does, by decoding them
- * into one set of vectors and sorting the row numbers. Not thread-safe. */
+ * into one set of vectors and sorting the row numbers. Decoded blocks stay for the next tablet, so a block
+ * that the tablets of a table share is decoded once. Not thread-safe. */
 #ifndef TG_PARTICIPANT_COMPACT_FLUSH_BATCH_H
 #define TG_PARTICIPANT_COMPACT_FLUSH_BATCH_H
 
@@ -25,5 +26,8 @@ int flush_batch_start(struct flush_batch *batch, struct store *store, tablet_id 
  * BIGINT. `ordinals` may be NULL. *rows is 0 at the end. Returns 0, TG_NOMEM or TG_LIMIT. */
 int flush_batch_next(struct flush_batch *batch, uint32_t max, struct vector *out,
                      struct vector *versions, struct vector *ordinals, uint32_t *rows);
+
+/* How many blocks have been decoded since the batch was opened. */
+uint64_t flush_batch_decoded_blocks(const struct flush_batch *batch);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When tails are flushed, and what flushes of small loads cost. */
 #include "participant/compact/compaction.h"
+#include "participant/rowset/rowset_writer.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/compact/replica_world.h"
@@ -170,6 +171,15 @@ static void load_tablet(tablet_id tablet, table_id table, uint32_t loads)
     }
 }
 
+static struct compaction begin_tablet(tablet_id tablet)
+{
+    struct compaction work = begin_work(first);
+
+    tablet_state_close(&work.state);
+    tablet_set_state(local->tablets, tablet, &work.state);
+    return work;
+}
+
 static version_t flushed_of(tablet_id tablet)
 {
     struct tablet_state state;
@@ -219,9 +229,7 @@ static void test_failed_flushes_leave_the_others_of_their_commit(void **state)
         load_tablet(TABLET + i, FIXTURE_TABLE, 1);
     assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
     for (tablet_id i = 0; i < SIBLINGS; i++) {
-        works[i] = begin_work(first);
-        tablet_state_close(&works[i].state);
-        tablet_set_state(local->tablets, TABLET + i, &works[i].state);
+        works[i] = begin_tablet(TABLET + i);
         compaction_prepare_flush(&works[i]);
     }
     tablet_set_discard_runs(local->tablets, &works[1].state);
@@ -236,6 +244,121 @@ static void test_failed_flushes_leave_the_others_of_their_commit(void **state)
     assert_int_equal(stored_parts(), 1);
 }
 
+/* Encodes the last `count` rows of the model between one row of each neighbour of TABLET. */
+static void encode_shared(uint32_t count, struct rowset_writer *writer, struct buf *content)
+{
+    const uint32_t stored = schema_stored_count(&world.schema);
+    struct block_encoder *encoder = block_encoder_open();
+    struct vector columns[3];
+
+    for (uint32_t i = 0; i < stored; i++)
+        vector_init(&columns[i], schema_stored_type(&world.schema, i));
+    for (uint32_t i = 0; i < count + 2; i++) {
+        const struct row row = i > 0 && i <= count ? world.rows[world.row_count - count + i - 1]
+                                                   : (struct row){.k = i == 0 ? 0 : KEYS};
+        char value[12];
+
+        snprintf(value, sizeof value, "%u", value_of(row.index));
+        rowset_maker_append_key(&columns[0], row.k);
+        assert_int_equal(row.index % 7 == 6
+                             ? vector_append_null(&columns[1])
+                             : vector_append_bytes(&columns[1], value, strlen(value)),
+                         0);
+        if (stored > 2)
+            assert_int_equal(vector_append_fixed(&columns[2], &row.deleted), 0);
+    }
+    assert_int_equal(rowset_writer_init(writer, &world.schema), 0);
+    assert_int_equal(
+        rowset_writer_segment(writer, encoder,
+                              (const struct vector *[]){columns, columns + 1, columns + 2},
+                              count + 2, content),
+        0);
+    rowset_writer_finish(writer);
+    rowset_range_add(&writer->meta, (struct rowset_range){TABLET - 1, 1, 0});
+    rowset_range_add(&writer->meta,
+                     (struct rowset_range){TABLET, count, (uint32_t)writer->meta.delete_rows});
+    rowset_range_add(&writer->meta, (struct rowset_range){TABLET + 1, 1, 0});
+    for (uint32_t i = 0; i < stored; i++)
+        vector_close(&columns[i]);
+    block_encoder_close(encoder);
+}
+
+/* Returns the size of the block. */
+static uint64_t load_shared(void)
+{
+    tablet_id tablets[SIBLINGS] = {TABLET - 1, TABLET, TABLET + 1};
+    struct rowset_writer writer;
+    struct buf content = BUF_INIT;
+    struct rowset_meta seal;
+    struct rowset_block_ref block;
+
+    encode_shared(add_random_segment(), &writer, &content);
+    writer.meta.rowset = writer.meta.txn = ++world.rowset;
+    writer.meta.table = FIXTURE_TABLE;
+    writer.meta.schema_id = writer.meta.load_no = 1;
+    assert_true(rowset_meta_view(&writer.meta, tablets[0], &seal, &block));
+    struct replicate_piece piece = {.tablet = tablets[0], .len = (uint32_t)content.len};
+    const struct msg_replicate message = {.txn = world.rowset,
+                                          .rowset = world.rowset,
+                                          .table = FIXTURE_TABLE,
+                                          .piece_count = 1,
+                                          .pieces = &piece,
+                                          .seal_count = 1,
+                                          .seals = &seal,
+                                          .tablet_count = SIBLINGS,
+                                          .tablets = tablets};
+    for (struct replica *r = first; r < first + REPLICAS; r++)
+        assert_int_equal(
+            rowset_store_replicate_wait(r->options.store, &message, buf_slice(&content)), 0);
+    world.loads[world.load_count++] = (struct publish_rowset){world.rowset, seal.digest};
+    publish(false, true);
+    for (int i = 0; i < SIBLINGS; i += 2) {
+        struct publish_bind bind = publish_bind_of(tablets[i], world.version, world.version - 1,
+                                                   world.rowset, world.loads);
+        struct publish_wait wait;
+
+        bind.visible = bind.version;
+        publish_and_wait(&(struct fixture){.store = local->store}, local->tablets, &bind, 1, &wait);
+        assert_int_equal(wait.status[0], PUBLISH_BOUND);
+    }
+    rowset_writer_close(&writer);
+    buf_close(&content);
+    return piece.len;
+}
+
+static void test_shared_blocks_are_decoded_once(void **state)
+{
+    enum { LOADS = 10 };
+
+    for (int unique = 0; unique < 2; unique++) {
+        struct flush_batch *batch = flush_batch_open(NULL, FLUSH_BATCH_BYTES);
+        uint64_t loaded_bytes = 0, read_bytes = 0;
+
+        open_world(unique, false, 1);
+        for (int i = 0; i < LOADS; i++)
+            loaded_bytes += load_shared();
+        for (tablet_id tablet = TABLET - 1; tablet <= TABLET + 1; tablet++) {
+            struct compaction work = begin_tablet(tablet);
+
+            work.batch = batch;
+            assert_int_equal(compaction_flush(&work), 0);
+            read_bytes += work.read_bytes;
+            tablet_state_close(&work.state);
+            assert_int_equal(flushed_of(tablet), LOADS);
+        }
+        assert_int_equal(flush_batch_decoded_blocks(batch), LOADS);
+        assert_in_range(read_bytes, loaded_bytes, loaded_bytes + LOADS * SIBLINGS);
+        flush_batch_close(batch);
+        /* Reads fail over to the other replica's tail, and then to the run that its merge cursor built. */
+        for (int i = 0; i < 2; i++) {
+            for (version_t v = 1; v <= LOADS; v++)
+                check_all_modes(v);
+            assert_int_equal(flush(first + 1), 0);
+        }
+        close_world(state);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -247,6 +370,7 @@ int main(void)
         cmocka_unit_test_teardown(test_tablets_with_long_tails_join_a_flush, close_world),
         cmocka_unit_test_teardown(test_failed_flushes_leave_the_others_of_their_commit,
                                   close_world),
+        cmocka_unit_test(test_shared_blocks_are_decoded_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
