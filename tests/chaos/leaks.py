@@ -14,6 +14,8 @@ VERSION_FLAGS = 9  # offset
 BATCH_FLAG = 4
 BATCH_HEADER = 34
 DIGEST = 16
+VALUE_HEADER = 9
+HOLDER = struct.Struct("<Q3x")
 
 
 def dump(environment, table):
@@ -58,6 +60,19 @@ def rowsets_of(value):
         yield rowset
 
 
+def shared_state(value):
+    """The place of a shared block, and the tablets that hold it."""
+    at, fields = VALUE_HEADER + 1, {}
+    for field in ("format", "txn", "version", "digest", "table", "last", "id"):
+        if field == "digest":
+            at += 2 + DIGEST
+        else:
+            fields[field], at = read_integer(value, at)
+    holders = value[at + 1 + (1 << value[at] - 0xC4) :]
+    place = [fields["table"], fields["last"], fields["id"]]
+    return place, [tablet for (tablet,) in HOLDER.iter_unpack(holders)]
+
+
 def inspect(data, tablets):
     """Summarizes a store for the history. `tablets` is {id: [version, digest]}, as served."""
     meta = os.path.join(data, "meta")
@@ -77,6 +92,9 @@ def inspect(data, tablets):
         "series": sorted({tuple(numbers(key)[:2]) for key, _ in dump(meta, "pack")}),
         "staged": [numbers(key) for key, _ in dump(meta, "staged")],
         "rowsets": sorted(tuple(numbers(key)) for key, _ in dump(meta, "rowset")),
+        "shared": [[*numbers(key), *shared_state(value)] for key, value in dump(meta, "shared")],
+        "places": [numbers(key) for key, _ in dump(meta, "shared_block")],
+        "frames": sorted({tuple(numbers(key)[:3]) for key, _ in dump(meta, "shared_pack")}),
         "bound": sorted(bound),
         "blocks": sorted(blocks),
         "manifests": [numbers(key)[0] for key in manifests],
@@ -85,6 +103,22 @@ def inspect(data, tablets):
         "listed": [numbers(key) for key in parts if key[8:] in manifests.get(key[:8], b"")],
         "strays": sorted(set(os.listdir(data)) - FILES),
     }
+
+
+def check_shared(node, val):
+    """Every shared block is stored where its state says, and every place has a tablet that may
+    need it. A pack keeps all of its blocks for as long as one is needed."""
+    violations = []
+    places, frames = ({tuple(place) for place in val[what]} for what in ("places", "frames"))
+    known = set(map(int, val["tablets"]))
+    named = {tuple(place) for _, place, _ in val["shared"]}
+    held = {tuple(place) for _, place, holders in val["shared"] if known.intersection(holders)}
+    packs = {place for place in places if place[1] != 0}
+    if missing := (named - places) | (packs - frames):
+        violations.append(f"{node}: missing shared blocks: {sorted(missing)[:5]}")
+    if orphans := (places - held) | (frames - packs):
+        violations.append(f"{node}: orphaned shared blocks: {sorted(orphans)[:5]}")
+    return violations
 
 
 def check_stores(facts):
@@ -103,10 +137,10 @@ def check_stores(facts):
         staged = {(tablet, rowset) for _, rowset, tablet in val["staged"]}
         if rowsets - bound - staged:
             violations.append(f"{node}: orphaned rowsets: {sorted(rowsets - bound)[:5]}")
-        if bound - rowsets:
-            violations.append(
-                f"{node}: versions without their rowsets: {sorted(bound - rowsets)[:5]}"
-            )
+        shared = {(tablet, rowset) for rowset, _, holders in val["shared"] for tablet in holders}
+        if missing := bound - rowsets - shared:
+            violations.append(f"{node}: versions without their rowsets: {sorted(missing)[:5]}")
+        violations += check_shared(node, val)
         if orphans := blocks - rowsets - staged - parts:
             violations.append(f"{node}: orphaned blocks: {sorted(orphans)[:5]}")
         if orphans := parts - listed:

@@ -228,6 +228,9 @@ class Replicas(Case):
                 "staged": [],
                 "rowsets": [[1, 7]],
                 "bound": [[1, 7]],
+                "shared": [],
+                "places": [],
+                "frames": [],
                 "blocks": [[1, 7], [1, 1 << 63]],
                 "manifests": [1],
                 "parts": [[1, 1 << 63]],
@@ -251,6 +254,20 @@ class Replicas(Case):
         self.assert_violation(leaks.check_stores([store(series=[[1, 0], [1, 1]])]))
         self.assert_valid(leaks.check_stores([store(), store(bound=[], rowsets=[], blocks=[])]))
         self.assert_violation(leaks.check_stores([store(), store(tablets={"1": [3, "y"]})]))
+
+        place = [5, 4, 7]
+        shared = {"rowsets": [], "blocks": [], "places": [place], "frames": [place]}
+        shared["shared"] = [[7, place, [1, 2]]]
+        self.assert_valid(leaks.check_stores([store(**shared)]))
+        for changed in (
+            {"places": []},
+            {"frames": []},
+            {"places": [place, [5, 0, 8]]},
+            {"frames": [place, [5, 6, 8]]},
+            {"shared": [[7, place, [2]]], "bound": []},
+            {"shared": [[8, place, [1]]]},
+        ):
+            self.assert_violation(leaks.check_stores([store(**shared | changed)]))
 
 
 class Commits(Case):
