@@ -100,6 +100,12 @@ static void close_columns(struct flush_batch *b)
     b->column_count = 0;
 }
 
+/* Frees large vectors, or each column would keep the most that it ever held. */
+static void forget_rows(struct flush_batch *b)
+{
+    (b->bytes > b->bytes_max / 32 ? close_columns : clear_rows)(b);
+}
+
 void flush_batch_close(struct flush_batch *b)
 {
     close_columns(b);
@@ -187,11 +193,12 @@ static int find_block(struct flush_batch *b, struct rowset_reader *reader, uint3
     const struct rowset_meta *meta = reader->meta;
     struct decoded_block *found;
     const struct block_id id = {meta->rowset, meta->digest};
+    const unsigned hash = load_u32le(meta->digest.bytes) + (unsigned)meta->rowset;
 
     *first_row = b->columns[0].rows;
     if (!rowset_is_shared(meta))
         return decode_block(b, reader, index, meta->blocks[index].rows, msg);
-    HASH_FIND(hh, b->blocks, &id, sizeof id, found);
+    HASH_FIND_BYHASHVALUE(hh, b->blocks, &id, sizeof id, hash, found);
     if (found == NULL) {
         int err = decode_block(b, reader, index, meta->shared_rows, msg);
 
@@ -199,7 +206,7 @@ static int find_block(struct flush_batch *b, struct rowset_reader *reader, uint3
             return err != 0 ? err : TG_NOMEM;
         *found =
             (struct decoded_block){.id = id, .first_row = *first_row, .rows = meta->shared_rows};
-        HASH_ADD(hh, b->blocks, id, sizeof id, found);
+        HASH_ADD_BYHASHVALUE(hh, b->blocks, id, sizeof id, hash, found);
         b->bytes += sizeof *found;
     }
     *first_row = found->first_row + meta->first_row;
@@ -330,16 +337,15 @@ int flush_batch_start(struct flush_batch *b, struct store *store, tablet_id tabl
 {
     struct memory_account *outer = memory_account_enter(b->account);
 
-    if (b->bytes > b->bytes_max / 32) /* or each column would keep the most that it ever held */
-        close_columns(b);
-    use_schema(b, schema);
     if (b->blocks == NULL)
-        clear_rows(b);
+        forget_rows(b);
+    use_schema(b, schema);
     const bool was_empty = b->bytes == 0;
     int err = add_inputs(b, store, tablet, inputs, input_count, msg);
 
     if (err == FULL && !was_empty) {
-        clear_rows(b);
+        forget_rows(b);
+        use_schema(b, schema);
         err = add_inputs(b, store, tablet, inputs, input_count, msg);
     }
     if (err == 0)

@@ -328,10 +328,10 @@ static uint64_t load_shared(void)
 
 static void test_shared_blocks_are_decoded_once(void **state)
 {
-    enum { LOADS = 10 };
+    enum { LOADS = 10, BATCH_BYTES = 32 * 1024 }; /* the rows fill a good part of it */
 
     for (int unique = 0; unique < 2; unique++) {
-        struct flush_batch *batch = flush_batch_open(NULL, FLUSH_BATCH_BYTES);
+        struct flush_batch *batch = flush_batch_open(NULL, BATCH_BYTES);
         uint64_t loaded_bytes = 0, read_bytes = 0;
 
         open_world(unique, false, 1);
