@@ -19,6 +19,7 @@
 #include "participant/convert/row_rules.h"
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_pipeline.h"
+#include "participant/ingest/small_load.h"
 
 enum {
     LOAD_SHARE_MIN = 4 * 1024 * 1024, /* memtable bytes, however many loads are active */
@@ -389,7 +390,8 @@ static int open_output(struct load_pipeline *pipeline)
                                          .stopped = must_stop,
                                          .ctx = pipeline};
     tablet_router_init(&pipeline->router, &pipeline->plan, emit, pipeline);
-
+    if (pipeline->on_loop)
+        pipeline->router.outputs_max = small_load_blocks_max(&pipeline->plan.schema);
     return replicator_open(&options, &pipeline->replicator);
 }
 

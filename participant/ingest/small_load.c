@@ -2,6 +2,7 @@
 /* Upper bounds on the work of a load. */
 #include "participant/ingest/small_load.h"
 
+#include "participant/ingest/tablet_router.h"
 #include <string.h>
 #include <strings.h>
 #include <sys/param.h>
@@ -98,5 +99,11 @@ bool small_load_fits(const struct load_options *options, const struct msg_txn_be
         rule_bytes = MAX(rule_bytes, schema->columns[i].id);
     return rows <= SMALL_LOAD_ROWS &&
            rows * (added_bytes(schema) + rule_bytes) <= SMALL_LOAD_ROWS_BYTES &&
-           MIN(rows, plan->tablet_count) * schema->column_count <= SMALL_LOAD_BLOCK_COLUMNS;
+           (tablet_router_may_share(plan) ||
+            MIN(rows, plan->tablet_count) <= small_load_blocks_max(schema));
+}
+
+uint32_t small_load_blocks_max(const struct schema *schema)
+{
+    return SMALL_LOAD_BLOCK_COLUMNS / schema->column_count;
 }

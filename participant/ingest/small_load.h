@@ -13,7 +13,7 @@ enum {
     SMALL_LOAD_PLAN_ENTRIES = 1024,     /* tablets and partition ranges */
     SMALL_LOAD_ROWS = 2048,             /* lines and objects, valid or not */
     SMALL_LOAD_ROWS_BYTES = 256 * 1024, /* that widths and defaults can add to the body */
-    SMALL_LOAD_BLOCK_COLUMNS = 1024     /* tablets that get rows, times columns */
+    SMALL_LOAD_BLOCK_COLUMNS = 1024     /* blocks times columns */
 };
 
 /* What can be told before the body arrives. `bytes` is its length, or 0 if that is unknown. */
@@ -22,5 +22,7 @@ bool small_load_qualifies(const struct load_options *options,
 /* The limits that depend on the number of rows, for a load that qualifies. */
 bool small_load_fits(const struct load_options *options, const struct msg_txn_begin_reply *plan,
                      struct slice body);
+/* The most tablets that may get a block of their own. Only the router can tell whether they share one. */
+uint32_t small_load_blocks_max(const struct schema *schema);
 
 #endif

@@ -29,7 +29,8 @@ void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin
 {
     struct tablet_router *r = router;
 
-    *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
+    *r = (struct tablet_router){
+        .plan = plan, .outputs_max = LOAD_TABLETS_MAX, .emit = emit, .ctx = ctx};
     memtable_init(&r->first, &plan->schema);
     r->distribution = tg_must_calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
 }
@@ -92,7 +93,7 @@ static int open_writer(const struct tablet_router *r, tablet_id tablet,
 
 static int open_output(struct tablet_router *r, uint32_t bucket)
 {
-    if (r->touched_count == LOAD_TABLETS_MAX)
+    if (r->touched_count == r->outputs_max)
         return TG_LIMIT;
     struct tablet_output *output = r->outputs[bucket] = tg_must_malloc(sizeof *output);
     r->touched[r->touched_count++] = bucket;
@@ -324,15 +325,51 @@ static int distribute(struct tablet_router *r, const struct vector *columns)
     return err;
 }
 
-static bool is_small_first(const struct tablet_router *r, const struct row_batch *batch)
+static bool fits_first(const struct tablet_router *r, const struct row_batch *batch)
 {
-    size_t bytes = 0;
+    size_t bytes = r->first.memory;
 
-    if (r->rows > 0 || batch->rows > FIRST_ROWS_MAX)
+    if (r->first.rows + batch->rows > FIRST_ROWS_MAX)
         return false;
     for (uint32_t i = 0; i < r->first.column_count; i++)
         bytes += vector_memory(&batch->columns[i]);
     return bytes <= FIRST_BYTES_MAX;
+}
+
+/* Even a small body can be several batches, such as CSV whose last line has no delimiter. */
+static bool continues_first(const struct tablet_router *r, const struct row_batch *batch)
+{
+    return r->first.rows > 0 && batch->count > 0 && tablet_router_may_share(r->plan) &&
+           r->plan->tablet_count == r->bucket_count && fits_first(r, batch);
+}
+
+/* Adds a batch to the first one. Within each bucket, its rows follow the earlier ones. */
+static int extend_first(struct tablet_router *r, const struct row_batch *batch,
+                        const uint32_t *partitions)
+{
+    const size_t bounds = (size_t)r->bucket_count + 1, held = r->starts[r->bucket_count];
+    uint32_t *starts = malloc((bounds + held) * sizeof *starts);
+
+    if (starts == NULL)
+        return TG_NOMEM;
+    uint32_t *order = starts + bounds;
+    memcpy(starts, r->starts, bounds * sizeof *starts);
+    memcpy(order, r->order, held * sizeof *order);
+    int err = reserve(r, r->first.rows + batch->rows);
+    if (err == 0) {
+        sort_by_bucket(r, batch, partitions);
+        for (uint32_t b = r->bucket_count; b-- > 0;) {
+            for (uint32_t i = r->starts[b + 1]; i-- > r->starts[b];)
+                r->order[starts[b + 1] + i] = r->first.rows + r->order[i];
+            memcpy(r->order + r->starts[b] + starts[b], order + starts[b],
+                   (starts[b + 1] - starts[b]) * sizeof *order);
+            r->starts[b + 1] += starts[b + 1];
+        }
+        r->rows += batch->count;
+        err = memtable_append(&r->first, batch->columns, NULL, batch->rows);
+    }
+    free(starts);
+    return err;
 }
 
 static int distribute_first(struct tablet_router *r)
@@ -347,8 +384,13 @@ static int distribute_first(struct tablet_router *r)
 static int flush_first(struct tablet_router *r)
 {
     struct memtable shared;
+    uint32_t outputs = 0;
     int err = 0;
 
+    for (uint32_t b = 0; r->first.rows > 0 && b < r->bucket_count; b++)
+        outputs += r->starts[b] != r->starts[b + 1];
+    if (outputs > r->outputs_max)
+        return TG_LIMIT;
     memtable_init(&shared, r->first.schema);
     for (uint32_t b = 0; r->first.rows > 0 && b < r->bucket_count && err == 0; b++) {
         if (r->starts[b] == r->starts[b + 1] || (err = open_output(r, b)) != 0)
@@ -388,12 +430,11 @@ static bool is_worth_sharing(const struct tablet_router *r, uint64_t bytes)
                replicas * bytes / tablets + replicas * overhead;
 }
 
-/* A version has at most one shared rowset, so that a bulk version keeps at most one such block. */
 static bool may_share(const struct tablet_router *r)
 {
     uint64_t bytes = 0;
 
-    if (r->plan->feature_level < 2 || r->plan->load_no > 1 || r->first.rows == 0)
+    if (!tablet_router_may_share(r->plan) || r->first.rows == 0)
         return false;
     for (uint32_t i = 0; i < r->first.column_count; i++)
         bytes +=
@@ -469,6 +510,9 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
                       const uint32_t *partitions, size_t memory_limit)
 {
     struct tablet_router *r = router;
+
+    if (continues_first(r, batch))
+        return extend_first(r, batch, partitions);
     int err = batch->rows > 0 ? distribute_first(r) : 0;
 
     if (err == 0)
@@ -483,7 +527,7 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
         err = append(r, 0, batch->columns, batch->selected, batch->count);
     } else {
         sort_by_bucket(r, batch, partitions);
-        err = is_small_first(r, batch)
+        err = r->rows == 0 && fits_first(r, batch)
                   ? memtable_append(&r->first, batch->columns, NULL, batch->rows)
                   : distribute(r, batch->columns);
     }

@@ -47,6 +47,8 @@ struct tablet_router {
     size_t memory;       /* bytes in the tablets' memtables */
     size_t memory_limit; /* of the last batch */
     uint64_t rows;       /* added so far */
+    uint32_t
+        outputs_max; /* the caller may lower it; more tablets must share a block, or fail with TG_LIMIT */
     uint32_t bucket_count;
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
     uint32_t *touched;              /* buckets with an output, in order of their first row */
@@ -62,8 +64,8 @@ struct tablet_router {
     uint32_t *buckets;
     uint32_t *starts; /* bucket_count + 1 */
     const struct vector **distribution;
-    /* A small first batch, with its order and starts above. If no other follows, the tablets get
-     * their rows one after the other and can share one memtable. */
+    /* A small first batch, with its order and starts above; further small ones may extend it. If no other
+     * follows, the tablets get their rows one after the other and can share one memtable. */
     struct memtable first;
     /* From feature level 2, they may instead share one block, which is not emitted. */
     struct buf shared; /* empty if they do not */
@@ -71,6 +73,13 @@ struct tablet_router {
     struct rowset_meta view;
     struct rowset_block_ref view_block;
 };
+
+/* Whether the tablets may share a block. A version has at most one shared rowset, so that a bulk version
+ * keeps at most one such block. */
+static inline bool tablet_router_may_share(const struct msg_txn_begin_reply *plan)
+{
+    return plan->feature_level >= 2 && plan->load_no <= 1;
+}
 
 void tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
                         tablet_router_emit *emit, void *ctx);

@@ -39,12 +39,15 @@ def create(c, model):
 
 
 def load(c, model, number):
-    """Keys repeat within a load, and a fifth of the rows of a UNIQUE table are deletes."""
+    """Keys repeat within a load, and a fifth of the rows of a UNIQUE table are deletes. Every other
+    load ends with an earlier key and no delimiter, so that row is a batch of its own."""
     rng = random.Random(number)
     body = "".join(
         f"{rng.randrange(KEYS)}\t{rng.randrange(9)}\t{value(number, i)}\t{int(i % 5 == 0)}\n"
         for i in range(40)
     )
+    if number % 2 == 0:
+        body += f"{body.split()[4]}\t9\t{value(number)}\t0"
     headers = {"columns": "k,n,v,unused" if model == "dup" else "k,n,v,__DORIS_DELETE_SIGN__"}
     for buckets in (1, 8):
         c.load_ok(f"{model}{buckets}", body.encode(), headers)
@@ -89,6 +92,28 @@ def test_reads_of_the_tail(cluster):
     wait_until("the aborted load is deleted", lambda: blocks(node) == 4 * len(MODELS))
     c.sql("DROP DATABASE d FORCE")
     wait_until("all blocks are deleted", lambda: not any(map(blocks, c.participants)))
+
+
+def test_only_a_shared_block_keeps_many_tablets_on_the_loop(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    columns = ", ".join(f"c{i} INT" for i in range(15))
+    c.sql(
+        f"CREATE TABLE t (k INT, {columns}, v STRING DEFAULT '{value(0) * 30}') DUPLICATE KEY(k) "
+        'DISTRIBUTED BY HASH(k) BUCKETS 128 PROPERTIES ("replication_num" = "1")',
+        "d",
+    )
+    node, keys = c.participants[0], b"".join(b"%d\tx\n" % k for k in range(200))
+
+    def on_loop(columns):
+        before = node.metric("tidegate_loads_on_loop_total")
+        c.load_ok("t", keys, {"columns": columns})
+        return node.metric("tidegate_loads_on_loop_total") > before
+
+    assert not any(on_loop("k,unused") for _ in range(3))  # the defaults are too large to share
+    assert blocks(node) == 0
+    wait_until("a body arrives in time for the loop", lambda: on_loop("k,v"))
+    assert blocks(node) > 0
 
 
 @pytest.mark.slow
