@@ -107,12 +107,15 @@ uint32_t rowset_range_count(const struct rowset_meta *meta)
     return (uint32_t)(meta->ranges.len / RANGE_BYTES);
 }
 
-struct rowset_range rowset_range_at(const struct rowset_meta *meta, uint32_t index)
+static inline struct rowset_range decode_range(const uint8_t *at)
 {
-    const uint8_t *at = meta->ranges.data + (size_t)index * RANGE_BYTES;
-
     return (struct rowset_range){load_u64le(at), load_u16le(at + RANGE_ROWS),
                                  load_u16le(at + RANGE_DELETE_ROWS)};
+}
+
+struct rowset_range rowset_range_at(const struct rowset_meta *meta, uint32_t index)
+{
+    return decode_range(meta->ranges.data + (size_t)index * RANGE_BYTES);
 }
 
 void rowset_range_add(struct rowset_meta *meta, struct rowset_range range)
@@ -132,8 +135,8 @@ bool rowset_meta_view(const struct rowset_meta *meta, tablet_id tablet, struct r
     struct rowset_range own = {0};
     uint32_t first_row = 0;
 
-    for (uint32_t i = 0, count = rowset_range_count(meta); i < count; i++) {
-        const struct rowset_range range = rowset_range_at(meta, i);
+    for (size_t at = 0; at + RANGE_BYTES <= meta->ranges.len; at += RANGE_BYTES) {
+        const struct rowset_range range = decode_range(meta->ranges.data + at);
 
         if (tablet == 0) {
             own.rows += range.rows;

@@ -239,9 +239,12 @@ static int take_versions(struct compaction *work, struct version_view rowsets, u
 
     while (at < rowsets.count && at < rowsets_max && !edit->run.bulk) {
         version_t version = rowsets.rowsets[at].version;
-        struct version_view view = version_view_between(rowsets, version - 1, version);
+        struct version_view view = {rowsets.rowsets + at, 1};
         struct cost cost = {0};
         bool bulk = false;
+
+        while (at + view.count < rowsets.count && view.rowsets[view.count].version == version)
+            view.count++;
         int err = measure_version(work, view, &cost, &bulk, &edit->keyed);
 
         if (err != 0)

@@ -24,6 +24,7 @@
 enum {
     PACK_BLOCKS_MIN = 16, /* fewer wait for the next call */
     PACKS_PER_CALL = 16,
+    PACK_LATER_MAX = 16, /* see collect_blocks */
     SWEEP_BLOCKS = 4096, /* examined per write transaction */
     SWEEP_TABLETS = 512, /* whose checkpoints a sweep remembers */
     SWEEP_WORK_BYTES = 64 * 1024
@@ -215,17 +216,25 @@ int shared_get(struct store *store, struct lmdb_txn *txn, struct shared_cursor *
     return read_block(store, txn, cursor, rowset, &state, &whole->meta, &whole->content);
 }
 
-bool shared_store_has(struct store *store, rowset_id rowset)
+uint32_t shared_store_count_leading(struct store *store, const rowset_id *rowsets, uint32_t count)
 {
     struct lmdb_txn txn;
     struct store_key key;
     struct slice bytes;
+    uint32_t found = 0;
 
     if (lmdb_txn_read(&store->meta, &txn) != 0)
-        return false;
-    bool found = lmdb_txn_get(&txn, store->db_shared, state_key(&key, rowset), &bytes);
+        return 0;
+    while (found < count &&
+           lmdb_txn_get(&txn, store->db_shared, state_key(&key, rowsets[found]), &bytes))
+        found++;
     lmdb_txn_abort(&txn);
     return found;
+}
+
+bool shared_store_has(struct store *store, rowset_id rowset)
+{
+    return shared_store_count_leading(store, &rowset, 1) == 1;
 }
 
 int shared_store_read(struct store *store, struct shared_cursor *cursor, tablet_id tablet,
@@ -600,6 +609,7 @@ struct packing {
     struct shared_pack pack;
     struct digest digests[SHARED_PACK_BLOCKS_MAX];
     size_t bytes;
+    uint32_t later; /* blocks that were passed over for their version */
     struct buf frame;
 };
 
@@ -611,6 +621,7 @@ static void add_to_pack(struct packing *p, struct lmdb_txn *txn, rowset_id rowse
     struct store_key key;
     int err = shared_state_get(p->store, txn, rowset, &state);
 
+    p->later += state.version > until;
     if (err == 0 && state.place.last == 0 && state.version != 0 && state.version <= until &&
         (err = get_value(txn, p->store->db_shared_block, place_key(&key, &state.place),
                          shared_block_record, block)) == 0) {
@@ -626,6 +637,8 @@ static void add_to_pack(struct packing *p, struct lmdb_txn *txn, rowset_id rowse
     shared_state_close(&state);
 }
 
+/* Every tablet asks for a pack, so this must be cheap if there is nothing to do. Rowset ids mostly grow with
+ * versions, and what lies beyond a few later blocks can wait until those are due. */
 static int collect_blocks(struct packing *p, version_t until)
 {
     struct lmdb_txn txn;
@@ -635,8 +648,8 @@ static int collect_blocks(struct packing *p, version_t until)
         return err;
     for (uint64_t at[3] = {p->place.table};
          p->pack.count < SHARED_PACK_BLOCKS_MAX && p->bytes < PACK_TARGET_BYTES &&
-         seek_key(&txn, p->store->db_shared_block, at, NULL) && at[0] == p->place.table &&
-         at[1] == 0;
+         p->later < PACK_LATER_MAX && seek_key(&txn, p->store->db_shared_block, at, NULL) &&
+         at[0] == p->place.table && at[1] == 0;
          at[2]++)
         add_to_pack(p, &txn, at[2], until);
     lmdb_txn_abort(&txn);
@@ -690,7 +703,7 @@ int shared_store_pack(struct store *store, table_id table, version_t until, uint
 
     for (int i = 0; i < PACKS_PER_CALL && more && err == 0; i++) {
         *p = (struct packing){.store = store, .place.table = table};
-        p->pack.blocks = tg_must_calloc(SHARED_PACK_BLOCKS_MAX, sizeof *p->pack.blocks);
+        p->pack.blocks = tg_must_malloc(SHARED_PACK_BLOCKS_MAX * sizeof *p->pack.blocks);
         err = collect_blocks(p, until);
         more = err == 0 && (p->pack.count >= PACK_BLOCKS_MIN || p->bytes >= PACK_TARGET_BYTES);
         if (more && (err = frame_encode(shared_pack_record, &p->pack, &p->frame)) == 0 &&

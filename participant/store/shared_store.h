@@ -34,6 +34,8 @@ void shared_cursor_close(struct shared_cursor *cursor);
 
 /* Whether the rowsets with this id are shared. False on errors. */
 bool shared_store_has(struct store *store, rowset_id rowset);
+/* How many of the ids, from the first on, that is true of. */
+uint32_t shared_store_count_leading(struct store *store, const rowset_id *rowsets, uint32_t count);
 
 /* Reads a tablet's rowset from disk into a zeroed `out`, which must be closed in any case, and checks it
  * against `digest`. Errors: TG_NOT_FOUND (not sealed here for this tablet), TG_CORRUPT, TG_NOMEM, TG_IO. */

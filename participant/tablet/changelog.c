@@ -271,11 +271,33 @@ static int embed(struct rowset_reader *reader, const struct digest *expected,
     return err != 0 ? err : out->meta.err;
 }
 
+/* Whether a rowset of the cursor's entry is shared. Also asks about the next entries, since a read
+ * transaction for each would cost as much as packing it. */
+static bool is_shared(struct changelog_cursor *c, const struct publish_bind *bind, uint32_t index)
+{
+    rowset_id ids[64];
+    struct version_view next;
+    uint32_t count = 0;
+
+    if (bind->rowset_count > 1)
+        return shared_store_has(c->state->store, bind->rowsets[index].rowset);
+    if (bind->version > c->shared_until &&
+        version_map_between(&c->state->map, bind->version - 1, c->until, 0, &next) == 0) {
+        for (; count < next.count && count < sizeof ids / sizeof *ids; count++)
+            ids[count] = next.rowsets[count].rowset;
+        count = shared_store_count_leading(c->state->store, ids, count);
+        if (count > 0)
+            c->shared_until = next.rowsets[count - 1].version;
+    }
+    return bind->version <= c->shared_until;
+}
+
 /* Sets the entry's kind and embedded rowsets. A version is resident if it has the size of a bulk
  * version, even if it was copied into a run, because rebuilt runs may refer to it instead. One that is
  * already resident stays so, even if it has no rows and the span that covered it is gone. */
-static int classify(const struct tablet_state *state, struct pack_entry *entry)
+static int classify(struct changelog_cursor *c, struct pack_entry *entry)
 {
+    const struct tablet_state *state = c->state;
     const struct publish_bind *bind = &entry->bind;
     struct rowset_meta total = {0};
     int err = 0;
@@ -286,7 +308,7 @@ static int classify(const struct tablet_state *state, struct pack_entry *entry)
     for (uint32_t i = 0; i < bind->rowset_count && entry->kind != ENTRY_RESIDENT && err == 0; i++) {
         struct rowset_reader reader;
 
-        if (shared_store_has(state->store, bind->rowsets[i].rowset)) {
+        if (is_shared(c, bind, i)) {
             entry->embedded_count += entry->kind == ENTRY_EMBEDDED;
             continue;
         }
@@ -325,7 +347,7 @@ static int take_entry(struct changelog_cursor *c, struct pack_entry *entry)
     entry->bind = c->entry;
     c->owned = NULL;
     entry->embedded = calloc(entry->bind.rowset_count + 1, sizeof *entry->embedded);
-    return entry->embedded == NULL ? TG_NOMEM : classify(c->state, entry);
+    return entry->embedded == NULL ? TG_NOMEM : classify(c, entry);
 }
 
 int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t *bytes)
@@ -337,7 +359,7 @@ int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t 
     *pack = (struct pack){0};
     if (c->err != 0 || c->after >= until)
         return c->err;
-    pack->entries = tg_must_calloc(PACK_ENTRIES_MAX, sizeof *pack->entries);
+    pack->entries = tg_must_malloc(PACK_ENTRIES_MAX * sizeof *pack->entries);
     if (sparse)
         c->until = pack->trimmed = c->start;
     int err = changelog_find(c->state, sparse ? c->start : c->after, &pack->prev, &pack->chain);
@@ -345,6 +367,7 @@ int changelog_next_pack(struct changelog_cursor *c, struct pack *pack, uint64_t 
            changelog_next(c)) {
         struct pack_entry *entry = &pack->entries[pack->count++];
 
+        *entry = (struct pack_entry){0};
         err = take_entry(c, entry);
         *bytes += ENTRY_BYTES * (1 + (uint64_t)entry->bind.rowset_count);
         for (uint32_t i = 0; i < entry->embedded_count; i++)

@@ -50,6 +50,7 @@ struct changelog_cursor {
     const struct pack_entry *packed;
     struct publish_rowset *owned;
     struct shared_cursor shared;
+    version_t shared_until; /* the map's next entries up to this start with a shared rowset */
 };
 
 /* Iterates over the entries in (after, until]. The state must outlive the cursor. Entries up to changelog_start may be trimmed at any time, unless an older state is open. */
