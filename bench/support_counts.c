@@ -86,7 +86,8 @@ static void add_node(const struct bench_node *node, bool is_coordinator, double 
         counts[BENCH_RAFT_MESSAGES] += bench_metric(&metrics, "raft_messages_sent_total");
     } else {
         counts[BENCH_PARTICIPANT_SYNCS] +=
-            SYNCS_PER_LMDB_COMMIT * bench_metric(&metrics, "store_commits_total");
+            SYNCS_PER_LMDB_COMMIT * bench_metric(&metrics, "store_commits_total") +
+            bench_metric(&metrics, "store_intent_syncs_total");
     }
     counts[BENCH_RPC_MESSAGES] += bench_metric(&metrics, "rpc_messages_sent_total");
     snprintf(io, sizeof io, "/proc/%ld/io", node->pid);

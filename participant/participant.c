@@ -227,6 +227,9 @@ static void refresh_compaction_metrics(struct participant *p)
     metrics_set_counter("tidegate_store_commits_total",
                         "LMDB transactions in the store's files; each took two disk syncs",
                         store_commits(p->core.store));
+    metrics_set_counter("tidegate_store_intent_syncs_total",
+                        "writes of small seals to the intent log; each took one disk sync",
+                        store_intent_syncs(p->core.store));
     metrics_set_gauge("tidegate_store_free_bytes", "free pages inside the store's files",
                       atomic_load(&p->core.heartbeat.reusable_bytes));
     metrics_set_gauge("tidegate_store_map_used_percent",

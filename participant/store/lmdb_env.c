@@ -76,8 +76,7 @@ int lmdb_env_commit_err(const struct lmdb_env *env, int code)
     return err;
 }
 
-/* LMDB does not sync the directory entries of the files it creates. */
-static int sync_directory(const char *path)
+int store_sync_directory(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0)
@@ -213,10 +212,11 @@ static int open_environment(struct lmdb_env *env, const char *dir)
     int dead = 0;
     if (code == 0)
         code = mdb_reader_check(env->env, &dead);
+    /* LMDB does not sync the directory entries of the files it creates. */
     if (code == 0)
-        code = sync_directory(env->path);
+        code = store_sync_directory(env->path);
     if (code == 0)
-        code = sync_directory(dir);
+        code = store_sync_directory(dir);
     return code;
 }
 
@@ -313,7 +313,7 @@ int lmdb_env_shrink(struct lmdb_env *env, uint64_t *freed_bytes, struct tg_errms
     (void)snprintf(copy_path, sizeof copy_path, COPY_PATH, env->path);
     int code = stat(path, &original) != 0 ? errno : write_copy(env, copy_path, &original, &copy);
     if (code == 0)
-        code = rename(copy_path, path) != 0 ? errno : sync_directory(env->path);
+        code = rename(copy_path, path) != 0 ? errno : store_sync_directory(env->path);
     if (code != 0) {
         (void)unlink(copy_path);
         return tg_fail(msg, lmdb_env_err(env, "shrink", code), "could not shrink \"%s\": %s%s",

@@ -72,6 +72,9 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code);
  * unknown, and a later successful sync would prove nothing. */
 int lmdb_env_commit_err(const struct lmdb_env *env, int code);
 
+/* Makes a directory's entries durable. Returns 0 or an errno code. */
+int store_sync_directory(const char *path);
+
 /* Exits the process, because continuing could lose acknowledged data. A restart recovers from what
  * is actually on disk. */
 _Noreturn void store_fatal(const char *environment, const char *what, int code);

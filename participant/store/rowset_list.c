@@ -282,5 +282,6 @@ int rowset_list_tablet(struct store *store, tablet_id tablet, struct rowset_list
 
 int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *count)
 {
+    (void)store_writer_flush(store->meta_writer); /* the list is of use on a full disk too */
     return rowset_list_tablet(store, 0, list, count);
 }

@@ -212,6 +212,20 @@ void open_table_remove(struct open_table *table, struct open_rowset *open, int e
         open_rowset_release(open);
 }
 
+void open_table_detach(struct open_table *table, tablet_id tablet, rowset_id rowset)
+{
+    pthread_mutex_lock(&table->lock);
+    struct open_rowset **link = find_link(table, tablet, rowset);
+    struct open_rowset *open = *link;
+    if (open != NULL) {
+        *link = open->next;
+        table->count--;
+    }
+    pthread_mutex_unlock(&table->lock);
+    if (open != NULL)
+        open_rowset_release(open);
+}
+
 void open_rowset_release(struct open_rowset *open)
 {
     if (atomic_fetch_sub(&open->refs, 1) != 1)

@@ -59,6 +59,8 @@ int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table
                    tablet_id tablet, struct open_rowset **open);
 /* Removes the rowset if present. Further use of it fails with `err`. */
 void open_table_remove(struct open_table *table, struct open_rowset *open, int err);
+/* Removes a rowset that is being sealed, if present, without failing it. */
+void open_table_detach(struct open_table *table, tablet_id tablet, rowset_id rowset);
 void open_rowset_release(struct open_rowset *open);
 
 /* Whether the transaction is below the low-water mark or was recently dropped. Always false for a

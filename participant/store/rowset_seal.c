@@ -163,7 +163,8 @@ static void end_call(struct seal_call *call, int err)
         shared_seal_close(&item->shared);
     }
     FAILPOINT("part.prepared_before_reply");
-    call->done(call->data, err);
+    if (call->done != NULL)
+        call->done(call->data, err);
     free(call);
 }
 
@@ -292,16 +293,17 @@ static int start_item(struct seal_item *item, const struct msg_replicate *messag
     return err;
 }
 
-void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
-                       rowset_store_done done, void *data)
+struct store_work *rowset_seal_prepare(struct store *store, const struct msg_replicate *message,
+                                       rowset_store_done done, void *data)
 {
     size_t bytes = sizeof(struct seal_call) + message->seal_count * sizeof(struct seal_item);
     struct seal_call *call = calloc(1, bytes);
     if (call == NULL) {
         done(data, TG_NOMEM);
-        return;
+        return NULL;
     }
-    call->work = (struct store_work){.apply = seal_apply, .done = seal_done};
+    call->work =
+        (struct store_work){.needs_deferred = true, .apply = seal_apply, .done = seal_done};
     call->store = store;
     call->done = done;
     call->data = data;
@@ -322,5 +324,42 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         record_error(call, start_item(item, message, meta));
         call->work.bytes += item->record.len + item->shared.value.len + STORE_KEY_MAX * 4;
     }
+    bool is_inline = atomic_load(&call->err) == 0;
+    for (uint32_t i = 0; i < call->count; i++)
+        is_inline = is_inline && !call->items[i].extents;
+    if (!is_inline) {
+        count_down(call);
+        return NULL;
+    }
+    call->done = NULL;
+    atomic_store(&call->waiting, 0);
+    return &call->work;
+}
+
+bool rowset_seal_would_write(struct store_work *prepared)
+{
+    struct seal_call *call = (struct seal_call *)prepared;
+    struct lmdb_txn txn;
+    bool writes = lmdb_txn_read(&call->store->meta, &txn) == 0;
+    for (uint32_t i = 0; i < call->count && writes; i++)
+        writes = check_item(call, &call->items[i], &txn) == 0 && !call->items[i].skip;
+    lmdb_txn_abort(&txn);
+    return writes && txn.err == 0;
+}
+
+void rowset_seal_submit(struct store_work *prepared, rowset_store_done done, void *data)
+{
+    struct seal_call *call = (struct seal_call *)prepared;
+    call->done = done;
+    call->data = data;
+    atomic_store(&call->waiting, 1);
     count_down(call);
+}
+
+void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
+                       rowset_store_done done, void *data)
+{
+    struct store_work *prepared = rowset_seal_prepare(store, message, done, data);
+    if (prepared != NULL)
+        rowset_seal_submit(prepared, done, data);
 }

@@ -11,6 +11,16 @@
 void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
                        rowset_store_done done, void *data);
 
+struct store_work;
+/* Like rowset_seal_begin, but if the seals are valid and have no extents, returns their work item for the meta
+ * writer and does not call `done`. The work item's own `done` only frees it. Otherwise returns NULL. */
+struct store_work *rowset_seal_prepare(struct store *store, const struct msg_replicate *message,
+                                       rowset_store_done done, void *data);
+/* Whether the prepared seals would be written if they were committed now. */
+bool rowset_seal_would_write(struct store_work *prepared);
+/* Commits prepared seals as rowset_seal_begin does. */
+void rowset_seal_submit(struct store_work *prepared, rowset_store_done done, void *data);
+
 enum seal_found {
     SEAL_FOUND_NOTHING,
     SEAL_FOUND_LEFTOVER, /* incomplete, being dropped, or corrupt */

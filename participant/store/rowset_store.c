@@ -10,7 +10,9 @@
 #include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/log.h"
+#include "common/base/memory_account.h"
 #include "participant/store/disk_reserve.h"
+#include "participant/store/intent_log.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_open.h"
 #include "participant/store/rowset_seal.h"
@@ -38,7 +40,8 @@ static int check_disk(struct store *store)
 
 /* Opens a rowset for its first piece. Succeeds with *open NULL if the rowset is already sealed. */
 static int begin_rowset(struct store *store, const struct msg_replicate *message,
-                        const struct replicate_piece *piece, struct open_rowset **open)
+                        const struct replicate_piece *piece, bool replays,
+                        struct open_rowset **open)
 {
     struct lmdb_txn txn;
     struct digest digest;
@@ -54,7 +57,7 @@ static int begin_rowset(struct store *store, const struct msg_replicate *message
         return err;
     if (found == SEAL_FOUND_LEFTOVER || piece->offset != 0)
         return TG_STALE;
-    err = check_disk(store);
+    err = replays ? 0 : check_disk(store);
     if (err != 0)
         return err;
     return open_table_add(store->open, message->txn, message->rowset, message->table, piece->tablet,
@@ -62,11 +65,11 @@ static int begin_rowset(struct store *store, const struct msg_replicate *message
 }
 
 static int append_piece(struct store *store, const struct msg_replicate *message,
-                        const struct replicate_piece *piece, struct slice bytes)
+                        const struct replicate_piece *piece, struct slice bytes, bool replays)
 {
     struct open_rowset *open = open_table_find(store->open, piece->tablet, message->rowset);
     if (open == NULL) {
-        int err = begin_rowset(store, message, piece, &open);
+        int err = begin_rowset(store, message, piece, replays, &open);
         if (err != 0 || open == NULL)
             return err;
     }
@@ -128,16 +131,24 @@ static void ack_pieces(struct store *store, rowset_store_done done, void *data)
     send_ack(&call->waiter);
 }
 
-void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
-                            struct slice payload, rowset_store_done done, void *data)
+/* A message that is replayed has been acknowledged, so it may use the disk's reserve. */
+static int append_pieces(struct store *store, const struct msg_replicate *message,
+                         struct slice payload, bool replays)
 {
     int err = check_message(store, message, payload);
     size_t at = 0;
     for (uint32_t i = 0; i < message->piece_count && err == 0; i++) {
         const struct replicate_piece *piece = &message->pieces[i];
-        err = append_piece(store, message, piece, slice_of(payload.data + at, piece->len));
+        err = append_piece(store, message, piece, slice_of(payload.data + at, piece->len), replays);
         at += piece->len;
     }
+    return err;
+}
+
+void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
+                            struct slice payload, rowset_store_done done, void *data)
+{
+    int err = append_pieces(store, message, payload, false);
     if (err != 0)
         done(data, err);
     else if (message->seal_count > 0)
@@ -154,13 +165,105 @@ int rowset_store_replicate_wait(struct store *store, const struct msg_replicate 
     return completion_wait(&completion);
 }
 
+/* ---- the intent log ---- */
+
+/* Whether the message is all that a replay would need: if its seals are valid, they cover exactly its pieces. */
+static bool is_self_contained(struct store *store, const struct msg_replicate *message,
+                              struct slice payload)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < message->piece_count; i++)
+        if (message->pieces[i].len == 0)
+            return false;
+    for (uint32_t i = 0; i < message->seal_count; i++) {
+        struct open_rowset *open =
+            open_table_find(store->open, message->seals[i].tablet, message->rowset);
+        if (open != NULL) {
+            open_rowset_release(open);
+            return false;
+        }
+        bytes += message->seals[i].bytes;
+    }
+    return message->seal_count > 0 && bytes == payload.len;
+}
+
+/* A repeated seal must not be refused as being in flight. */
+static void detach_sealed(struct store *store, const struct msg_replicate *message)
+{
+    for (uint32_t i = 0; i < message->seal_count; i++)
+        open_table_detach(store->open, message->seals[i].tablet, message->rowset);
+}
+
+static void seal_through_log(struct store *store, const struct msg_replicate *message,
+                             struct slice payload, rowset_store_done done, void *data)
+{
+    /* The records outlive a local load, so they must not be charged to it. */
+    struct memory_account *account = memory_account_enter(NULL);
+    const struct intent intent = {message->txn, message->rowset,
+                                  rowset_seal_prepare(store, message, done, data)};
+    if (intent.seal != NULL) {
+        struct buf encoded = BUF_INIT;
+        msg_replicate_encode(message, &encoded);
+        if (encoded.err == 0 && rowset_seal_would_write(intent.seal) &&
+            intent_log_append(store->intents, &intent, buf_slice(&encoded), payload, done, data))
+            detach_sealed(store, message);
+        else
+            rowset_seal_submit(intent.seal, done, data);
+        buf_close(&encoded);
+    }
+    memory_account_enter(account);
+}
+
+void rowset_store_load(struct store *store, const struct msg_replicate *message,
+                       struct slice payload, rowset_store_done done, void *data)
+{
+    /* The log is asked before LMDB, so an earlier seal is found even if it is committed meanwhile. */
+    if (!intent_log_accepts(store->intents, payload.len) ||
+        !is_self_contained(store, message, payload) ||
+        intent_log_has(store->intents, message->txn, message->rowset)) {
+        rowset_store_replicate(store, message, payload, done, data);
+        return;
+    }
+    int err = append_pieces(store, message, payload, false);
+    if (err != 0)
+        done(data, err);
+    else
+        seal_through_log(store, message, payload, done, data);
+}
+
+int rowset_store_replay(struct store *store, const struct intent_record *record,
+                        struct intent *intent)
+{
+    struct msg_replicate message;
+    int err = msg_replicate_decode(record->message, &message);
+    if (err != 0)
+        return err == TG_NOMEM ? err : TG_INVALID;
+    intent->txn = message.txn;
+    intent->rowset = message.rowset;
+    err = append_pieces(store, &message, record->payload, true);
+    if (err == 0) {
+        struct completion completion = COMPLETION_INIT;
+        intent->seal = rowset_seal_prepare(store, &message, completion_signal, &completion);
+        if (intent->seal != NULL)
+            completion_signal(&completion, 0);
+        err = completion_wait(&completion);
+    }
+    detach_sealed(store, &message);
+    msg_replicate_close(&message);
+    return err;
+}
+
+/* ---- lookups and holds ---- */
+
 int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, rowset_id rowset,
                       enum rowset_presence *here, struct digest *digest)
 {
     struct lmdb_txn txn;
     *here = ROWSET_ABSENT;
     memset(digest, 0, sizeof *digest);
-    int err = lmdb_txn_read(&store->meta, &txn);
+    int err = intent_log_settle(store->intents, txn_number, rowset);
+    if (err == 0)
+        err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
         return err;
     enum seal_found found = rowset_seal_find(store, &txn, txn_number, tablet, rowset, digest);

@@ -25,7 +25,7 @@ enum {
     ROWSET_OPEN_MAX = 32 * 1024          /* rowsets being written at once */
 };
 
-/* Called once, either on a writer thread or synchronously. Must not block. */
+/* Called once, either on a writer thread, on the intent log's thread or synchronously. Must not block. */
 typedef void (*rowset_store_done)(void *data, int err);
 
 /* Appends the message's pieces, whose bytes are concatenated in `payload`, and then applies its
@@ -46,11 +46,17 @@ typedef void (*rowset_store_done)(void *data, int err);
 void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
                             struct slice payload, rowset_store_done done, void *data);
 
+/* The same for the messages of loads. One that holds whole inline rowsets is acknowledged from the intent log,
+ * if that has room, and reaches LMDB later (rule 25 in docs/internals/transactions.md). Only rowset_reader_open may
+ * miss such a rowset, until it is bound. */
+void rowset_store_load(struct store *store, const struct msg_replicate *message,
+                       struct slice payload, rowset_store_done done, void *data);
+
 /* Blocking version of rowset_store_replicate. */
 int rowset_store_replicate_wait(struct store *store, const struct msg_replicate *message,
                                 struct slice payload);
 
-/* The local state of a rowset, bound or not. */
+/* The local state of a rowset, bound or not. Finding it may wait for a commit. */
 enum rowset_presence {
     ROWSET_ABSENT,
     ROWSET_LEFTOVER, /* incomplete or being dropped; resume or drop it before writing */
@@ -77,5 +83,12 @@ void rowset_store_set_low_water(struct store *store, txn_id low_water);
 
 /* Counts the open rowsets and their buffered bytes. */
 void rowset_store_open_count(struct store *store, uint64_t *rowsets, uint64_t *bytes);
+
+/* ---- for this module ---- */
+struct intent;
+struct intent_record;
+/* An intent_log_prepare. */
+int rowset_store_replay(struct store *store, const struct intent_record *record,
+                        struct intent *intent);
 
 #endif

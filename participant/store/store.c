@@ -16,6 +16,7 @@
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
+#include "participant/store/intent_log.h"
 #include "participant/store/page_cache.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_drop.h"
@@ -30,6 +31,8 @@
 #define DISK_RESERVE_BYTES (256ull << 20)
 #define WRITER_QUEUE_BYTES (32ull << 20)
 #define CACHE_BYTES        (32ull << 20)
+#define INTENT_LOG_BYTES   (2ull << 20)
+#define INTENT_DELAY_MS    100
 
 enum { RESUME_TABLETS_MAX = 256, FORMAT_BYTES = 4, LOCK_MODE = 0600, LMDB_HEADER_PAGES = 2 };
 
@@ -42,7 +45,9 @@ void store_options_init(struct store_options *options)
                                       .blocks_map_bytes = BLOCKS_MAP_BYTES,
                                       .disk_reserve_bytes = DISK_RESERVE_BYTES,
                                       .writer_queue_bytes = WRITER_QUEUE_BYTES,
-                                      .cache_bytes = CACHE_BYTES};
+                                      .cache_bytes = CACHE_BYTES,
+                                      .intent_log_bytes = INTENT_LOG_BYTES,
+                                      .intent_delay_ms = INTENT_DELAY_MS};
 }
 
 struct memory_budget *store_memory(const struct store *store)
@@ -112,7 +117,10 @@ int store_identity_save(struct store *store, const struct store_identity *identi
 {
     struct save save = {store, identity};
     /* May use the reserve: a node must be able to start on a full disk. */
-    return store_writer_run(store->meta_writer, true, IDENTITY_BYTES, apply_save, &save);
+    int err = store_writer_run(store->meta_writer, true, IDENTITY_BYTES, apply_save, &save);
+    if (err == 0 && identity->feature_level >= 2)
+        intent_log_start(store->intents);
+    return err;
 }
 
 /* ---- opening and closing ---- */
@@ -361,6 +369,10 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         store->open = open_table_init(store->options.memory);
         store->cache = rowset_cache_init(store->options.cache_bytes);
         start_writers(store);
+        store->intents = intent_log_open(store);
+        err = intent_log_replay(store->intents, rowset_store_replay, msg);
+        if (err != 0)
+            return err;
         err = resume_drops(store);
     }
     if (err == 0)
@@ -392,6 +404,7 @@ int store_open(const char *dir, const struct store_options *options, struct stor
 /* The block writers stop first: their completions may submit seals to the meta writer. */
 static void stop_writers(struct store *store)
 {
+    intent_log_stop(store->intents);
     for (int i = 0; i < BLOCK_CLASSES; i++)
         store_writer_stop(store->block_writer[i]);
     store_writer_stop(store->meta_writer);
@@ -404,6 +417,7 @@ void store_close(struct store *store)
     if (store == NULL)
         return;
     stop_writers(store);
+    intent_log_close(store->intents);
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
     rowset_cache_free(store->cache);

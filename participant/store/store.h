@@ -5,6 +5,7 @@
  *   DATA/meta         identity, tablets, versions, rowset metadata, content of small rowsets
  *   DATA/blocks-64k   content of larger rowsets, in extents of up to 65,520 bytes
  *   DATA/blocks-256k  the same, in extents of 262,128 bytes
+ *   DATA/intent-log   small seals that may not be in `meta` yet
  *
  * The rest of the API is in rowset_store.h (writing), rowset_reader.h (reading), rowset_drop.h
  * (deleting) and version_store.h (versions). All of it is thread-safe unless noted. */
@@ -16,6 +17,8 @@
 #include "common/base/err.h"
 #include "common/types/ids.h"
 
+#define STORE_INTENT_LOG "intent-log"
+
 struct memory_budget;
 struct page_cache;
 struct store;
@@ -26,6 +29,8 @@ struct store_options {
     uint64_t disk_reserve_bytes; /* new rowsets are rejected below this much free space */
     uint64_t writer_queue_bytes; /* bytes queued per writer before backpressure starts */
     uint64_t cache_bytes;        /* cache of rowset metadata and inline content */
+    uint64_t intent_log_bytes;   /* a multiple of 4 KiB; with 0, the log is only replayed */
+    uint64_t intent_delay_ms;    /* how long a seal in the intent log waits to share a commit */
     /* The node's root, or NULL. Rows that wait to be written count toward it, but are never refused. */
     struct memory_budget *memory;
     const struct page_cache *page_cache; /* borrowed */
@@ -71,7 +76,7 @@ struct store_identity {
     uint64_t pending_nonce;              /* sent but not yet acknowledged; 0 if none */
     uint64_t epoch;                      /* of the last accepted registration */
     /* The cluster's; loaded as 0. Saving level 2 raises the store's format for good, because version 0.1.0
-     * would take what that level stores for corruption. */
+     * would take what that level stores for corruption. It also starts the intent log. */
     uint32_t feature_level;
 };
 int store_identity_load(struct store *store, struct store_identity *identity);
@@ -95,6 +100,8 @@ int store_measure(struct store *store, struct store_usage *usage);
 uint64_t store_reusable_bytes(struct store *store);
 /* The LMDB transactions that have written to the store's files since they were created. */
 uint64_t store_commits(const struct store *store);
+/* The syncs of the intent log since the store was opened. */
+uint64_t store_intent_syncs(const struct store *store);
 
 /* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */
 #define RUN_PART_ID_MIN (UINT64_C(1) << 63)

@@ -9,6 +9,7 @@
 #include "participant/store/store.h"
 #include "participant/store/store_writer.h"
 
+struct intent_log;
 struct open_table;
 struct rowset_cache;
 struct disk_reserve;
@@ -40,6 +41,7 @@ struct store {
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
+    struct intent_log *intents;          /* intent_log.h */
     struct open_table *open;             /* rowsets being written: rowset_open.h */
     struct rowset_cache *cache;          /* rowset_cache.h */
     pthread_mutex_t drop_lock;           /* serializes drops, and holds against drops */

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 #include <sys/statvfs.h>
 
+#include "participant/store/intent_log.h"
 #include "participant/store/store_internal.h"
 
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes)
@@ -51,6 +52,11 @@ uint64_t store_commits(const struct store *store)
 {
     return commits_of(&store->meta) + commits_of(&store->blocks[BLOCKS_64K]) +
            commits_of(&store->blocks[BLOCKS_256K]);
+}
+
+uint64_t store_intent_syncs(const struct store *store)
+{
+    return intent_log_syncs(store->intents);
 }
 
 uint64_t store_reusable_bytes(struct store *store)

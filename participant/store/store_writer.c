@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "common/base/check.h"
@@ -20,7 +21,10 @@
 enum { RESERVE_SHARE = 32, RESERVE_PAGES_MIN = 48, RESERVE_PAGES_MAX = 16 * 1024 };
 
 enum { ADVANCE_PAGES_MIN = 16 /* fresh pages that justify an extra commit */ };
-enum { READERS_CHECK_S = 30 /* between checks for stale reader slots */ };
+enum { READERS_CHECK_MS = 30 * 1000 /* between checks for stale reader slots */ };
+
+/* Work items are deferred only while this much space remains, after a multiple of their estimated size. */
+enum { DEFER_SPARE_BYTES = 4 << 20, DEFER_SPACE_FACTOR = 4, DEFER_RETRY_MS = 1000 };
 
 struct store_writer {
     struct lmdb_env *env;
@@ -32,9 +36,15 @@ struct store_writer {
     struct store_work **last;
     uint64_t bytes; /* of queued and running work items */
     struct store_waiter *waiters;
+    struct store_work *deferred;
+    struct store_work **deferred_last;
+    uint64_t deferred_bytes;  /* of those that are not done */
+    uint64_t deferred_due_ms; /* on the monotonic clock */
+    bool deferred_failed;     /* in the last attempt */
+    uint64_t spare_bytes;     /* available after the last transaction */
     bool stopping;
     struct metric *commit_duration;
-    struct timespec check_at;  /* next check for stale readers; writer thread only */
+    uint64_t check_at_ms;      /* next check for stale readers; writer thread only */
     struct disk_estimate disk; /* writer thread only */
 };
 
@@ -127,6 +137,20 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
     return err;
 }
 
+/* Publishes what the work items will leave. Returns what they may take without that of deferred ones. */
+static uint64_t share_space(struct store_writer *writer, const struct store_work *list,
+                            uint64_t available)
+{
+    uint64_t spare = available;
+    for (const struct store_work *work = list; work != NULL; work = work->next)
+        spare -= MIN(spare, work->bytes);
+    pthread_mutex_lock(&writer->lock);
+    writer->spare_bytes = spare;
+    available -= MIN(available, DEFER_SPACE_FACTOR * writer->deferred_bytes);
+    pthread_mutex_unlock(&writer->lock);
+    return available;
+}
+
 /* Runs the work items in one transaction. On success each has its result in `err`; on failure
  * nothing was written. */
 static int commit_list(struct store_writer *writer, struct store_work *list)
@@ -138,6 +162,7 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
         err = lmdb_txn_write(writer->env, &txn);
     if (err != 0)
         return err;
+    available = share_space(writer, list, available);
     for (struct store_work *work = list; work != NULL && txn.err == 0; work = work->next) {
         if (!work->essential && work->bytes > available) {
             work->err = TG_NOSPACE;
@@ -156,8 +181,9 @@ static int commit_list(struct store_writer *writer, struct store_work *list)
     return err;
 }
 
-/* Runs a single work item. An essential one that runs out of space may consume the reserve file. */
-static void commit_one(struct store_writer *writer, struct store_work *work)
+/* Runs a single work item, or all deferred ones. If they are essential and run out of space, they may
+ * consume the reserve file. */
+static int commit_one(struct store_writer *writer, struct store_work *work)
 {
     struct disk_reserve *disk = writer->env->disk;
     int err = commit_list(writer, work);
@@ -168,27 +194,79 @@ static void commit_one(struct store_writer *writer, struct store_work *work)
         err = commit_list(writer, work);
     if (err != 0)
         work->err = err;
+    return err;
+}
+
+static struct store_work **end_of(struct store_work **list)
+{
+    while (*list != NULL)
+        list = &(*list)->next;
+    return list;
 }
 
 /* One work item can fail the whole transaction, for example by filling the map. Retry each separately
- * so that the others still succeed. */
-static void commit_batch(struct store_writer *writer, struct store_work *batch)
+ * so that the others still succeed. Either list may be empty. Returns the result of the deferred ones. */
+static int commit_batch(struct store_writer *writer, struct store_work *deferred,
+                        struct store_work *batch)
 {
-    if (batch->next == NULL) {
-        commit_one(writer, batch);
-        return;
+    if (batch != NULL && (deferred != NULL || batch->next != NULL)) {
+        struct store_work **joint = end_of(&deferred);
+        *joint = batch;
+        int err = commit_list(writer, deferred);
+        *joint = NULL;
+        if (err == 0)
+            return 0;
+        log_warn("store", "batch_failed environment=%s reason=%s", writer->env->name,
+                 log_quote(tg_strerror(err)));
     }
-    int err = commit_list(writer, batch);
-    if (err == 0)
-        return;
-    log_warn("store", "batch_failed environment=%s reason=%s", writer->env->name,
-             log_quote(tg_strerror(err)));
+    const int deferred_err = deferred != NULL ? commit_one(writer, deferred) : 0;
     for (struct store_work *work = batch; work != NULL; work = work->next) {
         struct store_work *next = work->next;
         work->next = NULL;
-        commit_one(writer, work);
+        if (deferred_err != 0 && work->needs_deferred)
+            work->err = deferred_err;
+        else
+            (void)commit_one(writer, work);
         work->next = next;
     }
+    return deferred_err;
+}
+
+static void end_deferred(struct store_writer *writer, struct store_work *list, int err)
+{
+    uint64_t bytes = 0;
+    while (list != NULL) {
+        struct store_work *next = list->next;
+        bytes += list->bytes;
+        list->done(list, err);
+        list = next;
+    }
+    pthread_mutex_lock(&writer->lock);
+    TG_CHECK(writer->deferred_bytes >= bytes);
+    writer->deferred_bytes -= bytes;
+    writer->deferred_failed = false;
+    pthread_mutex_unlock(&writer->lock);
+}
+
+/* Puts deferred work items whose commit failed before those that were deferred meanwhile. */
+static void keep_deferred(struct store_writer *writer, struct store_work *list)
+{
+    pthread_mutex_lock(&writer->lock);
+    *end_of(&list) = writer->deferred;
+    writer->deferred = list;
+    writer->deferred_last = end_of(&writer->deferred);
+    writer->deferred_due_ms = clock_monotonic_ms(clock_system()) + DEFER_RETRY_MS;
+    writer->deferred_failed = true;
+    pthread_mutex_unlock(&writer->lock);
+}
+
+/* Requires the lock. */
+static struct store_work *take_deferred(struct store_writer *writer)
+{
+    struct store_work *list = writer->deferred;
+    writer->deferred = NULL;
+    writer->deferred_last = &writer->deferred;
+    return list;
 }
 
 static void complete_batch(struct store_writer *writer, struct store_work *batch)
@@ -217,39 +295,48 @@ static void complete_batch(struct store_writer *writer, struct store_work *batch
     }
 }
 
-/* Waits for work and periodically frees stale reader slots. Called with the lock held. */
+/* Periodically frees stale reader slots. Called with the lock held. */
+static void check_readers(struct store_writer *writer, uint64_t now_ms)
+{
+    if (now_ms < writer->check_at_ms)
+        return;
+    writer->check_at_ms = now_ms + READERS_CHECK_MS;
+    pthread_mutex_unlock(&writer->lock);
+    lmdb_env_check_readers(writer->env);
+    pthread_mutex_lock(&writer->lock);
+}
+
+/* Waits until a transaction is due or the writer stops. Called with the lock held. */
 static void wait_work(struct store_writer *writer)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    if (now.tv_sec >= writer->check_at.tv_sec) {
-        writer->check_at = now;
-        writer->check_at.tv_sec += READERS_CHECK_S;
-        pthread_mutex_unlock(&writer->lock);
-        lmdb_env_check_readers(writer->env);
-        pthread_mutex_lock(&writer->lock);
+    for (;;) {
+        const uint64_t now_ms = clock_monotonic_ms(clock_system());
+        check_readers(writer, now_ms);
+        const uint64_t due_ms = writer->deferred != NULL ? writer->deferred_due_ms : UINT64_MAX;
+        if (writer->first != NULL || writer->stopping || due_ms <= now_ms)
+            return;
+        const struct timespec until = cond_deadline(MIN(due_ms, writer->check_at_ms) - now_ms);
+        (void)pthread_cond_timedwait(&writer->work, &writer->lock, &until);
     }
-    if (writer->first == NULL && !writer->stopping)
-        (void)pthread_cond_timedwait(&writer->work, &writer->lock, &writer->check_at);
 }
 
 static void *writer_main(void *data)
 {
     struct store_writer *writer = data;
-    pthread_mutex_lock(&writer->lock);
-    for (;;) {
-        do
-            wait_work(writer);
-        while (writer->first == NULL && !writer->stopping);
-        if (writer->first == NULL)
-            break;
-        struct store_work *batch = take_batch(writer);
-        pthread_mutex_unlock(&writer->lock);
-        commit_batch(writer, batch);
-        complete_batch(writer, batch);
+    for (bool last = false; !last;) {
         pthread_mutex_lock(&writer->lock);
+        wait_work(writer);
+        struct store_work *deferred = take_deferred(writer);
+        struct store_work *batch = writer->first != NULL ? take_batch(writer) : NULL;
+        last = writer->stopping && batch == NULL;
+        pthread_mutex_unlock(&writer->lock);
+        const int err = commit_batch(writer, deferred, batch);
+        if (err != 0 && !last)
+            keep_deferred(writer, deferred);
+        else if (deferred != NULL)
+            end_deferred(writer, deferred, err);
+        complete_batch(writer, batch);
     }
-    pthread_mutex_unlock(&writer->lock);
     return NULL;
 }
 
@@ -259,6 +346,7 @@ struct store_writer *store_writer_start(struct lmdb_env *env, uint64_t queue_byt
     self->env = env;
     self->queue_bytes = queue_bytes;
     self->last = &self->first;
+    self->deferred_last = &self->deferred;
     self->commit_duration = metric_histogram("tidegate_store_commit_duration_seconds",
                                              "time to write and sync one LMDB transaction",
                                              &metric_buckets_latency, NULL, 0);
@@ -277,7 +365,8 @@ void store_writer_stop(struct store_writer *writer)
     pthread_cond_signal(&writer->work);
     pthread_mutex_unlock(&writer->lock);
     pthread_join(writer->thread, NULL);
-    TG_CHECK(writer->first == NULL && writer->bytes == 0 && writer->waiters == NULL);
+    TG_CHECK(writer->first == NULL && writer->bytes == 0 && writer->waiters == NULL &&
+             writer->deferred_bytes == 0);
     pthread_cond_destroy(&writer->work);
     pthread_mutex_destroy(&writer->lock);
     free(writer);
@@ -302,6 +391,33 @@ int store_writer_submit(struct store_writer *writer, struct store_work *work)
     if (err == 0) /* after unlocking, or the writer would wake up only to wait for the lock */
         pthread_cond_signal(&writer->work);
     return err;
+}
+
+bool store_writer_can_defer(struct store_writer *writer, size_t bytes)
+{
+    pthread_mutex_lock(&writer->lock);
+    const uint64_t wanted = DEFER_SPACE_FACTOR * (writer->deferred_bytes + bytes);
+    const bool can = !writer->deferred_failed && writer->spare_bytes >= wanted + DEFER_SPARE_BYTES;
+    pthread_mutex_unlock(&writer->lock);
+    return can;
+}
+
+void store_writer_defer(struct store_writer *writer, struct store_work *work, uint64_t delay_ms)
+{
+    const uint64_t due_ms = clock_monotonic_ms(clock_system()) + delay_ms;
+    work->next = NULL;
+    work->essential = true;
+    pthread_mutex_lock(&writer->lock);
+    TG_CHECK(!writer->stopping && work->bytes > 0);
+    const bool sooner = writer->deferred == NULL || due_ms < writer->deferred_due_ms;
+    if (sooner)
+        writer->deferred_due_ms = due_ms;
+    *writer->deferred_last = work;
+    writer->deferred_last = &work->next;
+    writer->deferred_bytes += work->bytes;
+    pthread_mutex_unlock(&writer->lock);
+    if (sooner)
+        pthread_cond_signal(&writer->work);
 }
 
 bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter)
@@ -334,15 +450,37 @@ static void run_done(struct store_work *work, int err)
     completion_signal(&((struct run_work *)work)->completion, err);
 }
 
+/* The caller sets the work item's size and flags, `apply` and `data`. */
+static int run(struct store_writer *writer, struct run_work *self)
+{
+    TG_CHECK(!pthread_equal(writer->thread, pthread_self())); /* would deadlock */
+    self->work.apply = run_apply;
+    self->work.done = run_done;
+    self->completion = (struct completion)COMPLETION_INIT;
+    int err = store_writer_submit(writer, &self->work);
+    return err != 0 ? err : completion_wait(&self->completion);
+}
+
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data)
 {
-    TG_CHECK(!pthread_equal(writer->thread, pthread_self())); /* would deadlock */
     struct run_work self = {
-        .work = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
-        .apply = apply,
-        .data = data,
-        .completion = COMPLETION_INIT};
-    int err = store_writer_submit(writer, &self.work);
-    return err != 0 ? err : completion_wait(&self.completion);
+        .work = {.bytes = bytes, .essential = essential}, .apply = apply, .data = data};
+    return run(writer, &self);
+}
+
+static int apply_nothing(void *data, struct lmdb_txn *txn)
+{
+    (void)data;
+    return txn->err;
+}
+
+int store_writer_flush(struct store_writer *writer)
+{
+    struct run_work self = {.work = {.essential = true, .needs_deferred = true},
+                            .apply = apply_nothing};
+    pthread_mutex_lock(&writer->lock);
+    const bool has_deferred = writer->deferred_bytes > 0;
+    pthread_mutex_unlock(&writer->lock);
+    return has_deferred ? run(writer, &self) : 0;
 }

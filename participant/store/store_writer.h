@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An environment's only writer thread. It applies all queued work items, up to a size limit, in one LMDB
- * transaction with one sync (group commit). There is no timer: the next group accumulates during
- * the current sync. */
+ * transaction with one sync (group commit). The next group accumulates during the current sync.
+ * Only deferred work items wait for a timer. */
 #ifndef TG_PARTICIPANT_STORE_STORE_WRITER_H
 #define TG_PARTICIPANT_STORE_STORE_WRITER_H
 
@@ -20,8 +20,9 @@ enum {
 
 /* Owned by the caller; must stay valid until `done` is called. */
 struct store_work {
-    size_t bytes;   /* estimated write size */
-    bool essential; /* frees space or completes committed work, so it may use the reserves */
+    size_t bytes;        /* estimated write size */
+    bool essential;      /* frees space or completes committed work, so it may use the reserves */
+    bool needs_deferred; /* fails rather than run before an earlier deferred work item */
     /* Runs on the writer thread, in a transaction shared with other work items. If it returns an error,
      * it must either have changed nothing or have set txn->err. With txn->err set, the transaction
      * is aborted and each of its work items is applied again separately. */
@@ -43,6 +44,17 @@ void store_writer_stop(struct store_writer *writer);
 
 /* Does not block. Returns 0, TG_BUSY or TG_CLOSED; `done` is called only after 0. */
 int store_writer_submit(struct store_writer *writer, struct store_work *work);
+
+/* Whether there is ample space for a deferred work item of this size, as of the last transaction, and no
+ * deferred one is failing. Does not block. */
+bool store_writer_can_defer(struct store_writer *writer, size_t bytes);
+/* Queues a work item that must not be lost and need not commit for delay_ms. Deferred work items are essential
+ * and are applied in order at the start of the next transaction. If they cannot be committed, they are kept
+ * and tried again, and other work items, which may free space, go ahead. So `done` gets an error only when the
+ * writer stops; the result of `apply` is ignored. Does not block; the caller bounds their number. */
+void store_writer_defer(struct store_writer *writer, struct store_work *work, uint64_t delay_ms);
+/* Blocks until the deferred work items are done, if there are any. Returns 0, or why their commit failed. */
+int store_writer_flush(struct store_writer *writer);
 
 /* Notified when fewer than queue_bytes are queued. Must stay valid until `ready` is called. */
 struct store_waiter {

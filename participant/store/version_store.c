@@ -343,7 +343,8 @@ int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t
     TG_CHECK(rowsets_max <= LOADS_PER_TXN_MAX);
     struct bind_work *self = tg_must_calloc(1, sizeof *self + rowsets_max * sizeof *self->staged);
     /* The transaction is already committed, so binding may use the reserves. */
-    self->work = (struct store_work){.essential = true, .apply = bind_apply, .done = bind_done};
+    self->work = (struct store_work){
+        .essential = true, .needs_deferred = true, .apply = bind_apply, .done = bind_done};
     self->store = store;
     self->binds = binds;
     self->count = count;

@@ -6,7 +6,16 @@ import struct
 import subprocess
 from collections import Counter
 
-FILES = {"lock", "coordinators", "reserve", "blocks-64k", "blocks-256k", "meta", "error_log"}
+FILES = {
+    "lock",
+    "coordinators",
+    "reserve",
+    "blocks-64k",
+    "blocks-256k",
+    "meta",
+    "error_log",
+    "intent-log",
+}
 VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/internals/formats.md
 VERSION_HEADER = 56  # offset of the first rowset
 ROWSET_ITEM = 24

@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the decoders of stored keys, records, rowset metadata and schemas; the first byte selects
- * one. Input must be rejected or survive a round trip. */
+ * one. Input must be rejected or survive a round trip. Every input is also read as an intent log. */
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/catalog/column_set.h"
 #include "common/catalog/rowset.h"
 #include "common/catalog/schema.h"
 #include "participant/index/block_summary.h"
+#include "participant/store/intent_record.h"
 #include "participant/store/store_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -160,10 +162,35 @@ static void (*const tries[])(struct slice) = {
     try_key,           try_tablet_value, try_staged_or_identity,   try_rowset_value,
     try_version_value, try_rowset_meta,  try_schema_or_column_set, try_block_summary};
 
+/* Whatever precedes a record in the intent log, it is found, and so is nothing outside the file. */
+static void try_intent_log(struct slice bytes)
+{
+    const struct intent_record last = {UINT32_MAX, slice_of(bytes.data, bytes.len / 2), bytes};
+    const size_t at = (bytes.len / INTENT_RECORD_ALIGN + 1) * INTENT_RECORD_ALIGN;
+    const size_t len = at + intent_record_bytes(&last);
+    uint8_t *file = tg_must_calloc(1, len);
+    struct intent_records found;
+    memcpy(file, bytes.data, bytes.len);
+    intent_record_encode(&last, file + at);
+    TG_CHECK(intent_records_find(slice_of(file, len), 1, &found) == 0);
+    bool has_last = false;
+    for (size_t i = 0; i < found.count; i++) {
+        const struct intent_record *record = &found.list[i];
+        TG_CHECK(record->payload.data + record->payload.len <= file + len);
+        TG_CHECK(record->position >= (i > 0 ? record[-1].position : 1));
+        has_last |=
+            slice_equal(record->message, last.message) && slice_equal(record->payload, bytes);
+    }
+    TG_CHECK(has_last);
+    free(found.list);
+    free(file);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size == 0)
         return 0;
+    try_intent_log(slice_of(data + 1, size - 1));
     void (*decode)(struct slice) = tries[data[0] % (sizeof tries / sizeof tries[0])];
     decode(slice_of(data + 1, size - 1));
 

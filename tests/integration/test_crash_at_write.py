@@ -36,10 +36,10 @@ def test_participant_killed_at_nth_write(cluster):
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT", buckets=2)
     node = c.participants[0]
-    meta = os.path.join(node.data, "meta", "data.mdb")
+    files = [os.path.join(node.data, name) for name in ("meta/data.mdb", "intent-log")]
     with background.Loads(c, "t", threads=1, nodes=c.participants[1:]) as loads:
-        for n in kill_points():
-            run_until_killed(node, n, "pwrite64,pwritev,writev,fdatasync", meta)
+        for i, n in enumerate(kill_points()):
+            run_until_killed(node, n, "pwrite64,pwritev,writev,fdatasync", files[i % 2])
         node.start()
         loads.wait_progress()
     c.wait_repaired()

@@ -58,10 +58,7 @@ class InjectedError:
         self.strace.stderr.close()
 
 
-def data_files(node):
-    return [
-        os.path.join(node.data, name, "data.mdb") for name in ("meta", "blocks-64k", "blocks-256k")
-    ]
+META, BLOCKS, INTENTS = "meta/data.mdb", "blocks-256k/data.mdb", "intent-log"
 
 
 def body_of(i, lines=1):
@@ -90,27 +87,29 @@ def test_eio_is_fatal(cluster):
     rows = load_some(c, 0, 5, 1, other)
     done = 5
     for calls, path, lines in (
-        ("fdatasync", 0, 1),
-        ("pwrite64,pwritev,writev", 0, 1),
-        ("fdatasync", 2, 8000),
+        ("pwrite64", INTENTS, 1),
+        ("fdatasync", META, 1),
+        ("pwrite64,pwritev,writev", META, 1),
+        ("fdatasync", BLOCKS, 8000),
     ):
         c.wait_repaired()
         c.wait_published()  # so could a bind
-        with InjectedError(node, calls, "EIO", data_files(node)[path]):
+        with InjectedError(node, calls, "EIO", os.path.join(node.data, path)):
             # The other two replicas form a quorum.
             rows += load_some(c, done, 2, lines, other)
             done += 2
             status = node.wait_exit()
         assert status == FATAL, f"exit status after EIO of {calls}: {node.log_tail()}"
         message = [line for line in node.log().splitlines() if "store fatal" in line][-1]
-        assert "during=commit" in message and "Input/output error" in message, message
+        during = "write" if path == INTENTS else "commit"
+        assert f"during={during}" in message and "Input/output error" in message, message
         rows += load_some(c, done, 2, lines, other)
         done += 2
         node.start()
         c.wait_repaired()
         for at in c.participants:
             assert len(c.scan("t", "&columns=k", node=at.http)) == rows, f"rows at {at.name}"
-    assert node.log().count("store fatal") == 3
+    assert node.log().count("store fatal") == 4
 
 
 def test_enospc_is_recoverable(cluster):
@@ -119,8 +118,8 @@ def test_enospc_is_recoverable(cluster):
     c.create_table("t", "k INT, v STRING", buckets=1)
     node = c.participants[0]
     rows = load_some(c, 0, 3, 1, node)
-    for path, lines in ((0, 1), (2, 8000)):
-        file = data_files(node)[path]
+    for i, (path, lines) in enumerate(((INTENTS, 1), (META, 1000), (BLOCKS, 8000))):
+        file = os.path.join(node.data, path)
         c.wait_published()  # the injected error also takes the reserve, which binds would use
         with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", file):
             response = c.load("t", body_of(90, lines), {"column_separator": ",", "label": "full"})
@@ -129,12 +128,16 @@ def test_enospc_is_recoverable(cluster):
             )
             assert len(c.scan("t", "&columns=k")) == rows
         c.load_eventually(
-            "t", body_of(path, lines), {"column_separator": ",", "label": f"again-{lines}"}
+            "t", body_of(i + 10, lines), {"column_separator": ",", "label": f"again-{lines}"}
         )
         rows += lines
         assert len(c.scan("t", "&columns=k")) == rows
-    assert node.alive()
-    node.kill()
+    # A load that the intent log has acknowledged waits there for space, even across a restart.
+    c.wait_published()
+    with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", os.path.join(node.data, META)):
+        rows += load_some(c, 20, 1, 1, node)
+        assert node.alive()
+        node.kill()
     c.tool("start")
     assert len(c.scan("t", "&columns=k")) == rows
 

@@ -33,6 +33,7 @@ def test_metrics_follow_the_cluster(cluster):
     c.create_table("t", "k INT", buckets=2)
     assert leader.metric("tidegate_transaction_oldest_seconds") == 0
     counters = [(leader, "raft_syncs"), (first, "store_commits"), (first, "rpc_messages_sent")]
+    counters.append((first, "store_intent_syncs"))
 
     def counts():
         return [node.metric(f"tidegate_{name}_total") for node, name in counters]

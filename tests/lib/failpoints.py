@@ -6,6 +6,7 @@ POINTS = {
     "recv.mid_body": ("participant", 3, "kill"),
     "part.rowset_written_before_fsync": ("participant", 9, "kill"),
     "part.prepared_before_reply": ("participant", 5, "kill"),
+    "part.intent_before_reply": ("participant", 5, "kill"),
     "part.bind_before_commit": ("participant", 5, "kill"),
     "part.bind_after_commit_before_reply": ("participant", 5, "kill"),
     "gc.after_scan": ("participant", 2, "kill"),

@@ -41,6 +41,8 @@ int open(const char *path, int flags, ...)
         errno = ENOSPC;
         return -1;
     }
+    if (disk != NULL) /* short writes and lost sectors are not aligned */
+        flags &= ~O_DIRECT;
     int fd = (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
     if (fd >= 0 && disk != NULL)
         sim_disk_opened(disk, path, fd, created, (flags & O_DSYNC) != 0);

@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "common/base/completion.h"
 #include "participant/store/rowset_store.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/fiber_pthread.h"
@@ -25,8 +26,9 @@ enum {
     RESTARTS = 24,
     UPTIME_US_MAX = 60 * 1000,
     TABLETS = 3,
-    ROWSETS_MAX = 4096,
-    MAP_BYTES = 64 << 20
+    ROWSETS_MAX = 8192,
+    MAP_BYTES = 64 << 20,
+    INTENT_LOG_BYTES = 128 << 10 /* a few laps per start */
 };
 
 struct rig {
@@ -37,18 +39,22 @@ struct rig {
     uint64_t next; /* rowset */
     bool acknowledged[ROWSETS_MAX];
     uint64_t acknowledged_count, lost, exits, opened;
+    uint64_t torn_sectors;
+    bool logs; /* small rowsets go through the intent log, and only they are written */
     bool open_may_fail;
     bool found;
 };
 
-static uint32_t content_bytes(uint64_t rowset)
+static uint32_t content_bytes(const struct rig *rig, uint64_t rowset)
 {
+    if (rig->logs)
+        return 100 + (uint32_t)(rowset * 997 % 9000);
     return rowset % 5 == 0 ? 70 * 1000 : 100 + (uint32_t)(rowset % 50);
 }
 
-static void make_content(uint64_t rowset, struct buf *content)
+static void make_content(const struct rig *rig, uint64_t rowset, struct buf *content)
 {
-    uint32_t bytes = content_bytes(rowset);
+    uint32_t bytes = content_bytes(rig, rowset);
     while (content->len < bytes)
         buf_append(content, &rowset, sizeof rowset);
     content->len = bytes;
@@ -57,7 +63,7 @@ static void make_content(uint64_t rowset, struct buf *content)
 static int put_rowset(struct rig *rig, uint64_t rowset)
 {
     struct buf content = BUF_INIT;
-    make_content(rowset, &content);
+    make_content(rig, rowset, &content);
     struct rowset_meta meta;
     rowset_meta_init(&meta);
     meta.tablet = 1 + rowset % TABLETS;
@@ -78,8 +84,9 @@ static int put_rowset(struct rig *rig, uint64_t rowset)
                                     .pieces = &piece,
                                     .seal_count = 1,
                                     .seals = &meta};
-    int err =
-        rowset_store_replicate_wait(rig->store, &message, slice_of(content.data, content.len));
+    struct completion completion = COMPLETION_INIT;
+    rowset_store_load(rig->store, &message, buf_slice(&content), completion_signal, &completion);
+    int err = completion_wait(&completion);
     rowset_meta_close(&meta);
     buf_close(&content);
     return err;
@@ -120,6 +127,7 @@ static void *process_main(void *data)
     store_options_init(&options);
     options.meta_map_bytes = MAP_BYTES;
     options.blocks_map_bytes = MAP_BYTES;
+    options.intent_log_bytes = INTENT_LOG_BYTES;
     int err = store_open(sim_disk_root(rig->disk), &options, &rig->store, &msg);
     if (err != 0) {
         if (!rig->open_may_fail)
@@ -129,6 +137,8 @@ static void *process_main(void *data)
     }
     rig->opened++;
     check_rowsets(rig);
+    if (rig->logs)
+        (void)store_identity_save(rig->store, &(struct store_identity){.feature_level = 2});
     for (int i = 0; i < 4; i++)
         fiber_spawn(&rig->process, true, put_rowsets, rig);
     return NULL;
@@ -142,12 +152,16 @@ static void on_exit_(void *data, int code)
     sim_disk_crash(rig->disk, SIM_LOSS_PAGES);
 }
 
-static uint64_t run_crash_loop(uint64_t seed, bool ignore_sync, bool faults, struct rig *rig)
+enum { IGNORES_SYNC = 1, FAULTS = 2, LOGS = 4 };
+
+static uint64_t run_crash_loop(uint64_t seed, unsigned flags, struct rig *rig)
 {
+    const bool ignore_sync = (flags & IGNORES_SYNC) != 0, faults = (flags & FAULTS) != 0;
     char root[SIM_SCRATCH_BYTES];
     memset(rig, 0, sizeof *rig);
     rig->next = 1;
     rig->open_may_fail = ignore_sync;
+    rig->logs = (flags & LOGS) != 0;
     sim_world_init(&rig->world, seed);
     sim_scratch_make(root);
     rig->disk = sim_disk_open(&rig->world, 0, root);
@@ -177,6 +191,7 @@ static uint64_t run_crash_loop(uint64_t seed, bool ignore_sync, bool faults, str
     sim_world_trace(&rig->world, "end rowsets=%lu acknowledged=%lu", rig->next,
                     rig->acknowledged_count);
     uint64_t trace = rig->world.trace;
+    rig->torn_sectors = sim_disk_stats(rig->disk)->sectors_torn;
     fiber_kill_all();
     sim_world_close(&rig->world);
     sim_disk_close(rig->disk);
@@ -189,7 +204,7 @@ static void test_acknowledged_writes_survive_crashes(void **state)
     struct rig rig;
     uint64_t acknowledged = 0;
     for (uint64_t seed = 1; seed <= 4; seed++) {
-        run_crash_loop(seed, false, false, &rig);
+        run_crash_loop(seed, 0, &rig);
         if (rig.lost > 0)
             fail_msg("seed %lu: %lu acknowledged rowsets are lost", seed, rig.lost);
         assert_int_equal(rig.exits, 0);
@@ -205,12 +220,29 @@ static void test_io_error_exits_without_data_loss(void **state)
     struct rig rig;
     uint64_t exits = 0;
     for (uint64_t seed = 1; seed <= 4; seed++) {
-        run_crash_loop(seed, false, true, &rig);
+        run_crash_loop(seed, FAULTS, &rig);
         if (rig.lost > 0)
             fail_msg("seed %lu: %lu acknowledged rowsets are lost", seed, rig.lost);
         exits += rig.exits;
     }
     assert_true(exits > 5);
+}
+
+/* Power is lost with seals only in the intent log, and during its creation, its writes and its replay. */
+static void test_logged_seals_survive_crashes(void **state)
+{
+    (void)state;
+    struct rig rig;
+    uint64_t acknowledged = 0, torn = 0, exits = 0;
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        run_crash_loop(seed, LOGS | (seed % 2 == 0 ? FAULTS : 0), &rig);
+        if (rig.lost > 0)
+            fail_msg("seed %lu: %lu acknowledged rowsets are lost", seed, rig.lost);
+        acknowledged += rig.acknowledged_count;
+        torn += rig.torn_sectors;
+        exits += rig.exits;
+    }
+    assert_true(acknowledged > 1000 && torn > 0 && exits > 0);
 }
 
 static void *probe_main(void *data)
@@ -320,7 +352,7 @@ static void test_ignored_sync_detected(void **state)
 {
     (void)state;
     struct rig rig;
-    run_crash_loop(1, true, false, &rig);
+    run_crash_loop(1, IGNORES_SYNC, &rig);
     assert_true(rig.lost > 0);
 }
 
@@ -328,9 +360,9 @@ static void test_deterministic(void **state)
 {
     (void)state;
     struct rig rig;
-    uint64_t first = run_crash_loop(3, false, true, &rig);
-    assert_true(run_crash_loop(3, false, true, &rig) == first);
-    assert_true(run_crash_loop(4, false, true, &rig) != first);
+    uint64_t first = run_crash_loop(3, FAULTS, &rig);
+    assert_true(run_crash_loop(3, FAULTS, &rig) == first);
+    assert_true(run_crash_loop(4, FAULTS, &rig) != first);
 }
 
 int main(void)
@@ -338,6 +370,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_acknowledged_writes_survive_crashes),
         cmocka_unit_test(test_io_error_exits_without_data_loss),
+        cmocka_unit_test(test_logged_seals_survive_crashes),
         cmocka_unit_test(test_recovered_writes_survive_power_loss),
         cmocka_unit_test(test_interrupted_creation_is_resumed),
         cmocka_unit_test(test_ignored_sync_detected),

@@ -271,7 +271,10 @@ EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
         tear_write(fd, bytes, len, offset);
         return -1;
     }
-    return syscall(SYS_pwrite64, fd, bytes, len, offset);
+    ssize_t written = syscall(SYS_pwrite64, fd, bytes, len, offset);
+    /* With O_DSYNC the write is also a sync, which can fail after the bytes have been written. */
+    bool syncs = written > 0 && (fcntl(fd, F_GETFL) & O_DSYNC) != 0;
+    return syncs && inject_file(KIND_SYNC, fd) ? -1 : written;
 }
 
 EXPORT ssize_t pwrite64(int fd, const void *bytes, size_t len, off_t offset)
