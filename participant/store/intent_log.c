@@ -52,9 +52,9 @@ enum {
 struct entry {
     struct store_work work; /* must be first */
     struct intent_log *log;
-    struct intent intent; /* without a seal if the record was skipped */
-    uint64_t end;         /* the position after its record */
-    int result;           /* of the seal */
+    struct intent intent;        /* without a seal if the record was skipped */
+    struct intent_record record; /* points into the image, or into the replayed file */
+    int result;                  /* of the seal */
     struct entry *next;
 };
 
@@ -70,7 +70,8 @@ struct intent_log {
     char path[PATH_MAX];
     uint64_t bytes; /* of the file */
     int fd;
-    uint8_t *image; /* of the file; records are copied here and written from here */
+    uint8_t *image;    /* of the file; records are copied here and written from here */
+    uint8_t *replayed; /* the file as it was at startup, while entries may point into it */
     atomic_bool ready;
     atomic_uint_fast64_t syncs;
     pthread_t thread;
@@ -90,6 +91,11 @@ struct intent_log {
 static uint64_t block_end(uint64_t position)
 {
     return roundup(position, (uint64_t)INTENT_LOG_BLOCK_BYTES);
+}
+
+static uint64_t record_end(const struct intent_record *record)
+{
+    return record->position + intent_record_bytes(record);
 }
 
 /* ---- the stored position ---- */
@@ -136,7 +142,7 @@ static int entry_apply(struct store_work *work, struct lmdb_txn *txn)
     struct store_work *seal = entry->intent.seal;
 
     entry->result = seal != NULL ? seal->apply(seal, txn) : 0;
-    return put_position(entry->log->store, txn, entry->end);
+    return put_position(entry->log->store, txn, record_end(&entry->record));
 }
 
 static void entry_done(struct store_work *work, int err)
@@ -155,15 +161,15 @@ static void entry_done(struct store_work *work, int err)
     if (log->entries == NULL)
         log->entries_end = &log->entries;
     if (err == 0)
-        log->committed = entry->end;
+        log->committed = record_end(&entry->record);
     pthread_mutex_unlock(&log->lock);
     memory_budget_release(log->store->options.memory, work->bytes);
     free(entry);
 }
 
 /* Requires the lock, which keeps the writer's order that of the positions. */
-static void add_entry(struct intent_log *log, const struct intent *intent, uint64_t end,
-                      uint64_t delay_ms)
+static void add_entry(struct intent_log *log, const struct intent *intent,
+                      const struct intent_record *record, uint64_t delay_ms)
 {
     struct entry *entry = tg_must_malloc(sizeof *entry);
 
@@ -173,7 +179,7 @@ static void add_entry(struct intent_log *log, const struct intent *intent, uint6
                  .done = entry_done},
         .log = log,
         .intent = *intent,
-        .end = end};
+        .record = *record};
     *log->entries_end = entry;
     log->entries_end = &entry->next;
     memory_budget_force(log->store->options.memory, entry->work.bytes);
@@ -194,6 +200,21 @@ bool intent_log_has(struct intent_log *log, txn_id txn, rowset_id rowset)
 int intent_log_settle(struct intent_log *log, txn_id txn, rowset_id rowset)
 {
     return intent_log_has(log, txn, rowset) ? store_writer_flush(log->store->meta_writer) : 0;
+}
+
+bool intent_log_copy(struct intent_log *log, rowset_id rowset, struct buf *message,
+                     struct buf *payload)
+{
+    pthread_mutex_lock(&log->lock);
+    const struct entry *entry = log->entries;
+    while (entry != NULL && (entry->intent.rowset != rowset || entry->intent.seal == NULL))
+        entry = entry->next;
+    if (entry != NULL) {
+        buf_append(message, entry->record.message.data, entry->record.message.len);
+        buf_append(payload, entry->record.payload.data, entry->record.payload.len);
+    }
+    pthread_mutex_unlock(&log->lock);
+    return entry != NULL;
 }
 
 void intent_log_list(struct intent_log *log, txn_id after, struct buf *txns)
@@ -269,7 +290,7 @@ bool intent_log_append(struct intent_log *log, const struct intent *intent, stru
     /* A record does not continue at the start of the file. */
     record.position =
         log->head % log->bytes + len <= log->bytes ? log->head : roundup(log->head, log->bytes);
-    const uint64_t end = record.position + len;
+    const uint64_t end = record_end(&record);
     const uint64_t used = block_end(end) - MIN(log->committed, log->written);
     const bool fits =
         used <= log->bytes && store_writer_can_defer(log->store->meta_writer, intent->seal->bytes);
@@ -283,7 +304,7 @@ bool intent_log_append(struct intent_log *log, const struct intent *intent, stru
         *log->acks_end = ack;
         log->acks_end = &ack->next;
         /* Deferred before it is acknowledged: a bind may arrive once other replicas have responded. */
-        add_entry(log, intent, end,
+        add_entry(log, intent, &record,
                   used > log->bytes / 2 ? 0 : log->store->options.intent_delay_ms);
     }
     pthread_mutex_unlock(&log->lock);
@@ -359,6 +380,8 @@ static const char *try_start(struct intent_log *log)
 
     if (err != 0)
         return tg_strerror(err);
+    free(log->replayed);
+    log->replayed = NULL;
     const int code = open_file(log);
     if (code != 0)
         return mdb_strerror(code);
@@ -448,8 +471,7 @@ static int replay_record(struct intent_log *log, intent_log_prepare *prepare,
     else if (err != 0)
         return err;
     pthread_mutex_lock(&log->lock);
-    add_entry(log, &intent, record->position + intent_record_bytes(record),
-              log->store->options.intent_delay_ms);
+    add_entry(log, &intent, record, log->store->options.intent_delay_ms);
     pthread_mutex_unlock(&log->lock);
     return 0;
 }
@@ -473,15 +495,13 @@ static int replay_file(struct intent_log *log, intent_log_prepare *prepare, stru
 
 int intent_log_replay(struct intent_log *log, intent_log_prepare *prepare, struct tg_errmsg *msg)
 {
-    uint8_t *bytes = NULL;
     size_t len = 0;
     uint64_t position;
     int err = get_position(log->store, &position);
-    const int code = err == 0 && position != 0 ? read_file(log->path, &bytes, &len) : 0;
+    const int code = err == 0 && position != 0 ? read_file(log->path, &log->replayed, &len) : 0;
 
-    if (code == 0 && bytes != NULL)
-        err = replay_file(log, prepare, slice_of(bytes, len), position);
-    free(bytes);
+    if (code == 0 && log->replayed != NULL)
+        err = replay_file(log, prepare, slice_of(log->replayed, len), position);
     if (code == ENOENT)
         log_warn("store", "intent_log_missing path=%s", log->path);
     else if (code != 0)
@@ -532,6 +552,7 @@ void intent_log_close(struct intent_log *log)
         close(log->fd);
     if (log->image != NULL)
         munmap(log->image, log->bytes);
+    free(log->replayed);
     pthread_cond_destroy(&log->wake);
     pthread_mutex_destroy(&log->lock);
     free(log);

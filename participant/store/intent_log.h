@@ -49,6 +49,9 @@ bool intent_log_append(struct intent_log *log, const struct intent *intent, stru
 bool intent_log_has(struct intent_log *log, txn_id txn, rowset_id rowset);
 /* If so, blocks until it is committed. Returns 0, or why the commit failed. */
 int intent_log_settle(struct intent_log *log, txn_id txn, rowset_id rowset);
+/* Appends the record of the rowset's seal to the bufs if that awaits its commit, and returns whether it does. */
+bool intent_log_copy(struct intent_log *log, rowset_id rowset, struct buf *message,
+                     struct buf *payload);
 /* Appends the txn_id of each such seal above `after` to `txns`, unsorted. */
 void intent_log_list(struct intent_log *log, txn_id after, struct buf *txns);
 

@@ -27,7 +27,7 @@ static uint64_t checksum_of(const struct intent_record *record, const uint8_t *e
     return checksum64(encoded + POSITION_AT, unaligned_bytes(record) - POSITION_AT);
 }
 
-void intent_record_encode(const struct intent_record *record, uint8_t *out)
+void intent_record_encode(struct intent_record *record, uint8_t *out)
 {
     store_u64le(out + POSITION_AT, record->position);
     store_u32le(out + MESSAGE_LEN_AT, (uint32_t)record->message.len);
@@ -37,6 +37,8 @@ void intent_record_encode(const struct intent_record *record, uint8_t *out)
     if (record->payload.len > 0)
         memcpy(out + HEADER_BYTES + record->message.len, record->payload.data, record->payload.len);
     store_u64le(out, checksum_of(record, out));
+    record->message.data = out + HEADER_BYTES;
+    record->payload.data = record->message.data + record->message.len;
 }
 
 /* `left` is at least HEADER_BYTES. */

@@ -21,8 +21,9 @@ struct intent_record {
 
 /* The space that the record takes, including its alignment. */
 size_t intent_record_bytes(const struct intent_record *record);
-/* `out` has intent_record_bytes() bytes. Each slice must be shorter than 4 GiB. */
-void intent_record_encode(const struct intent_record *record, uint8_t *out);
+/* `out` has intent_record_bytes() bytes. Each slice must be shorter than 4 GiB; afterwards it points into
+ * `out`. */
+void intent_record_encode(struct intent_record *record, uint8_t *out);
 
 struct intent_records {
     struct intent_record *list; /* by ascending position; the caller frees it */

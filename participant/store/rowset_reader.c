@@ -13,6 +13,7 @@
 
 #include "common/base/log.h"
 #include "participant/block/rowset_block.h"
+#include "participant/store/intent_log.h"
 #include "participant/store/pack_store.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/shared_store.h"
@@ -160,8 +161,8 @@ static int unpack(struct store *store, const struct pack_entry *entry, rowset_id
     return err;
 }
 
-int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t version,
-                               rowset_id rowset, struct rowset_reader *reader)
+static int open_stored(struct store *store, tablet_id tablet, version_t version, rowset_id rowset,
+                       struct rowset_reader *reader)
 {
     struct pack pack;
     version_t unused;
@@ -177,6 +178,59 @@ int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t 
     if (reader->cached != NULL)
         return 0;
     return err == 0 || err == TG_EXPIRED ? TG_NOT_FOUND : err;
+}
+
+/* The message has been verified, and holds all of the content of the rowsets that it seals. */
+static int take_sealed(struct msg_replicate *message, struct slice payload, tablet_id tablet,
+                       struct rowset_cached **cached)
+{
+    uint32_t seal = 0;
+    while (seal < message->seal_count && message->seals[seal].tablet != tablet)
+        seal++;
+    if (seal == message->seal_count)
+        return TG_NOT_FOUND;
+    struct rowset_cached *taken = *cached = rowset_cached_new();
+    taken->is_inline = true;
+    taken->meta = message->seals[seal];
+    rowset_meta_init(&message->seals[seal]);
+    for (uint32_t i = 0, at = 0; i < message->piece_count; at += message->pieces[i++].len)
+        if (message->pieces[i].tablet == tablet)
+            buf_append(&taken->content, payload.data + at, message->pieces[i].len);
+    return taken->content.err;
+}
+
+/* Opens a rowset from the intent log, or from LMDB if it has just left the log. It is not cached, because a
+ * drop evicts only what it finds in LMDB. */
+static int open_logged(struct store *store, tablet_id tablet, rowset_id rowset,
+                       struct rowset_reader *reader)
+{
+    struct buf header = BUF_INIT, payload = BUF_INIT;
+    struct msg_replicate message = {0};
+    struct rowset_cached *cached = NULL;
+    if (!intent_log_copy(store->intents, rowset, &header, &payload))
+        return rowset_reader_open(store, tablet, rowset, reader);
+    int err = header.err != 0 ? header.err : payload.err;
+    if (err == 0)
+        err = msg_replicate_decode(buf_slice(&header), &message);
+    if (err == 0) {
+        err = take_sealed(&message, buf_slice(&payload), tablet, &cached);
+        msg_replicate_close(&message);
+    }
+    buf_close(&header);
+    buf_close(&payload);
+    if (err == 0)
+        *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
+    else
+        rowset_cached_release(cached);
+    return err;
+}
+
+int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t version,
+                               rowset_id rowset, struct rowset_reader *reader)
+{
+    int err = open_stored(store, tablet, version, rowset, reader);
+    return err == TG_NOT_FOUND && !is_run_part(rowset) ? open_logged(store, tablet, rowset, reader)
+                                                       : err;
 }
 
 /* A cached copy that differs from the disk was corrupted in memory or by one bad read. Evict it, or

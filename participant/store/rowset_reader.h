@@ -42,7 +42,8 @@ static inline bool rowset_error_is_corruption(int err)
  * Closing after a failure is optional. */
 int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
                        struct rowset_reader *reader);
-/* Like rowset_reader_open, but also looks in the pack that has `version`, unless that is 0. */
+/* Like rowset_reader_open, but also looks in the pack that has `version`, unless that is 0, and in the
+ * intent log. */
 int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t version,
                                rowset_id rowset, struct rowset_reader *reader);
 /* Like rowset_reader_open, but bypasses the cache and evicts a cached copy that differs. */

@@ -87,7 +87,7 @@ static int append_bind(struct store *store, const struct pending_rowset *first,
         struct rowset_reader reader;
 
         bind.rowsets[i] = first[i].rowset;
-        err = rowset_reader_open(store, first->tablet, bind.rowsets[i].rowset, &reader);
+        err = rowset_reader_open_version(store, first->tablet, 0, bind.rowsets[i].rowset, &reader);
         if (err != 0)
             break;
         if (!digest_equal(&reader.meta->digest, &bind.rowsets[i].digest)) /* rule 6 */

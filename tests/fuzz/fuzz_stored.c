@@ -165,7 +165,7 @@ static void (*const tries[])(struct slice) = {
 /* Whatever precedes a record in the intent log, it is found, and so is nothing outside the file. */
 static void try_intent_log(struct slice bytes)
 {
-    const struct intent_record last = {UINT32_MAX, slice_of(bytes.data, bytes.len / 2), bytes};
+    struct intent_record last = {UINT32_MAX, slice_of(bytes.data, bytes.len / 2), bytes};
     const size_t at = (bytes.len / INTENT_RECORD_ALIGN + 1) * INTENT_RECORD_ALIGN;
     const size_t len = at + intent_record_bytes(&last);
     uint8_t *file = tg_must_calloc(1, len);

@@ -149,9 +149,11 @@ def test_visible_commit_is_read_while_no_replica_can_write(cluster):
     node = c.participants[0]
     rows = [str(k) for k in range(1, 7)]
     c.load_ok("t", "1\n")
-    txns = [c.precommit("t", "\n".join(part)) for part in (rows[:4], rows[2:])]
+    txns = [c.precommit("t", "\n".join(rows[:4]))]
+    node.get("/api/_rowsets")  # moves the seal to LMDB
     c.wait_published()
-    with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", data_files(node)[0]):
+    with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", os.path.join(node.data, META)):
+        txns.append(c.precommit("t", "\n".join(rows[2:])))  # stays in the intent log
         for txn in txns:
             c.commit(txn)
         assert c.read("t") == rows

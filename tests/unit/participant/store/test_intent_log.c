@@ -124,6 +124,19 @@ static bool is_stored(struct fixture *fixture, txn_id txn)
     return fixture_check(fixture, TABLET, txn, SMALL) == 0;
 }
 
+/* As a read of a version whose bind is not durable does. */
+static void assert_readable(struct fixture *fixture, txn_id txn, size_t len)
+{
+    struct rowset_reader reader;
+    const struct digest digest = fixture_digest(txn, len);
+    assert_int_equal(rowset_reader_open_version(fixture->store, TABLET + 1, 1, txn, &reader),
+                     TG_NOT_FOUND);
+    assert_int_equal(rowset_reader_open_version(fixture->store, TABLET, 1, txn, &reader), 0);
+    assert_true(digest_equal(&reader.meta->digest, &digest));
+    assert_int_equal(rowset_reader_verify(&reader), 0);
+    rowset_reader_close(&reader);
+}
+
 /* Closes the store and undoes what that commits. The writer must be idle. */
 static void kill_store(struct fixture *fixture)
 {
@@ -185,6 +198,7 @@ static void test_seal_takes_one_sync_and_shares_a_commit(void **state)
     const uint64_t commits = store_commits(fixture->store);
     for (txn_id txn = 1; txn <= 5; txn++)
         log_seal(fixture, txn);
+    assert_readable(fixture, 3, SMALL);
     assert_int_equal(count_staged(fixture), 5);
     assert_int_equal(store_intent_syncs(fixture->store), 5);
     assert_int_equal(store_commits(fixture->store), commits);
@@ -441,6 +455,7 @@ static void test_starts_although_replay_does_not_fit(void **state)
     crash(fixture);
     reach_level(fixture, 2);
     assert_int_equal(rowset_drop_tablet(fixture->store, TABLET + 1), 0);
+    assert_readable(fixture, COUNT, ROWSET_INLINE_BYTES_MAX);
     /* These must neither miss the rowsets nor claim to have dropped them. */
     assert_int_equal(bind_first(fixture, 1, ROWSET_INLINE_BYTES_MAX), PUBLISH_FAILED);
     assert_int_equal(rowset_store_find(fixture->store, 2, TABLET, 2, &presence, &digest),
