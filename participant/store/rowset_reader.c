@@ -180,27 +180,39 @@ static int open_stored(struct store *store, tablet_id tablet, version_t version,
     return err == 0 || err == TG_EXPIRED ? TG_NOT_FOUND : err;
 }
 
+static bool shares_seal(const struct msg_replicate *message, tablet_id tablet)
+{
+    for (uint32_t i = 0; i < message->tablet_count; i++)
+        if (message->tablets[i] == tablet)
+            return true;
+    return false;
+}
+
 /* The message has been verified, and holds all of the content of the rowsets that it seals. */
 static int take_sealed(struct msg_replicate *message, struct slice payload, tablet_id tablet,
                        struct rowset_cached **cached)
 {
-    uint32_t seal = 0;
-    while (seal < message->seal_count && message->seals[seal].tablet != tablet)
-        seal++;
-    if (seal == message->seal_count)
+    struct rowset_meta *seal = NULL;
+    for (uint32_t i = 0; i < message->seal_count; i++)
+        if (message->seals[i].tablet == tablet ||
+            (rowset_is_shared(&message->seals[i]) && shares_seal(message, tablet)))
+            seal = &message->seals[i];
+    if (seal == NULL)
         return TG_NOT_FOUND;
     struct rowset_cached *taken = *cached = rowset_cached_new();
     taken->is_inline = true;
-    taken->meta = message->seals[seal];
-    rowset_meta_init(&message->seals[seal]);
     for (uint32_t i = 0, at = 0; i < message->piece_count; at += message->pieces[i++].len)
-        if (message->pieces[i].tablet == tablet)
+        if (message->pieces[i].tablet == seal->tablet)
             buf_append(&taken->content, payload.data + at, message->pieces[i].len);
+    if (!rowset_is_shared(seal))
+        taken->meta = *seal;
+    else if (!rowset_meta_view(seal, tablet, &taken->meta, seal->blocks))
+        return TG_NOT_FOUND;
+    rowset_meta_init(seal);
     return taken->content.err;
 }
 
-/* Opens a rowset from the intent log, or from LMDB if it has just left the log. It is not cached, because a
- * drop evicts only what it finds in LMDB. */
+/* Opens a rowset from the intent log. It is not cached, because a drop evicts only what it finds in LMDB. */
 static int open_logged(struct store *store, tablet_id tablet, rowset_id rowset,
                        struct rowset_reader *reader)
 {
@@ -208,7 +220,7 @@ static int open_logged(struct store *store, tablet_id tablet, rowset_id rowset,
     struct msg_replicate message = {0};
     struct rowset_cached *cached = NULL;
     if (!intent_log_copy(store->intents, rowset, &header, &payload))
-        return rowset_reader_open(store, tablet, rowset, reader);
+        return TG_NOT_FOUND;
     int err = header.err != 0 ? header.err : payload.err;
     if (err == 0)
         err = msg_replicate_decode(buf_slice(&header), &message);
@@ -229,8 +241,11 @@ int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t 
                                rowset_id rowset, struct rowset_reader *reader)
 {
     int err = open_stored(store, tablet, version, rowset, reader);
-    return err == TG_NOT_FOUND && !is_run_part(rowset) ? open_logged(store, tablet, rowset, reader)
-                                                       : err;
+    if (err != TG_NOT_FOUND || is_run_part(rowset))
+        return err;
+    err = open_logged(store, tablet, rowset, reader);
+    /* It may have just left the log. */
+    return err == TG_NOT_FOUND ? rowset_reader_open(store, tablet, rowset, reader) : err;
 }
 
 /* A cached copy that differs from the disk was corrupted in memory or by one bad read. Evict it, or

@@ -344,7 +344,9 @@ bool rowset_seal_would_write(struct store_work *prepared)
     for (uint32_t i = 0; i < call->count && writes; i++)
         writes = check_item(call, &call->items[i], &txn) == 0 && !call->items[i].skip;
     lmdb_txn_abort(&txn);
-    return writes && txn.err == 0;
+    /* A block that is stored for other tablets must be compared, which only the writer does. */
+    const rowset_id shared = call->items[0].shared.rowset;
+    return writes && txn.err == 0 && (shared == 0 || !shared_store_has(call->store, shared));
 }
 
 void rowset_seal_submit(struct store_work *prepared, rowset_store_done done, void *data)
