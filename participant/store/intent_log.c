@@ -7,7 +7,7 @@
  * in LMDB, or in the file at or after the stored position. So
  *   - space is reused only before the stored position;
  *   - a write begins on a new block, so that tearing it damages no acknowledged record;
- *   - seals are committed in the order of their records, and none is given up (store_writer_defer).
+ *   - seals are committed in the order of their records, and none is given up for lack of space or memory.
  *
  * A crash leaves records on both sides of the stored position, and perhaps a torn write. Those after it are
  * replayed. Each start then continues at a random position, so that neither what an earlier process or
@@ -52,7 +52,7 @@ enum {
 struct entry {
     struct store_work work; /* must be first */
     struct intent_log *log;
-    struct intent intent;        /* without a seal if the record was skipped */
+    struct intent intent;
     struct intent_record record; /* points into the image, or into the replayed file */
     int result;                  /* of the seal */
     struct entry *next;
@@ -135,13 +135,31 @@ static int get_position(struct store *store, uint64_t *position)
 
 /* ---- committing ---- */
 
-/* A seal that fails without failing the transaction is of a rowset that was dropped meanwhile. */
+/* Whether trying the seal again is of no use: its rowset was dropped meanwhile, or has to be repaired. */
+static bool is_final(int err)
+{
+    return err == TG_REFUSED || err == TG_STALE || err == TG_DIGEST || err == TG_INVALID ||
+           err == TG_CORRUPT;
+}
+
+static void log_discarded(const struct intent *intent, int err)
+{
+    log_warn("store", "intent_discarded txn=%lu rowset=%lu error=%s", intent->txn, intent->rowset,
+             tg_err_name(err));
+}
+
 static int entry_apply(struct store_work *work, struct lmdb_txn *txn)
 {
     struct entry *entry = (struct entry *)work;
     struct store_work *seal = entry->intent.seal;
 
-    entry->result = seal != NULL ? seal->apply(seal, txn) : 0;
+    /* A seal that needs a corrupt page would fail every transaction, and with it all later seals and binds. */
+    if (entry->result != TG_CORRUPT) {
+        const int err = seal->apply(seal, txn);
+        entry->result = txn->err != 0 ? txn->err : err;
+    }
+    if (!is_final(entry->result))
+        txn->err = entry->result;
     return put_position(entry->log->store, txn, record_end(&entry->record));
 }
 
@@ -151,10 +169,8 @@ static void entry_done(struct store_work *work, int err)
     struct intent_log *log = entry->log;
 
     if (err == 0 && entry->result != 0 && entry->result != TG_REFUSED)
-        log_warn("store", "intent_discarded txn=%lu rowset=%lu error=%s", entry->intent.txn,
-                 entry->intent.rowset, tg_err_name(entry->result));
-    if (entry->intent.seal != NULL)
-        entry->intent.seal->done(entry->intent.seal, err != 0 ? err : entry->result);
+        log_discarded(&entry->intent, entry->result);
+    entry->intent.seal->done(entry->intent.seal, err != 0 ? err : entry->result);
     pthread_mutex_lock(&log->lock);
     TG_CHECK(log->entries == entry);
     log->entries = entry->next;
@@ -173,57 +189,31 @@ static void add_entry(struct intent_log *log, const struct intent *intent,
 {
     struct entry *entry = tg_must_malloc(sizeof *entry);
 
-    *entry = (struct entry){
-        .work = {.bytes = POSITION_BYTES + (intent->seal != NULL ? intent->seal->bytes : 0),
-                 .apply = entry_apply,
-                 .done = entry_done},
-        .log = log,
-        .intent = *intent,
-        .record = *record};
+    *entry = (struct entry){.work = {.bytes = POSITION_BYTES + intent->seal->bytes,
+                                     .apply = entry_apply,
+                                     .done = entry_done},
+                            .log = log,
+                            .intent = *intent,
+                            .record = *record};
     *log->entries_end = entry;
     log->entries_end = &entry->next;
     memory_budget_force(log->store->options.memory, entry->work.bytes);
     store_writer_defer(log->store->meta_writer, &entry->work, delay_ms);
 }
 
-bool intent_log_has(struct intent_log *log, txn_id txn, rowset_id rowset)
-{
-    pthread_mutex_lock(&log->lock);
-    const struct entry *entry = log->entries;
-    while (entry != NULL &&
-           (entry->intent.txn != txn || (rowset != 0 && entry->intent.rowset != rowset)))
-        entry = entry->next;
-    pthread_mutex_unlock(&log->lock);
-    return entry != NULL;
-}
-
-int intent_log_settle(struct intent_log *log, txn_id txn, rowset_id rowset)
-{
-    return intent_log_has(log, txn, rowset) ? store_writer_flush(log->store->meta_writer) : 0;
-}
-
-bool intent_log_copy(struct intent_log *log, rowset_id rowset, struct buf *message,
+bool intent_log_find(struct intent_log *log, rowset_id rowset, struct buf *message,
                      struct buf *payload)
 {
     pthread_mutex_lock(&log->lock);
     const struct entry *entry = log->entries;
-    while (entry != NULL && (entry->intent.rowset != rowset || entry->intent.seal == NULL))
+    while (entry != NULL && entry->intent.rowset != rowset)
         entry = entry->next;
-    if (entry != NULL) {
+    if (entry != NULL && message != NULL) {
         buf_append(message, entry->record.message.data, entry->record.message.len);
         buf_append(payload, entry->record.payload.data, entry->record.payload.len);
     }
     pthread_mutex_unlock(&log->lock);
     return entry != NULL;
-}
-
-void intent_log_list(struct intent_log *log, txn_id after, struct buf *txns)
-{
-    pthread_mutex_lock(&log->lock);
-    for (const struct entry *entry = log->entries; entry != NULL; entry = entry->next)
-        if (entry->intent.txn > after)
-            buf_append(txns, &entry->intent.txn, sizeof entry->intent.txn);
-    pthread_mutex_unlock(&log->lock);
 }
 
 /* ---- writing ---- */
@@ -337,8 +327,9 @@ static int open_file(struct intent_log *log)
     struct stat file;
 
     if (log->image == NULL) {
-        void *image =
-            mmap(NULL, log->bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+        const int anonymous = MAP_PRIVATE | MAP_ANONYMOUS;
+        /* cppcheck-suppress invalidFunctionArg ; an anonymous mapping has no descriptor */
+        void *image = mmap(NULL, log->bytes, PROT_READ | PROT_WRITE, anonymous, -1, 0);
         if (image == MAP_FAILED)
             return errno;
         log->image = image;
@@ -465,15 +456,14 @@ static int replay_record(struct intent_log *log, intent_log_prepare *prepare,
     struct intent intent = {0};
     const int err = prepare(log->store, record, &intent);
 
-    if (err == TG_INVALID || err == TG_DIGEST || err == TG_STALE)
-        log_error("store", "intent_discarded txn=%lu rowset=%lu error=%s", intent.txn,
-                  intent.rowset, tg_err_name(err));
-    else if (err != 0)
-        return err;
-    pthread_mutex_lock(&log->lock);
-    add_entry(log, &intent, record, log->store->options.intent_delay_ms);
-    pthread_mutex_unlock(&log->lock);
-    return 0;
+    if (is_final(err))
+        log_discarded(&intent, err);
+    if (intent.seal != NULL) {
+        pthread_mutex_lock(&log->lock);
+        add_entry(log, &intent, record, log->store->options.intent_delay_ms);
+        pthread_mutex_unlock(&log->lock);
+    }
+    return is_final(err) ? 0 : err;
 }
 
 static int replay_file(struct intent_log *log, intent_log_prepare *prepare, struct slice file,

@@ -26,7 +26,8 @@ struct intent_log *intent_log_open(struct store *store);
 void intent_log_stop(struct intent_log *log);
 void intent_log_close(struct intent_log *log);
 
-/* Makes a record's seal again. After TG_INVALID, TG_DIGEST or TG_STALE the record is skipped. */
+/* Makes a record's seal again, or leaves it NULL if that is committed or fails. A record that is invalid or
+ * meets corruption is skipped. */
 typedef int intent_log_prepare(struct store *store, const struct intent_record *record,
                                struct intent *intent);
 /* Commits the records that LMDB lacks; call it once, before the store is used. If they do not fit, it
@@ -45,15 +46,9 @@ bool intent_log_accepts(struct intent_log *log, size_t payload_bytes);
 bool intent_log_append(struct intent_log *log, const struct intent *intent, struct slice message,
                        struct slice payload, rowset_store_done done, void *data);
 
-/* Whether a seal of the transaction awaits its commit. A `rowset` of 0 matches any. */
-bool intent_log_has(struct intent_log *log, txn_id txn, rowset_id rowset);
-/* If so, blocks until it is committed. Returns 0, or why the commit failed. */
-int intent_log_settle(struct intent_log *log, txn_id txn, rowset_id rowset);
-/* Appends the record of the rowset's seal to the bufs if that awaits its commit, and returns whether it does. */
-bool intent_log_copy(struct intent_log *log, rowset_id rowset, struct buf *message,
+/* Whether a seal of the rowset awaits its commit. If so, appends its record to the bufs, unless they are NULL. */
+bool intent_log_find(struct intent_log *log, rowset_id rowset, struct buf *message,
                      struct buf *payload);
-/* Appends the txn_id of each such seal above `after` to `txns`, unsorted. */
-void intent_log_list(struct intent_log *log, txn_id after, struct buf *txns);
 
 /* Writes to the file since the store was opened; each is one sync. */
 uint64_t intent_log_syncs(const struct intent_log *log);

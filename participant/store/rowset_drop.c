@@ -10,7 +10,6 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "participant/store/intent_log.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/rowset_open.h"
@@ -295,9 +294,6 @@ int rowset_drop_txn(struct store *store, txn_id txn)
         pthread_mutex_unlock(&store->drop_lock);
     }
     free(drop);
-    /* The barrier has overtaken logged seals if they could not be committed. A restart would replay them. */
-    if (err == 0)
-        err = intent_log_settle(store->intents, txn, 0);
     if (dropped > 0 || err != 0)
         log_info("store", "dropped txn=%lu rowsets=%lu result=%s", txn, dropped, tg_err_name(err));
     return err;
@@ -331,9 +327,6 @@ static int apply_mark_one(void *data, struct lmdb_txn *txn)
 
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset)
 {
-    int err = intent_log_settle(store->intents, txn, rowset);
-    if (err != 0)
-        return err;
     struct drop *drop = tg_must_calloc(1, sizeof *drop);
     drop->store = store;
     drop->count = 1;
@@ -345,7 +338,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
         open_rowset_release(open);
     }
     pthread_mutex_lock(&store->drop_lock);
-    err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_one, drop);
+    int err = store_writer_run(store->meta_writer, true, DROP_WORK_BYTES, apply_mark_one, drop);
     rowset_cache_remove(store->cache, tablet, rowset);
     shared_evict(store, &drop->shared);
     if (err == 0)
@@ -637,35 +630,34 @@ static int list_staged(struct store *store, txn_id after, txn_id *txns, uint32_t
     return err;
 }
 
-/* A rowset moves from the open table to the intent log to LMDB, so they are read in that order. */
 int rowset_drop_list(struct store *store, txn_id after, txn_id *txns, uint32_t max, uint32_t *count)
 {
-    struct buf found = BUF_INIT;
     txn_id *open;
     uint32_t open_count;
-    *count = 0;
-    int err = open_table_txns(store->open, after, &open, &open_count);
-    if (err != 0)
-        return err;
-    buf_append(&found, open, open_count * sizeof *open);
-    free(open);
-    intent_log_list(store->intents, after, &found);
-    err = list_staged(store, after, txns, max, count);
-    if (err == 0 && found.len > 0)
-        buf_append(&found, txns, *count * sizeof *txns);
+    int err = list_staged(store, after, txns, max, count);
     if (err == 0)
-        err = found.err;
-    if (err == 0 && found.len > 0) {
-        /* Remove duplicates and keep the `max` smallest. */
-        txn_id *all = (txn_id *)(void *)found.data;
-        const size_t total = found.len / sizeof *all;
-        qsort(all, total, sizeof *all, compare_txns);
-        *count = 0;
-        for (size_t i = 0; i < total && *count < max; i++) {
-            if (*count == 0 || txns[*count - 1] != all[i])
-                txns[(*count)++] = all[i];
-        }
+        err = open_table_txns(store->open, after, &open, &open_count);
+    if (err != 0 || open_count == 0) {
+        if (err == 0)
+            free(open);
+        return err;
     }
-    buf_close(&found);
-    return err;
+    /* Merge both lists, remove duplicates and keep the `max` smallest. */
+    txn_id *all = malloc(((size_t)open_count + *count) * sizeof *all);
+    if (all == NULL) {
+        free(open);
+        return TG_NOMEM;
+    }
+    memcpy(all, open, open_count * sizeof *all);
+    memcpy(all + open_count, txns, *count * sizeof *all);
+    size_t total = (size_t)open_count + *count;
+    qsort(all, total, sizeof *all, compare_txns);
+    *count = 0;
+    for (size_t i = 0; i < total && *count < max; i++) {
+        if (*count == 0 || txns[*count - 1] != all[i])
+            txns[(*count)++] = all[i];
+    }
+    free(all);
+    free(open);
+    return 0;
 }

@@ -219,7 +219,7 @@ static int open_logged(struct store *store, tablet_id tablet, rowset_id rowset,
     struct buf header = BUF_INIT, payload = BUF_INIT;
     struct msg_replicate message = {0};
     struct rowset_cached *cached = NULL;
-    if (!intent_log_copy(store->intents, rowset, &header, &payload))
+    if (!intent_log_find(store->intents, rowset, &header, &payload))
         return TG_NOT_FOUND;
     int err = header.err != 0 ? header.err : payload.err;
     if (err == 0)

@@ -220,7 +220,7 @@ void rowset_store_load(struct store *store, const struct msg_replicate *message,
     /* The log is asked before LMDB, so an earlier seal is found even if it is committed meanwhile. */
     if (!intent_log_accepts(store->intents, payload.len) ||
         !is_self_contained(store, message, payload) ||
-        intent_log_has(store->intents, message->txn, message->rowset)) {
+        intent_log_find(store->intents, message->rowset, NULL, NULL)) {
         rowset_store_replicate(store, message, payload, done, data);
         return;
     }
@@ -261,7 +261,8 @@ int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, 
     struct lmdb_txn txn;
     *here = ROWSET_ABSENT;
     memset(digest, 0, sizeof *digest);
-    int err = intent_log_settle(store->intents, txn_number, rowset);
+    const bool is_logged = intent_log_find(store->intents, rowset, NULL, NULL);
+    int err = is_logged ? store_writer_flush(store->meta_writer) : 0;
     if (err == 0)
         err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)

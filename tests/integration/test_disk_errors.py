@@ -159,6 +159,7 @@ def test_visible_commit_is_read_while_no_replica_can_write(cluster):
         assert c.read("t") == rows
         assert c.read("t", "_get?key=6") == ["6"]
         assert c.read("t", "_scan?order=key&version=2") == rows[:4]
+        assert len(c.read("t", "_changes?after=2")) == 4
         assert c.status("/api/cluster")["cluster"]["tables"][0]["published"] == 1
     c.wait_published()
     assert c.read("t") == rows

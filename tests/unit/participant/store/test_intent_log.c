@@ -110,7 +110,7 @@ static int load(struct fixture *fixture, txn_id txn, size_t len)
 
 static bool is_logged(struct fixture *fixture, txn_id txn)
 {
-    return intent_log_has(fixture->store->intents, txn, txn);
+    return intent_log_find(fixture->store->intents, txn, NULL, NULL);
 }
 
 static void log_seal(struct fixture *fixture, txn_id txn)
@@ -199,13 +199,13 @@ static void test_seal_takes_one_sync_and_shares_a_commit(void **state)
     for (txn_id txn = 1; txn <= 5; txn++)
         log_seal(fixture, txn);
     assert_readable(fixture, 3, SMALL);
-    assert_int_equal(count_staged(fixture), 5);
     assert_int_equal(store_intent_syncs(fixture->store), 5);
     assert_int_equal(store_commits(fixture->store), commits);
     assert_true(memory->used >= 5 * SMALL);
     assert_int_equal(bind_first(fixture, 5, SMALL), PUBLISH_BOUND);
     assert_int_equal(store_commits(fixture->store), commits + 1);
     assert_int_equal(memory->used, 0);
+    assert_int_equal(count_staged(fixture), 4);
     for (txn_id txn = 1; txn <= 5; txn++)
         assert_true(is_stored(fixture, txn));
     fixture_close(fixture);
@@ -456,18 +456,76 @@ static void test_starts_although_replay_does_not_fit(void **state)
     reach_level(fixture, 2);
     assert_int_equal(rowset_drop_tablet(fixture->store, TABLET + 1), 0);
     assert_readable(fixture, COUNT, ROWSET_INLINE_BYTES_MAX);
-    /* These must neither miss the rowsets nor claim to have dropped them. */
+    /* These must not take the rowsets for missing. */
     assert_int_equal(bind_first(fixture, 1, ROWSET_INLINE_BYTES_MAX), PUBLISH_FAILED);
     assert_int_equal(rowset_store_find(fixture->store, 2, TABLET, 2, &presence, &digest),
                      TG_NOSPACE);
-    assert_int_equal(rowset_drop_one(fixture->store, 3, TABLET, 3), TG_NOSPACE);
-    assert_int_equal(rowset_drop_txn(fixture->store, 4), TG_NOSPACE);
+    /* Garbage collection may free space. What it overtakes is found again after the restart. */
+    assert_int_equal(rowset_drop_txn(fixture->store, 1), 0);
     /* The map is large enough again, and the disk is below its reserve. */
     fixture->options.meta_map_bytes = map_bytes;
     fixture->options.disk_reserve_bytes = UINT64_C(1) << 60;
     fixture_reopen(fixture);
     for (txn_id txn = 1; txn <= COUNT; txn++)
         assert_int_equal(fixture_check(fixture, TABLET, txn, ROWSET_INLINE_BYTES_MAX), 0);
+    txn_id first;
+    uint32_t count;
+    assert_int_equal(rowset_drop_list(fixture->store, 0, &first, 1, &count), 0);
+    assert_int_equal(first, 1);
+}
+
+struct failing_seal {
+    struct store_work work; /* must be first */
+    atomic_int err;
+    bool aborts;
+    atomic_int result;
+};
+
+static int fail_seal(struct store_work *work, struct lmdb_txn *txn)
+{
+    struct failing_seal *seal = (struct failing_seal *)work;
+    if (seal->aborts)
+        txn->err = seal->err;
+    return seal->err;
+}
+
+static void keep_result(struct store_work *work, int err)
+{
+    ((struct failing_seal *)work)->result = err;
+}
+
+static void log_failing(struct fixture *fixture, txn_id txn, struct failing_seal *seal)
+{
+    struct completion completion = COMPLETION_INIT;
+    seal->work = (struct store_work){.apply = fail_seal, .done = keep_result};
+    assert_true(intent_log_append(fixture->store->intents, &(struct intent){txn, txn, &seal->work},
+                                  slice_str(""), slice_str(""), completion_signal, &completion));
+    assert_int_equal(completion_wait(&completion), 0);
+}
+
+static void test_seal_outlasts_lack_of_memory(void **state)
+{
+    struct fixture *fixture = *state;
+    static struct failing_seal seal = {.err = TG_NOMEM, .result = -1};
+    log_failing(fixture, 1, &seal);
+    assert_int_equal(store_writer_flush(fixture->store->meta_writer), TG_NOMEM);
+    assert_true(is_logged(fixture, 1));
+    seal.err = 0;
+    while (store_writer_flush(fixture->store->meta_writer) != 0)
+        continue; /* a retry may have been in progress */
+    assert_int_equal(seal.result, 0);
+}
+
+static void test_corrupt_page_costs_only_its_seal(void **state)
+{
+    struct fixture *fixture = *state;
+    static struct failing_seal seal = {.err = TG_CORRUPT, .aborts = true};
+    log_seal(fixture, 1);
+    log_failing(fixture, 2, &seal);
+    log_seal(fixture, 3);
+    assert_int_equal(bind_first(fixture, 3, SMALL), PUBLISH_BOUND);
+    assert_int_equal(seal.result, TG_CORRUPT);
+    assert_true(is_stored(fixture, 1));
 }
 
 static void test_log_is_not_used_near_a_full_map(void **state)
@@ -537,6 +595,8 @@ int main(void)
         TEST(test_full_ring_falls_back),
         TEST(test_failed_commit_is_repeated),
         TEST(test_starts_although_replay_does_not_fit),
+        TEST(test_seal_outlasts_lack_of_memory),
+        TEST(test_corrupt_page_costs_only_its_seal),
         TEST(test_log_is_not_used_near_a_full_map),
         TEST(test_write_errors),
         TEST(test_failed_sync_exits),

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The life of blocks that several tablets share. Rowset and transaction ids equal the version. */
+#include "common/base/completion.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/store_internal.h"
@@ -71,7 +72,10 @@ static int seal_for(const struct replica *r, rowset_id id, uint64_t seed, tablet
         .seals = &seal,
         .tablet_count = count,
         .tablets = tablets};
-    int err = rowset_store_replicate_wait(r->fixture->store, &message, buf_slice(&content));
+    struct completion completion = COMPLETION_INIT;
+    rowset_store_load(r->fixture->store, &message, buf_slice(&content), completion_signal,
+                      &completion);
+    int err = completion_wait(&completion);
     rowset_meta_close(&whole);
     buf_close(&content);
     return err;
@@ -235,6 +239,42 @@ static void test_only_sealed_tablets_are_served(void **state)
     assert_int_equal(publish(&a, FOREIGN, 1), PUBLISH_BOUND);
     assert_int_equal(fixture_check(a.fixture, FOREIGN, 1, BYTES), 0);
     expect_blocks(&a, 1, 0);
+}
+
+static void test_block_in_the_intent_log(void **state)
+{
+    struct rowset_reader reader;
+    size_t len;
+
+    (void)state;
+    a.fixture->options.intent_delay_ms = 3600 * 1000;
+    restart(&a);
+    struct store *store = a.fixture->store;
+    assert_int_equal(store_identity_save(store, &(struct store_identity){.feature_level = 2}), 0);
+    assert_int_equal(seal(&a, 1), 0);
+    assert_int_equal(publish(&a, FIRST, 1), PUBLISH_BOUND);
+    assert_int_equal(seal_for(&a, 1, 2, (tablet_id[]){FOREIGN}, 1), TG_DIGEST);
+    assert_int_equal(seal(&a, 2), 0);
+    expect_blocks(&a, 1, 1);
+    assert_int_equal(rowset_reader_open_version(store, FOREIGN, 0, 2, &reader), TG_NOT_FOUND);
+    assert_int_equal(rowset_reader_open_version(store, SECOND, 0, 2, &reader), 0);
+    assert_int_equal(reader.meta->tablet, SECOND);
+    assert_int_equal(reader.meta->first_row, 5);
+    assert_int_equal(reader.meta->blocks[0].rows, 5);
+    assert_int_equal(rowset_reader_verify(&reader), 0);
+    rowset_reader_close(&reader);
+
+    /* A crash: what closing commits is undone. */
+    char *meta = test_dir_read(&a.fixture->dir, "meta/data.mdb", &len);
+    tablet_set_close(a.set);
+    fixture_close(a.fixture);
+    test_dir_write(&a.fixture->dir, "meta/data.mdb", meta, len);
+    free(meta);
+    fixture_open(a.fixture);
+    assert_int_equal(tablet_set_open(a.fixture->store, &a.set), 0);
+    expect_blocks(&a, 2, 2);
+    assert_int_equal(fixture_check(a.fixture, FIRST, 2, BYTES), 0);
+    assert_int_equal(fixture_check(a.fixture, SECOND, 2, BYTES), 0);
 }
 
 static void test_dead_transaction_keeps_what_is_bound_or_held(void **state)
@@ -434,6 +474,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_only_sealed_tablets_are_served),
+        TEST(test_block_in_the_intent_log),
         TEST(test_dead_transaction_keeps_what_is_bound_or_held),
         TEST(test_block_goes_with_its_last_tablet),
         TEST(test_blocks_are_packed_once),
