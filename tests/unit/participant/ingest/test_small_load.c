@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Small loads, which run on the loop. */
+#include "participant/ingest/small_load.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/base/thread_pool.h"
+#include "participant/ingest/load.h"
+#include "tests/lib/fake_clock.h"
+#include "tests/lib/fake_load_world.h"
+#include "tests/lib/load_fixture.h"
+#include "tests/lib/test_dir.h"
+
+static void prefetch_body(void *data)
+{
+    struct fixture *f = data;
+
+    assert_false(f->accepted);
+    f->accepted = true;
+    if (f->later.run != NULL)
+        loop_post(f->context.loop, &f->later);
+    load_input_ready(f->load);
+}
+
+static bool peek_body(void *data, struct slice *body)
+{
+    const struct fixture *f = data;
+
+    *body = slice_of(f->body, f->len);
+    return f->read_err == 0;
+}
+
+static void allow_loop(struct fixture *f)
+{
+    f->has_length = true;
+    f->prefetch = prefetch_body;
+    f->peek = peek_body;
+}
+
+/* Checks that trying the loop changes nothing. Returns whether the loop wrote the rows. */
+static bool compare_with_loop(struct fixture *f, const char *headers, const char *body)
+{
+    bool on_loop = false;
+
+    for (unsigned expects = 0; expects < 2; expects++) {
+        struct buf worker = BUF_INIT;
+        struct buf tried = BUF_INIT;
+
+        allow_loop(f);
+        f->expects_continue = expects;
+        f->peek = NULL;
+        describe_load(f, headers, body, &worker);
+        assert_false(f->result.on_loop);
+        const unsigned messages = f->world.messages[1];
+        f->peek = peek_body;
+        describe_load(f, headers, body, &tried);
+        if (strcmp(buf_cstr(&worker), buf_cstr(&tried)) != 0)
+            fail_msg("%s:\n%s\nbut after the loop:\n%s", headers, buf_cstr(&worker),
+                     buf_cstr(&tried));
+        assert_int_equal(f->world.messages[1], messages);
+        assert_true(!f->result.on_loop || f->at == 0); /* no worker has read the source */
+        assert_true(expects == 0 || on_loop == f->result.on_loop);
+        on_loop = f->result.on_loop;
+        buf_close(&worker);
+        buf_close(&tried);
+    }
+    return on_loop;
+}
+
+static void raise_level(struct msg_txn_begin_reply *plan)
+{
+    plan->feature_level = 2;
+}
+
+static void test_loop_writes_the_same_rows(void **state)
+{
+    static const struct parse_case cases[] = {
+        {ANY_RATIO "column_separator: ,; format: csv_with_names; report_conversions: true",
+         "k,v,n,id\n",
+         "%u,truncated text,%u,\\N\n",
+         {"\n", ",", "x", "\r", "\xff"}},
+        {"column_separator: ,; strict_mode: true; enclose: \"",
+         "",
+         "%u,\"a\n\",%u,\\N\n",
+         {",", "\""}},
+        {ANY_RATIO "columns: k, n; hidden_columns: __DORIS_DELETE_SIGN__",
+         "",
+         "%u\t%u\n",
+         {"\t1", "x"}},
+        {ANY_RATIO "columns: k, n; partial_columns: true", "", "%u\t%u\n", {"x", "\t"}},
+        {ANY_RATIO "format: json; read_json_by_line: true",
+         "",
+         "{\"k\":%u,\"n\":%u.5}\n",
+         {"\n", "\"", "{"}},
+        {ANY_RATIO "format: json; partial_columns: true",
+         "",
+         "{\"k\":%u,\"n\":%u}\n",
+         {"\"v\":1,", "}"}},
+    };
+    struct random_seeded random;
+    struct buf body = BUF_INIT;
+    struct fixture f;
+    (void)state;
+    random_seeded_init(&random, 1);
+    setup(&f, KEY_UNIQUE, 1, "k INT, v VARCHAR(8), n INT, id BIGINT NOT NULL AUTO_INCREMENT", 3);
+    f.world.schema.merge_on_write = true;
+    f.world.replicas = 3;
+    f.world.edit_plan = raise_level;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        for (unsigned round = 0; round < 8; round++) {
+            make_body(&cases[i], &random.source, round, &body);
+            f.read_err = round == 7 ? TG_CLOSED : 0;
+            const bool on_loop = compare_with_loop(&f, cases[i].headers, buf_cstr(&body));
+
+            if (on_loop != (f.result.status == LOAD_SUCCESS && f.result.filtered_rows == 0) ||
+                (round == 0 && !on_loop))
+                fail_msg("%s, round %u: %s %s", cases[i].headers, round, f.result.message,
+                         f.result.first_error);
+        }
+    }
+    buf_close(&body);
+    teardown(&f);
+}
+
+/* An attempt changes the rules in the plan's schema. */
+static void test_worker_repeats_with_the_rules_of_the_table(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_AGGREGATE, 1, "k INT, v INT", 1);
+    f.world.schema.columns[1].rule = RULE_SUM;
+    assert_true(compare_with_loop(&f, "negative: true", "1\t1\n"));
+    assert_false(compare_with_loop(&f, ANY_RATIO "negative: true", "1\t1\nbad\n"));
+    check_counts(&f, 2, 1, 1);
+    teardown(&f);
+}
+
+static void name_zone(struct msg_txn_begin_reply *plan)
+{
+    strcpy(plan->zones.cluster, "Europe/Berlin");
+}
+
+/* No row finds its partition, so the load asks for the others. */
+static void omit_partitions(struct msg_txn_begin_reply *plan)
+{
+    plan->partitions.kind = PARTITION_LIST;
+    plan->partitions.column_count = 1;
+    plan->has_more_partitions = true;
+    assert_int_equal(partition_add_value(plan->partitions.list, slice_str("x")), 0);
+}
+
+static void require_scan(struct msg_txn_begin_reply *plan)
+{
+    plan->must_scan_keys = true;
+}
+
+static int scan_no_keys(void *data, const struct key_scan *scan, struct tg_errmsg *msg)
+{
+    (void)scan;
+    (void)msg;
+    assert_false(loop_is_current_thread(data));
+    return 0;
+}
+
+static void test_what_may_block_needs_a_worker(void **state)
+{
+    static void (*const edits[])(struct msg_txn_begin_reply *) = {name_zone, omit_partitions,
+                                                                  require_scan};
+    static const char *const headers[] = {"where: k > 0", "columns: x, k = x + 1", "columns: none",
+                                          "compress_type: gz"};
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    f.context.scan_keys = scan_no_keys;
+    f.context.scan_data = f.context.loop;
+    assert_true(compare_with_loop(&f, "", "1\n"));
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++)
+        assert_false(compare_with_loop(&f, headers[i], "1\n"));
+    assert_true(compare_with_loop(&f, "format: json", "{\"k\":1}"));
+    assert_false(compare_with_loop(&f, "format: json; jsonpaths: [\"$.k\"]", "{\"k\":1}"));
+    for (size_t i = 0; i < sizeof edits / sizeof edits[0]; i++) {
+        f.world.edit_plan = edits[i];
+        assert_false(compare_with_loop(&f, ANY_RATIO, "1\n"));
+        assert_int_equal(f.result.status, LOAD_SUCCESS);
+    }
+    f.world.edit_plan = NULL;
+    atomic_store(&f.memory.used, f.memory.limit / 4 * 3);
+    assert_false(compare_with_loop(&f, "", "1\n"));
+    teardown(&f);
+}
+
+static void test_long_work_needs_a_worker(void **state)
+{
+    static const struct {
+        unsigned columns, buckets, default_bytes, rows, row_bytes;
+        bool on_loop;
+    } cases[] = {
+        {1, 1, 0, 16, SMALL_LOAD_BODY_BYTES / 16, true},
+        {1, 1, 0, 17, SMALL_LOAD_BODY_BYTES / 16, false},
+        {1, 1, 0, SMALL_LOAD_ROWS - 1, 2, true},
+        {1, 1, 0, SMALL_LOAD_ROWS + 1, 2, false},
+        {SMALL_LOAD_COLUMNS, 1, 0, 1, 2, true},
+        {SMALL_LOAD_COLUMNS + 1, 1, 0, 1, 2, false},
+        {2, 1, 1000, 100, 2, true},
+        {2, 1, 1000, 300, 2, false},
+        {32, 64, 0, 30, 2, true},
+        {32, 64, 0, 40, 2, false},
+    };
+    struct fixture f;
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf columns = BUF_INIT;
+        struct buf body = BUF_INIT;
+
+        buf_append_str(&columns, "k VARCHAR(2000)");
+        for (unsigned c = 1; c < cases[i].columns; c++)
+            buf_printf(&columns, ", c%u STRING DEFAULT %0*d", c, (int)cases[i].default_bytes, 0);
+        for (unsigned row = 0; row < cases[i].rows; row++)
+            buf_printf(&body, "%0*u\n", (int)cases[i].row_bytes - 1, row % 10);
+        setup(&f, KEY_DUPLICATE, 1, buf_cstr(&columns), cases[i].buckets);
+        allow_loop(&f);
+        if (load(&f, "columns: k", buf_cstr(&body)) != LOAD_SUCCESS ||
+            f.result.on_loop != cases[i].on_loop)
+            fail_msg("case %zu: %s", i, f.result.message);
+        assert_int_equal(thread_pool_threads(f.context.workers), cases[i].on_loop ? 0 : 1);
+        teardown(&f);
+        buf_close(&columns);
+        buf_close(&body);
+    }
+}
+
+static void *respond_from_thread(void *data)
+{
+    fake_load_world_respond(data, 0);
+    return NULL;
+}
+
+static void acknowledge(struct loop_call *call)
+{
+    struct fixture *f = call->data;
+    pthread_t thread;
+
+    if (f->world.held_count == 0) { /* the load is waiting for its turn */
+        loop_post(f->context.loop, call);
+        return;
+    }
+    assert_int_equal(f->world.done_calls, 0);
+    assert_true(atomic_load(&f->memory.used) > 0);
+    assert_int_equal(pthread_create(&thread, NULL, respond_from_thread, &f->world), 0);
+    pthread_join(thread, NULL);
+}
+
+static void expire(struct loop_call *call)
+{
+    struct fixture *f = call->data;
+
+    if (f->world.held_count == 0)
+        loop_post(f->context.loop, call);
+    else
+        fake_clock_advance_ms(&f->clock, 3000);
+}
+
+static void test_loop_awaits_the_seals(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    allow_loop(&f);
+    f.world.replicas = 3;
+    f.world.silent[1] = f.world.silent[2] = true;
+    f.later = (struct loop_call){.run = acknowledge, .data = &f};
+    assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
+    assert_int_equal(f.world.done.tablets[0].sealed, 7);
+    f.later.run = expire;
+    assert_int_equal(load(&f, "timeout: 3", "1\n"), LOAD_FAIL);
+    assert_non_null(strstr(f.result.message, "[TIMEOUT]"));
+    assert_int_equal(f.world.done_calls, 0);
+    assert_int_equal(f.world.state, TXN_ABORTED);
+    assert_int_equal(atomic_load(&f.memory.used), 0);
+    assert_int_equal(thread_pool_threads(f.context.workers), 0);
+    teardown(&f);
+}
+
+static void note_order(void *data)
+{
+    struct fixture *f = data;
+
+    f->other_was_first = f->world.messages[1] == 0;
+}
+
+static void prefetch_in_full_turn(void *data)
+{
+    struct fixture *f = data;
+
+    f->other = (struct loop_waiter){.run = note_order, .data = f};
+    while (loop_admit(f->context.loop, LOOP_USERS, &f->other))
+        continue;
+    prefetch_body(f);
+}
+
+static void test_small_load_waits_for_its_turn(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    allow_loop(&f);
+    f.prefetch = prefetch_in_full_turn;
+    assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
+    assert_true(f.result.on_loop && f.other_was_first);
+    teardown(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_loop_writes_the_same_rows),
+        cmocka_unit_test(test_worker_repeats_with_the_rules_of_the_table),
+        cmocka_unit_test(test_what_may_block_needs_a_worker),
+        cmocka_unit_test(test_long_work_needs_a_worker),
+        cmocka_unit_test(test_loop_awaits_the_seals),
+        cmocka_unit_test(test_small_load_waits_for_its_turn),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
