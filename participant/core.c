@@ -89,6 +89,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     if (!stopping)
         core->env.rebucket(core->env.data, &reply->rebucket);
     rowset_store_set_low_water(core->store, reply->txn_low_water);
+    lease_cache_trim(&core->load_leases, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&core->known, reply->coordinators, reply->coordinator_count);
     msg_heartbeat_reply_close(reply);
@@ -279,6 +280,10 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     core->load_services = (struct load_services){
         .coordinators = core->coordinators, .peers = core->peers, .store = core->store};
     load_calls_init(&core->load_calls, &core->load_services);
+    core->load_leases = (struct lease_cache){.calls = &core->load_calls,
+                                             .clock = core->env.clock,
+                                             .identity = &core->identity,
+                                             .loads_min = LEASE_CACHE_LOADS_MIN};
     core->loads = (struct load_context){.loop = core->env.loop,
                                         .calls = &core->load_calls,
                                         .clock = core->env.clock,
@@ -286,6 +291,7 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
                                         .identity = &core->identity,
                                         .processes = core->env.processes,
                                         .history = &core->load_history,
+                                        .leases = &core->load_leases,
                                         .loads_max = (unsigned)o->loads_max,
                                         .memory_bytes = memtable_bytes,
                                         .memory_total_bytes = 2 * memtable_bytes,
@@ -377,6 +383,7 @@ void participant_core_close_store(struct participant_core *core)
 
 void participant_core_close(struct participant_core *core)
 {
+    lease_cache_close(&core->load_leases);
     live_requests_close(core->requests);
     tablet_set_close(core->tablets);
 }

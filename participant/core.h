@@ -10,6 +10,7 @@
 #include "participant/api/rpc_handlers.h"
 #include "participant/compact/compactor.h"
 #include "participant/index/indexer.h"
+#include "participant/ingest/lease_cache.h"
 #include "participant/ingest/load_history.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/registration.h"
@@ -61,6 +62,7 @@ struct participant_core {
     struct load_services load_services;
     struct load_calls load_calls;
     struct load_history load_history;
+    struct lease_cache load_leases;
     struct load_context loads;
 
     /* The context of rpc_handlers_dispatch. The owner adds `reads`, `sql` and `tasks`. */

@@ -30,6 +30,13 @@ static inline bool commit_condition_is_set(const struct commit_condition *condit
     return condition->has_version || condition->has_since;
 }
 
+/* Whether the load only adds rows, unconditionally. */
+static inline bool load_intent_is_plain(const struct load_intent *intent)
+{
+    return !commit_condition_is_set(&intent->condition) && !intent->overwrite &&
+           intent->staged == 0;
+}
+
 /* Parses the values of the two headers; NULL means absent. Returns 0 or TG_INVALID. */
 int commit_condition_parse(const char *if_version, const char *if_unchanged_since,
                            struct commit_condition *condition, struct tg_errmsg *msg);

@@ -28,6 +28,8 @@ enum { MESSAGE_VERSION = 2 };
     X(LOAD_DONE, 21, msg_load_done_record, msg_txn_reply_record)                      \
     X(LOAD_FAILED, 22, msg_load_failed_record, msg_txn_reply_record)                  \
     X(TXN_2PC, 23, msg_txn_2pc_record, msg_txn_2pc_reply_record)                      \
+    X(LOAD_LEASE, 24, msg_load_lease_record, msg_load_lease_reply_record)             \
+    X(LOAD, 25, msg_load_record, msg_txn_reply_record)                                \
     X(READ_DATABASE, 29, msg_read_point_record, msg_read_database_reply_record)       \
     X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)             \
     X(QUERY, 31, msg_query_record, msg_query_reply_record)                            \

@@ -141,16 +141,48 @@ MESSAGE_DECLARE_WITH(msg_load_done, MSG_LOAD_DONE_FIELDS, uint32_t tablet_count;
     F(UINT(uint64_t), visible_us) /* completion time; 0 before VISIBLE */
 MESSAGE_DECLARE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
 
+/* ---- MSG_LOAD_LEASE: get a plan and ids for small loads that need no begin (rule 24) ---- */
+
+enum { LOAD_LEASE_MS = 2000, LOAD_LEASE_IDS_MAX = 256 }; /* replaying the log depends on them */
+
+/* From feature level 2. A repeated request gets another lease, which merely goes unused. */
+#define MSG_LOAD_LEASE_FIELDS(F) \
+    F(UINT(node_id), node)       \
+    F(UINT(uint64_t), epoch)     \
+    F(CHARS(NAME_BYTES), db)     \
+    F(CHARS(NAME_BYTES), table)  \
+    F(RANGE(uint32_t, 1, LOAD_LEASE_IDS_MAX), count)
+MESSAGE_DECLARE(msg_load_lease, MSG_LOAD_LEASE_FIELDS);
+
+/* Load i of the lease has the ids plan.txn + i and plan.rowset + i. */
+#define MSG_LOAD_LEASE_REPLY_FIELDS(F)               \
+    F(RECORD(msg_txn_begin_reply), plan)             \
+    F(RANGE(uint32_t, 1, LOAD_LEASE_IDS_MAX), count) \
+    F(UINT(uint64_t), finished_before) /* transactions that finished before any of these */
+MESSAGE_DECLARE(msg_load_lease_reply, MSG_LOAD_LEASE_REPLY_FIELDS);
+
+/* ---- MSG_LOAD: begin and report a load with leased ids, both or neither ---- */
+
+/* The reply is that of MSG_LOAD_DONE. No error is final, because a copy of the request may be applied
+ * later or may have been evicted: MSG_LOAD_FAILED tells the outcome. */
+#define MSG_LOAD_FIELDS(F)          \
+    F(RECORD(msg_txn_begin), begin) \
+    F(RECORD(msg_load_done), report)
+MESSAGE_DECLARE(msg_load, MSG_LOAD_FIELDS);
+
 /* ---- MSG_LOAD_FAILED: abort a load's transaction; the reply gives its actual state ---- */
 
-#define MSG_LOAD_FAILED_FIELDS(F)                                                          \
-    F(UINT(node_id), node)                                                                 \
-    F(UINT(uint64_t), epoch)                                                               \
-    F(UINT(uint64_t), request_id)                                                          \
-    F(UINT(txn_id), txn) /* 0 if unknown: abort whatever the request began, or fence it */ \
-    F(UINT(rowset_id), rowset)                                                             \
-    F(CHARS(256), reason)                                                                  \
-    F(ADDED(UINT(uint32_t)), schema_id) /* as in MSG_LOAD_DONE */
+#define MSG_LOAD_FAILED_FIELDS(F)                                                            \
+    F(UINT(node_id), node)                                                                   \
+    F(UINT(uint64_t), epoch)                                                                 \
+    F(UINT(uint64_t), request_id)                                                            \
+    F(UINT(txn_id), txn) /* 0 if unknown: abort whatever the request began, or fence it */   \
+    F(UINT(rowset_id), rowset)                                                               \
+    F(CHARS(256), reason)                                                                    \
+    F(ADDED(UINT(uint32_t)), schema_id) /* as in MSG_LOAD_DONE */                            \
+    /* For a leased id, the state TXN_UNKNOWN means that it has not begun and never will. */ \
+    F(ADDED(BOOL), leased)                                                                   \
+    F(ADDED(UINT(uint64_t)), finished_before) /* from its lease */
 MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 
 /* ---- MSG_TXN_2PC: a client's _stream_load_2pc request ---- */

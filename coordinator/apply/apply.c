@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/load_lease.h"
 #include "coordinator/apply/users.h"
 #include "coordinator/state/archive_table.h"
 #include <string.h>
@@ -22,6 +23,8 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;
+    load_leases_expire(&state->load_leases, state->elapsed_ms);
+    state_raise_low_water(state);
     return 0;
 }
 
@@ -59,6 +62,7 @@ void state_apply(struct state *state, const struct command *command, struct appl
         return;
     uint64_t next_us = state->batch_next_us;
     rowset_id next_rowset = state->next_rowset;
+    uint32_t lagging = state->catalog.lagging_count;
     txn_id txn = command_client_txn(command);
     memcpy(state->acting_user, command->user, sizeof state->acting_user);
     if (txn != 0)
@@ -80,6 +84,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
     if (result->err == 0 && !result->repeated &&
         (key != NULL || command->type == COMMAND_PARTITION_ADD))
         state->growth_steps++;
+    if (result->err == 0)
+        load_leases_end_after(state, command, state->catalog.lagging_count > lagging);
     state_raise_low_water(state);
     archive_table_adjust_replication(state);
 }
@@ -108,6 +114,8 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
         if (command->load_done.message.finish != LOAD_FINISH_NONE)
             work = txn_work(state, command->load_done.message.txn);
         return work + command->load_done.message.tablet_count;
+    case COMMAND_LOAD:
+        return command->load.done.message.tablet_count;
     case COMMAND_TXN_PRECOMMIT:
     case COMMAND_TXN_COMMIT:
     case COMMAND_TXN_ABORT:

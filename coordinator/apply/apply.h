@@ -21,7 +21,8 @@ struct apply_result {
     node_id node;     /* PARTICIPANT_REGISTER */
     uint64_t epoch;
     uint64_t time_us;
-    uint64_t expired; /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */
+    txn_id first_leased; /* LOAD_LEASE */
+    uint64_t expired;    /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */
 };
 
 /* The only source of time for the commands of a batch. */

@@ -191,6 +191,8 @@ uint32_t command_timestamps(const struct command *command)
         return COMMAND_SEALED_TXNS_MAX;
     if (command->type == COMMAND_LOAD_DONE)
         return command->load_done.reachability.known ? 2 : 1;
+    if (command->type == COMMAND_LOAD)
+        return command->load.done.reachability.known ? 3 : 2;
     if (command->type == COMMAND_TXN_COMMIT)
         return command->finish.reachability.known ? 2 : 1;
     if (command->type == COMMAND_LOAD_JOB_CONTROL)
@@ -218,6 +220,8 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_TXN_BEGIN:
     case COMMAND_LOAD_START:
     case COMMAND_LOAD_DONE:
+    case COMMAND_LOAD_LEASE:
+    case COMMAND_LOAD:
     case COMMAND_LOAD_FAILED:
     case COMMAND_TXN_PRECOMMIT:
     case COMMAND_TXN_COMMIT:

@@ -260,11 +260,26 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(SINCE(2, RECORD(auto_report)), auto_report)   /* likewise */                           \
     F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */
 
+/* LOAD_LEASE reserves ids for small loads; see coordinator/state/load_leases.h. */
+#define COMMAND_LOAD_LEASE_FIELDS(F) \
+    F(UINT(node_id), node)           \
+    F(UINT(uint64_t), epoch)         \
+    F(CHARS(NAME_BYTES), db)         \
+    F(CHARS(NAME_BYTES), table)      \
+    F(RANGE(uint32_t, 1, LOAD_LEASE_IDS_MAX), count)
+
+/* LOAD is a TXN_BEGIN and a LOAD_DONE with the leased ids of the latter. It applies both or neither. */
+#define COMMAND_LOAD_FIELDS(F)      \
+    F(RECORD(command_begin), begin) \
+    F(RECORD(command_load_done), done)
+
 #define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
     F(INLINE(request_key), key)                                                       \
     F(UINT(txn_id), txn) /* 0: abort whatever the key began, or else fence the key */ \
     F(UINT(rowset_id), rowset)                                                        \
-    F(CHARS(COMMAND_REASON_BYTES), reason)
+    F(CHARS(COMMAND_REASON_BYTES), reason)                                            \
+    F(SINCE(2, BOOL), leased) /* this and the next are those of MSG_LOAD_FAILED */    \
+    F(SINCE(2, UINT(uint64_t)), finished_before)
 
 /* With a nonzero expect_state the command is a compare-and-set (rule 8): it applies only if the
  * transaction is still in that state, as set by command number expect_seq. */
@@ -495,6 +510,10 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(LOAD_START, 21, load_start, apply_load_start, 1, NEW_WORK)                               \
     BODY(load_done, COMMAND_LOAD_DONE_FIELDS, )                                                    \
         X(LOAD_DONE, 22, load_done, apply_load_done, 1)                                            \
+    BODY(load_lease, COMMAND_LOAD_LEASE_FIELDS, )                                                  \
+        X(LOAD_LEASE, 34, load_lease, apply_load_lease, 2, NEW_WORK)                               \
+    BODY(load, COMMAND_LOAD_FIELDS, )                                                              \
+        X(LOAD, 35, load, apply_load, 2, NEW_WORK)                                                 \
     BODY(load_failed, COMMAND_LOAD_FAILED_FIELDS, )                                                \
         X(LOAD_FAILED, 23, load_failed, apply_load_failed, 1)                                      \
     BODY(finish, COMMAND_FINISH_FIELDS, )                                                          \

@@ -392,7 +392,7 @@ int apply_load_job_retry(struct state *state, const struct command_job_step *com
     if (db == NULL || job->kind != BROKER_LOAD)
         return fail_stale(&result->msg);
     abort_attempt(state, job, command->reason);
-    struct txn *txn = txn_create(state, db, job->name, job->owner);
+    struct txn *txn = txn_create(state, state->next_txn++, db, job->name, job->owner);
     txn->two_phase = txn->explicit_begin = true;
     txn->timeout_ms = job->limits.timeout_seconds * 1000;
     job->txn = txn->id;

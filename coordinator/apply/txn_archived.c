@@ -62,6 +62,14 @@ static int load_start_result(const struct state *state, const struct command_loa
     return txn_fail_state(txn, &result->msg);
 }
 
+/* A leased id that is in no archive has never begun, unless the archive has lost it (rule 11). */
+static int load_failed_result(const struct state *state, const struct command_load_failed *command,
+                              const struct txn *txn, struct apply_result *result)
+{
+    result->repeated = txn == NULL && command->leased && state->txns.evicted_labels.losses == 0;
+    return result->repeated ? 0 : txn_precheck_load_failed(txn, command, result);
+}
+
 static int dispatch(const struct state *state, const struct command *command, const struct txn *txn,
                     struct apply_result *result)
 {
@@ -73,7 +81,7 @@ static int dispatch(const struct state *state, const struct command *command, co
     case COMMAND_LOAD_DONE:
         return txn_precheck_load_done(txn, &command->load_done.message, result);
     case COMMAND_LOAD_FAILED:
-        return txn_precheck_load_failed(txn, &command->load_failed, result);
+        return load_failed_result(state, &command->load_failed, txn, result);
     case COMMAND_TXN_PRECOMMIT:
         return txn_precheck_precommit(txn, &command->finish, result);
     case COMMAND_TXN_COMMIT:

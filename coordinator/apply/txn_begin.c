@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands that begin transactions and loads. */
+#include "coordinator/apply/txn_begin.h"
+
 #include <inttypes.h>
 
 #include "common/base/check.h"
@@ -88,13 +90,14 @@ static struct txn_table_ref *add_table(struct txn *txn, struct table *table)
 }
 
 static struct txn_load *add_load(struct state *state, struct txn *txn, struct table *table,
-                                 const struct request_key *key, const struct load_intent *intent)
+                                 rowset_id rowset, const struct request_key *key,
+                                 const struct load_intent *intent)
 {
     TG_CHECK(txn->state == TXN_PREPARE && txn->load_count < LOADS_PER_TXN_MAX);
     add_table(txn, table)->truncate |= intent->overwrite;
     txn->loads = tg_must_reallocarray(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
     struct txn_load *load = &txn->loads[txn->load_count++];
-    *load = (struct txn_load){.rowset = state->next_rowset++,
+    *load = (struct txn_load){.rowset = rowset,
                               .load_no = (uint16_t)txn->load_count,
                               .state = LOAD_RUNNING,
                               .table = table->id,
@@ -106,12 +109,11 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
     return load;
 }
 
-int apply_txn_begin(struct state *state, const struct command_begin *command,
+int txn_check_begin(const struct state *state, const struct command_begin *command,
+                    struct database **found_database, struct table **found_table,
                     struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (replay_result(state, &command->key, &command->intent, result))
-        return 0;
     int err = check_not_fenced(state, &command->key, msg);
     if (err == 0)
         err = txn_check_epoch(state, &command->key, msg);
@@ -135,23 +137,46 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         err = txn_check_condition_early(table, &command->intent.condition, msg);
     if (err == 0 && table != NULL && command->intent.staged != 0)
         err = rebucket_check_load(state, table, command->intent.staged, 0, msg);
-    if (err != 0)
-        return err;
+    *found_database = database;
+    *found_table = table;
+    return err;
+}
 
-    struct txn *txn = txn_create(state, database, command->label, command->user);
+struct txn *txn_begin(struct state *state, const struct command_begin *command,
+                      struct database *database, struct table *table, txn_id id, rowset_id rowset)
+{
+    struct txn *txn = txn_create(state, id, database, command->label, command->user);
     txn->two_phase = command->two_phase;
     txn->explicit_begin = table == NULL;
     txn->begin_key = command->key;
     txn->timeout_ms =
         command->timeout_ms > 0 ? command->timeout_ms : state->limits.prepare_timeout_ms;
     if (table != NULL) {
-        const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
+        add_load(state, txn, table, rowset, &command->key, &command->intent);
         if (command->intent.staged != 0)
             rebucket_action(table)->copy.txn = txn->id;
-        result->rowset = load->rowset;
-        result->table = load->table;
     }
     txn_table_add_request(&state->txns, &command->key, txn);
+    return txn;
+}
+
+int apply_txn_begin(struct state *state, const struct command_begin *command,
+                    struct apply_result *result)
+{
+    if (replay_result(state, &command->key, &command->intent, result))
+        return 0;
+    struct database *database;
+    struct table *table;
+    int err = txn_check_begin(state, command, &database, &table, result);
+    if (err != 0)
+        return err;
+
+    if (table != NULL) {
+        result->rowset = state->next_rowset++;
+        result->table = table->id;
+    }
+    const struct txn *txn =
+        txn_begin(state, command, database, table, state->next_txn++, result->rowset);
     txn_report(txn, result);
     result->time_us = txn->begin_us;
     return 0;
@@ -271,7 +296,8 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
     if (err != 0)
         return err;
 
-    const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
+    const struct txn_load *load =
+        add_load(state, txn, table, state->next_rowset++, &command->key, &command->intent);
     txn_table_add_request(&state->txns, &command->key, txn);
     result->rowset = load->rowset;
     result->table = load->table;

@@ -8,7 +8,9 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/load_jobs.h"
+#include "coordinator/apply/load_lease.h"
 #include "coordinator/apply/rebucket.h"
+#include "coordinator/apply/txn_begin.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_precheck.h"
@@ -191,22 +193,15 @@ static int check_rowset_count(const struct state *state, const struct txn *txn, 
     return 0;
 }
 
-int apply_load_done(struct state *state, const struct command_load_done *command,
-                    struct apply_result *result)
+/* Checks the first report of a running load. The caller owns *tablets. */
+static int check_done(const struct state *state, const struct txn *txn,
+                      const struct command_load_done *command, struct txn_load_tablet **tablets,
+                      struct tg_errmsg *msg)
 {
     const struct msg_load_done *message = &command->message;
-    struct tg_errmsg *msg = &result->msg;
-    struct txn *txn;
-    int err = txn_lookup(state, message->txn, &txn, result);
-    if (err == 0)
-        err = txn_precheck_load_done(txn, message, result);
-    if (err != 0 || result->repeated)
-        return err;
-
-    struct txn_load *load = txn_find_load(txn, message->rowset);
-    struct table *table = catalog_table_by_id(&state->catalog, load->table);
-    struct txn_load_tablet *tablets = NULL;
-    err = check_request(state, load, message, msg);
+    const struct txn_load *load = txn_find_load(txn, message->rowset);
+    const struct table *table = catalog_table_by_id(&state->catalog, load->table);
+    int err = check_request(state, load, message, msg);
     if (err == 0)
         err = txn_authorize_load(state, txn, msg);
     if (err == 0)
@@ -227,10 +222,18 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         err = auto_increment_check_report(state, table, load, command->auto_used,
                                           &command->auto_report, msg);
     if (err == 0)
-        err = check_report(state, txn, load, table, message, &tablets, msg);
-    if (err != 0)
-        return err;
+        err = check_report(state, txn, load, table, message, tablets, msg);
+    return err;
+}
 
+/* Takes the tablets. Fails only if the commit conflicts, and then has no effect. */
+static int record_done(struct state *state, struct txn *txn,
+                       const struct command_load_done *command, struct txn_load_tablet *tablets,
+                       struct apply_result *result)
+{
+    const struct msg_load_done *message = &command->message;
+    struct txn_load *load = txn_find_load(txn, message->rowset);
+    struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load before = *load;
     load->state = LOAD_DONE;
     load->rows = message->rows;
@@ -238,7 +241,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     load->tablet_count = message->tablet_count;
     load->tablets = tablets;
     if (message->finish == LOAD_FINISH_COMMIT) {
-        err = txn_check_conflicts(state, txn, msg);
+        int err = txn_check_conflicts(state, txn, &result->msg);
         if (err != 0) {
             *load = before;
             free(tablets);
@@ -259,6 +262,100 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     result->time_us = state->timestamp_us;
     return 0;
 }
+
+int apply_load_done(struct state *state, const struct command_load_done *command,
+                    struct apply_result *result)
+{
+    struct txn_load_tablet *tablets = NULL;
+    struct txn *txn;
+    int err = txn_lookup(state, command->message.txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_load_done(txn, &command->message, result);
+    if (err != 0 || result->repeated)
+        return err;
+    err = check_done(state, txn, command, &tablets, &result->msg);
+    return err != 0 ? err : record_done(state, txn, command, tablets, result);
+}
+
+/* ---- LOAD (rule 24) ---- */
+
+static int check_lease(const struct state *state, const struct command_load *command,
+                       const struct table *table, struct tg_errmsg *msg)
+{
+    const struct command_begin *begin = &command->begin;
+    const struct msg_load_done *message = &command->done.message;
+    const struct load_lease *lease = load_leases_find_open(&state->load_leases, message->txn);
+    if (lease == NULL)
+        return tg_fail(msg, TG_STALE, "the lease of transaction [%" PRIu64 "] has ended",
+                       message->txn);
+    if (lease->node != begin->key.node || lease->epoch != begin->key.epoch || table == NULL ||
+        lease->table != table->id ||
+        message->rowset - lease->first_rowset != message->txn - lease->first_txn ||
+        !load_intent_is_plain(&begin->intent) ||
+        txn_table_find_request(&state->txns, &begin->key) != NULL)
+        return tg_fail(msg, TG_INVALID, "the load does not match its lease");
+    /* Memory and the archive take the highest id of a label for its newest transaction. */
+    const struct txn *last = txn_table_find_label(&state->txns, table->db, begin->label);
+    if (last != NULL && last->id > message->txn)
+        return tg_fail(msg, TG_STALE, "the label needs a newer transaction id");
+    return 0;
+}
+
+/* Checks the report against the transaction that the begin would create. */
+static int check_as_begun(const struct state *state, const struct command_load *command,
+                          const struct table *table, struct txn_load_tablet **tablets,
+                          struct tg_errmsg *msg)
+{
+    struct txn_load load = {.rowset = command->done.message.rowset,
+                            .load_no = 1,
+                            .state = LOAD_RUNNING,
+                            .table = table->id,
+                            .key = command->begin.key,
+                            .seen_version = table->visible,
+                            .placement_epoch = table->placement_epoch};
+    struct txn_table_ref ref = {.table = table->id};
+    const struct txn txn = {.id = command->done.message.txn,
+                            .db = table->db,
+                            .user = command->begin.user,
+                            .state = TXN_PREPARE,
+                            .two_phase = command->begin.two_phase,
+                            .begin_us = state->batch_next_us,
+                            .load_count = 1,
+                            .loads = &load,
+                            .table_count = 1,
+                            .tables = &ref};
+    return check_done(state, &txn, &command->done, tablets, msg);
+}
+
+int apply_load(struct state *state, const struct command_load *command, struct apply_result *result)
+{
+    const struct msg_load_done *message = &command->done.message;
+    if (txn_table_find(&state->txns, message->txn) != NULL) /* a retry */
+        return apply_load_done(state, &command->done, result);
+    struct apply_result begun = {0};
+    struct txn_load_tablet *tablets = NULL;
+    struct database *database;
+    struct table *table;
+    int err = txn_check_begin(state, &command->begin, &database, &table, &begun);
+    if (err != 0) /* a begin of its own will look up the label, or name its owner */
+        return tg_fail(&result->msg, begun.needs_archive ? TG_STALE : err, "%s", begun.msg.text);
+    err = check_lease(state, command, table, &result->msg);
+    if (err == 0)
+        err = check_as_begun(state, command, table, &tablets, &result->msg);
+    if (err != 0)
+        return err;
+
+    load_leases_close_id(&state->load_leases, message->txn);
+    result->rowset = message->rowset;
+    result->table = table->id;
+    struct txn *txn =
+        txn_begin(state, &command->begin, database, table, message->txn, message->rowset);
+    err = record_done(state, txn, &command->done, tablets, result);
+    TG_CHECK(err == 0); /* it has no condition, and an OCC table has no lease */
+    return 0;
+}
+
+/* ---- LOAD_FAILED ---- */
 
 /* Fences a request that has not been applied, so that it cannot begin a transaction if it arrives
  * later. A request from an expired registration is refused anyway and needs no fence. */
@@ -313,6 +410,8 @@ int txn_precheck_load_failed(const struct txn *txn, const struct command_load_fa
 int apply_load_failed(struct state *state, const struct command_load_failed *command,
                       struct apply_result *result)
 {
+    if (command->leased && txn_table_find(&state->txns, command->txn) == NULL)
+        return load_lease_cancel(state, command, result);
     struct txn *txn = txn_table_find_request(&state->txns, &command->key);
     /* A load that never learned its transaction id sent no report. So if the key began a transaction
      * that is evicted by now, it was aborted, as the fence reports. */

@@ -16,11 +16,11 @@
 #include "coordinator/state/partitions.h"
 #include "coordinator/state/replica.h"
 
-struct txn *txn_create(struct state *state, struct database *database, const char *label,
+struct txn *txn_create(struct state *state, txn_id id, struct database *database, const char *label,
                        const char *user)
 {
     struct txn *txn = tg_must_calloc(1, sizeof *txn);
-    txn->id = state->next_txn++;
+    txn->id = id;
     txn->db = database->id;
     txn->label = tg_must_strdup(label);
     txn->user = txn_table_user(&state->txns, user);
@@ -154,8 +154,9 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
 {
     char label[LABEL_BYTES];
     statement_label(state, table->db, statement, label);
-    struct txn *txn = txn_create(state, catalog_database_by_id(&state->catalog, table->db), label,
-                                 state->acting_user);
+    struct txn *txn =
+        txn_create(state, state->next_txn++, catalog_database_by_id(&state->catalog, table->db),
+                   label, state->acting_user);
     txn->state = TXN_COMMITTED;
     txn->commit_us = txn->begin_us;
     txn->commit_elapsed_ms = state->elapsed_ms;
@@ -368,7 +369,7 @@ static void set_finished(struct state *state, struct txn *txn)
 
 void txn_import(struct state *state, struct database *database, const char *label, const char *user)
 {
-    struct txn *txn = txn_create(state, database, label, user);
+    struct txn *txn = txn_create(state, state->next_txn++, database, label, user);
     txn->state = TXN_VISIBLE;
     txn->explicit_begin = true;
     txn->commit_us = txn->visible_us = txn->begin_us;

@@ -10,8 +10,8 @@
 #include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
 
-/* Creates a transaction in PREPARE with the next id. */
-struct txn *txn_create(struct state *state, struct database *database, const char *label,
+/* Creates a transaction in PREPARE with an id that the caller has reserved. */
+struct txn *txn_create(struct state *state, txn_id id, struct database *database, const char *label,
                        const char *user);
 void txn_set_precommitted(struct state *state, struct txn *txn);
 /* Assigns a version in every table, builds the publish list and marks replicas that missed it. */

@@ -137,6 +137,14 @@ void daemon_propose(struct daemon *daemon, const struct command *command, daemon
     consensus_propose(daemon->context->consensus, command, &call->request);
 }
 
+void daemon_barrier(struct daemon *daemon)
+{
+    struct daemon_call *call = daemon_call_begin(daemon, NULL, DAEMON_NO_ARG);
+
+    call->request = (struct consensus_request){.done = on_applied, .data = call};
+    consensus_barrier(daemon->context->consensus, 0, &call->request);
+}
+
 bool daemon_is_proposing(const struct daemon *daemon, daemon_applied *done, struct slice arg)
 {
     for (const struct daemon_call *call = daemon->calls; call != NULL; call = call->next)

@@ -104,6 +104,9 @@ typedef void daemon_applied(struct daemon *daemon, const void *arg, int err,
 void daemon_propose(struct daemon *daemon, const struct command *command, daemon_applied *done,
                     struct slice arg);
 
+/* Appends an entry without a command, which advances the replicated time. */
+void daemon_barrier(struct daemon *daemon);
+
 /* `reply` is the decoded record that proto/message.h lists for the request, or NULL unless err is 0.
  * After an error, the request may still have been carried out. */
 typedef void daemon_replied(struct daemon *daemon, const void *arg, int err, const char *error,

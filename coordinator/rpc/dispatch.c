@@ -93,6 +93,18 @@ static void handle_load_done(struct dispatch_request *request)
     dispatch_release(request);
 }
 
+static void handle_load_lease(struct dispatch_request *request)
+{
+    txn_manager_load_lease(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
+}
+
+static void handle_load(struct dispatch_request *request)
+{
+    txn_manager_load(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
+}
+
 static void handle_load_failed(struct dispatch_request *request)
 {
     txn_manager_load_failed(request->dispatch->txns, request->message, request->done,
@@ -175,6 +187,8 @@ static const struct handler {
     [MSG_BACKENDS] = {.run = handle_backends},
     [MSG_TXN_BEGIN] = {.run = handle_begin},
     [MSG_LOAD_DONE] = {.run = handle_load_done},
+    [MSG_LOAD_LEASE] = {.run = handle_load_lease},
+    [MSG_LOAD] = {.run = handle_load},
     [MSG_LOAD_FAILED] = {.run = handle_load_failed},
     [MSG_TXN_2PC] = {.run = handle_2pc},
     [MSG_QUERY] = {.run = handle_query},

@@ -15,7 +15,8 @@ enum { SNAPSHOT_PARTS = 8 };
 static bool validate_header(void *record)
 {
     const struct state *state = record;
-    return state->txn_low_water <= state->next_txn;
+    return state->txn_low_water <= state->next_txn &&
+           load_leases_are_within(&state->load_leases, state->txn_low_water, state->next_txn);
 }
 
 #define HEADER_FIELDS(F)                                \
@@ -45,7 +46,8 @@ static bool validate_header(void *record)
     F(ADDED(RECORD(users)), users)                      \
     F(ADDED(RECORD(load_jobs)), load_jobs)              \
     F(ADDED(CHARS(NAME_BYTES)), time_zone)              \
-    F(ADDED(UINT(uint32_t)), limits.tablets_max)
+    F(ADDED(UINT(uint32_t)), limits.tablets_max)        \
+    F(ADDED(RECORD(load_leases)), load_leases)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

@@ -161,6 +161,8 @@ static const char *check_txn_in_state(const struct state *state, const struct tx
 
     REQUIRE(txn->id < state->next_txn && txn_table_find(txns, txn->id) == txn,
             "a transaction is not indexed by its id");
+    REQUIRE(load_leases_find_open(&state->load_leases, txn->id) == NULL,
+            "the id of a transaction is open in a load lease");
     REQUIRE(is_finished || txn->id >= state->txn_low_water,
             "an unfinished transaction is below the low water mark");
     for (const struct txn *same = txn_table_find_label(txns, txn->db, txn->label); same != NULL;
@@ -211,6 +213,8 @@ const char *state_check(const struct state *state)
     const char *violation = NULL;
 
     REQUIRE(state->txn_low_water <= state->next_txn, "the low water mark is an unassigned id");
+    REQUIRE(load_leases_are_within(&state->load_leases, state->txn_low_water, state->next_txn),
+            "a load lease has ids that are finished or unassigned");
     for (int i = 0; i < 3; i++)
         REQUIRE((violation = check_list(state, lists[i])) == NULL, violation);
     for (const struct database *db = state->catalog.databases; db != NULL; db = db->hh.next)

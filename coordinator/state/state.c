@@ -36,6 +36,7 @@ void state_close(struct state *state)
     timeline_close(&state->timeline);
     record_close(users_record, &state->users);
     record_close(load_jobs_record, &state->load_jobs);
+    record_close(load_leases_record, &state->load_leases);
     memset(state, 0, sizeof *state);
 }
 
@@ -95,7 +96,8 @@ uint32_t state_tables_max(const struct state *state)
 
 bool state_txn_is_evicted(const struct state *state, txn_id id)
 {
-    return id != 0 && id < state->next_txn && txn_table_find(&state->txns, id) == NULL;
+    return id != 0 && id < state->next_txn && txn_table_find(&state->txns, id) == NULL &&
+           load_leases_find_open(&state->load_leases, id) == NULL;
 }
 
 static bool is_finished(const struct txn *txn)
@@ -106,12 +108,15 @@ static bool is_finished(const struct txn *txn)
 /* Amortized constant time: each id is passed only once. */
 void state_raise_low_water(struct state *state)
 {
-    while (state->txn_low_water < state->next_txn &&
+    const struct load_leases *leases = &state->load_leases;
+    const txn_id limit = leases->count > 0 ? leases->list[0].first_txn : state->next_txn;
+
+    while (state->txn_low_water < limit &&
            is_finished(txn_table_find(&state->txns, state->txn_low_water))) {
         txn_id next = state->txn_low_water + 1;
-        if (next < state->next_txn) /* COMMAND_RECOVER leaves a large gap */
+        if (next < limit) /* COMMAND_RECOVER leaves a large gap */
             next = txn_ids_next(&state->txns.by_id, next);
-        state->txn_low_water = next < state->next_txn ? next : state->next_txn;
+        state->txn_low_water = next < limit ? next : limit;
     }
 }
 
@@ -123,6 +128,8 @@ bool state_staged_is_garbage(const struct state *state, txn_id id, bool may_be_c
     if (id >= state->next_txn || (txn != NULL && txn->state == TXN_ABORTED))
         return id < state->next_txn;
     if (txn != NULL && id >= state->txn_low_water)
+        return false;
+    if (load_leases_find_open(&state->load_leases, id) != NULL)
         return false;
     return !may_be_clone;
 }

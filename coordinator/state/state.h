@@ -18,6 +18,7 @@
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"
 #include "coordinator/state/load_jobs.h"
+#include "coordinator/state/load_leases.h"
 #include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
 #include "coordinator/state/timeline.h"
@@ -52,6 +53,7 @@ struct state {
     struct coordinators coordinators;
     struct catalog catalog;
     struct txn_table txns;
+    struct load_leases load_leases;
     struct statements statements;
     struct timeline timeline;
     struct users users;
@@ -76,7 +78,7 @@ uint64_t state_bytes(const struct state *state);
 uint32_t state_tablets_max(const struct state *state);
 uint32_t state_tables_max(const struct state *state);
 struct table_zones state_table_zones(const struct state *state, const struct table *table);
-/* True if the transaction has finished and is no longer in memory. */
+/* True if the transaction has finished and is no longer in memory, or its id was skipped. */
 bool state_txn_is_evicted(const struct state *state, txn_id txn);
 
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
@@ -93,7 +95,7 @@ bool txn_has_publish_quorum(const struct state *state, const struct txn *txn, co
 
 /* Returns the next unique timestamp of the current batch and closes it. */
 uint64_t state_take_time(struct state *state);
-/* Advances txn_low_water past finished transactions. */
+/* Advances txn_low_water past finished transactions, up to the first load lease. */
 void state_raise_low_water(struct state *state);
 
 /* TG_REFUSED if a node that supports only `level` is too old for the cluster. All support 1. */

@@ -39,7 +39,7 @@ struct txn_table {
     struct txn_fence *first_fence, *last_fence;
     uint32_t fence_count;
     struct txn_user *users; /* interned user names */
-    struct txn_list open;   /* PREPARE, PRECOMMITTED: by id */
+    struct txn_list open;   /* PREPARE, PRECOMMITTED: in the order of their begins */
     /* COMMITTED, or VISIBLE and not yet confirmed; in commit order, which is also the version order
      * of every table. */
     struct txn_list publishing;

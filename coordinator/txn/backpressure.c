@@ -2,10 +2,15 @@
 /* Turns compaction and archive backlogs into load delays. */
 #include "coordinator/txn/backpressure.h"
 
+static const struct command_begin *begin_of(const struct command *command)
+{
+    return command->type == COMMAND_LOAD ? &command->load.begin : &command->begin;
+}
+
 /* The database in which the command would start a load or a transaction, or NULL. */
 static const struct database *new_work_in(const struct state *state, const struct command *command)
 {
-    const struct command_begin *begin = &command->begin;
+    const struct command_begin *begin = begin_of(command);
     const struct command_load_start *join = &command->load_start;
     bool joins = command->type == COMMAND_LOAD_START;
     const struct database *db = catalog_database(&state->catalog, joins ? join->db : begin->db);
@@ -80,7 +85,7 @@ struct backpressure backpressure_plan(const struct state *state, const struct he
     if (db == NULL)
         return (struct backpressure){0};
     const struct table *table =
-        catalog_table(db, joins ? command->load_start.table : command->begin.table);
+        catalog_table(db, joins ? command->load_start.table : begin_of(command)->table);
     struct backpressure worst = {.delay_ms = archive_ms,
                                  .refuse = archive_ms == TXN_BEGIN_DELAY_MS_MAX};
     for (uint32_t i = 0; table != NULL && i < table->tablet_count; i++) {

@@ -22,7 +22,7 @@ struct backpressure {
     struct tablet_backlog backlog; /* the cause of a delay; zeroed if that is the archive */
 };
 
-/* Plans a COMMAND_TXN_BEGIN or COMMAND_LOAD_START. A command that would not start a load, such as a
+/* Plans a TXN_BEGIN, LOAD_START or LOAD. A command that would not start a load, such as a
  * retry or one whose label is taken, is admitted so that it gets its usual response. Plan again
  * while a load waits, because backlogs change. */
 struct backpressure backpressure_plan(const struct state *state, const struct health *health,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Proposes the aborts that txn_sweeper selects. */
+/* Proposes the aborts that txn_sweeper selects, and lets load leases expire in an idle cluster. */
 #include "coordinator/txn/sweep_daemon.h"
 
 #include <inttypes.h>
@@ -22,6 +22,8 @@ static void run(struct daemon *daemon)
 
     if (daemon->calls != NULL)
         return;
+    if (load_leases_have_expired(&daemon_state(daemon)->load_leases, daemon_elapsed_ms(daemon)))
+        daemon_barrier(daemon);
     txn_sweeper_plan(daemon_state(daemon), daemon->context->health, &options,
                      daemon_elapsed_ms(daemon), daemon_now_ms(daemon), &sweep);
     for (uint32_t i = 0; i < sweep.abort_count; i++) {

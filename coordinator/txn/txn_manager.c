@@ -14,9 +14,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "coordinator/apply/load_lease.h"
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/txn/backpressure.h"
 #include "coordinator/txn/publish_daemon.h"
@@ -225,17 +227,27 @@ static void on_applied(struct consensus_request *request, int err,
         call->respond(call, result, txn_table_find(&state_of(call)->txns, result->txn));
 }
 
+/* The command's report, if that commits its transaction; otherwise NULL. */
+static struct command_load_done *committing_report(struct command *command)
+{
+    struct command_load_done *report = command->type == COMMAND_LOAD_DONE ? &command->load_done
+                                       : command->type == COMMAND_LOAD    ? &command->load.done
+                                                                          : NULL;
+
+    return report != NULL && report->message.finish == LOAD_FINISH_COMMIT ? report : NULL;
+}
+
 static void propose(struct txn_call *call)
 {
     const struct txn_manager *m = call->manager;
     struct command *command = &call->command;
+    struct command_load_done *report = committing_report(command);
 
     if (command->type == COMMAND_TXN_COMMIT)
         command->finish.reachability =
             publish_reachability(state_of(call), m->health, clock_monotonic_ms(m->clock));
-    else if (command->type == COMMAND_LOAD_DONE &&
-             command->load_done.message.finish == LOAD_FINISH_COMMIT)
-        command->load_done.reachability =
+    else if (report != NULL)
+        report->reachability =
             publish_reachability(state_of(call), m->health, clock_monotonic_ms(m->clock));
     call->request.done = on_applied;
     consensus_propose(call->manager->consensus, &call->command, &call->request);
@@ -310,6 +322,10 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     struct backpressure plan = backpressure_plan(state_of(call), m->health, &call->command, now_ms);
     uint64_t due_ms = call->arrived_ms + plan.delay_ms;
 
+    if (plan.refuse && call->command.type == COMMAND_LOAD) { /* its begin will wait instead */
+        fail_call(call, TG_LIMIT, "");
+        return;
+    }
     call->waiting = now_ms < due_ms;
     if (call->waiting) {
         m->stats.delayed += !call->delayed;
@@ -356,6 +372,21 @@ static void add_partitions(struct txn_call *call, const struct msg_txn_begin *me
     consensus_propose(call->manager->consensus, &command, &call->request);
 }
 
+static void copy_begin(const struct state *state, const struct msg_txn_begin *message,
+                       struct command_begin *begin)
+{
+    begin->key = (struct request_key){message->node, message->epoch, message->request_id};
+    memcpy(begin->db, message->db, sizeof begin->db);
+    memcpy(begin->table, message->table, sizeof begin->table);
+    memcpy(begin->label, message->label, sizeof begin->label);
+    memcpy(begin->user, message->user, sizeof begin->user);
+    begin->two_phase = message->two_phase;
+    begin->intent = load_intent_copy(&message->intent);
+    begin->intent.full_plan = message->all_partitions;
+    begin->timeout_ms =
+        message->timeout_ms != 0 ? message->timeout_ms : state->limits.prepare_timeout_ms;
+}
+
 void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data)
 {
@@ -372,17 +403,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         memcpy(call->command.load_start.table, message->table, sizeof message->table);
     } else {
         call = open_call(m, done, data, COMMAND_TXN_BEGIN);
-        struct command_begin *begin = &call->command.begin;
-        begin->key = key;
-        memcpy(begin->db, message->db, sizeof begin->db);
-        memcpy(begin->table, message->table, sizeof begin->table);
-        memcpy(begin->label, message->label, sizeof begin->label);
-        memcpy(begin->user, message->user, sizeof begin->user);
-        begin->two_phase = message->two_phase;
-        begin->intent = load_intent_copy(&message->intent);
-        begin->intent.full_plan = message->all_partitions;
-        begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
-                                                     : state_of(call)->limits.prepare_timeout_ms;
+        copy_begin(state_of(call), message, &call->command.begin);
     }
     call->txn = message->join;
     call->respond = respond_to_begin;
@@ -466,8 +487,7 @@ void txn_manager_leadership_lost(struct txn_manager *m)
 static void respond_to_load(struct txn_call *call, const struct apply_result *result,
                             const struct txn *txn)
 {
-    bool commits = call->command.type == COMMAND_LOAD_DONE &&
-                   call->command.load_done.message.finish == LOAD_FINISH_COMMIT;
+    bool commits = committing_report(&call->command) != NULL;
 
     FAILPOINT(commits ? "coord.commit_applied_before_reply" : "coord.precommit_applied");
     call->table = result->table;
@@ -500,14 +520,24 @@ static bool respond_if_altered(struct txn_call *call, rowset_id rowset, uint32_t
     return true;
 }
 
-static void copy_report(const struct msg_load_done *from, struct msg_load_done *to)
+static void copy_report(const struct state *state, const struct msg_load_done *from,
+                        struct command_load_done *report)
 {
+    struct msg_load_done *to = &report->message;
+
     *to = *from;
     to->batch = (struct job_batch){0};
     to->auto_report = (struct auto_report){0};
     to->tablets = tg_must_calloc(from->tablet_count + 1, sizeof *to->tablets);
     if (from->tablet_count > 0)
         memcpy(to->tablets, from->tablets, from->tablet_count * sizeof *to->tablets);
+    to->compact = state->feature_level >= 2;
+    report->auto_used = from->auto_used;
+    if (state->feature_level >= 2 &&
+        (from->auto_report.skipped != 0 || from->auto_report.supplied_count != 0))
+        record_copy(auto_report_record, &from->auto_report, &report->auto_report);
+    if (from->batch.job != 0)
+        record_copy(job_batch_record, &from->batch, &report->batch);
 }
 
 void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *message,
@@ -519,15 +549,7 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
     if (respond_if_altered(call, message->rowset, message->schema_id))
         return;
     call->until_ms = wait_until(m, message->wait_visible_ms);
-    copy_report(message, &call->command.load_done.message);
-    call->command.load_done.message.compact = state_of(call)->feature_level >= 2;
-    call->command.load_done.auto_used = message->auto_used;
-    if (state_of(call)->feature_level >= 2 &&
-        (message->auto_report.skipped != 0 || message->auto_report.supplied_count != 0))
-        record_copy(auto_report_record, &message->auto_report,
-                    &call->command.load_done.auto_report);
-    if (message->batch.job != 0)
-        record_copy(job_batch_record, &message->batch, &call->command.load_done.batch);
+    copy_report(state_of(call), message, &call->command.load_done);
     call->respond = respond_to_load;
     propose(call);
 }
@@ -544,9 +566,83 @@ void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed
     failed->key = (struct request_key){message->node, message->epoch, message->request_id};
     failed->txn = message->txn;
     failed->rowset = message->rowset;
+    failed->leased = message->leased;
+    failed->finished_before = message->finished_before;
     snprintf(failed->reason, sizeof failed->reason, "%s", message->reason);
     call->respond = respond_to_load;
     propose(call);
+}
+
+/* ---- Leased loads (rule 24) ---- */
+
+/* The state may be later than the grant, but while the lease lasts its plan is the same. */
+static void respond_to_lease(struct txn_call *call, const struct apply_result *result,
+                             const struct txn *txn)
+{
+    const struct state *state = state_of(call);
+    const struct load_lease *lease =
+        load_leases_find_open(&state->load_leases, result->first_leased);
+    struct msg_load_lease_reply reply = {.count = call->command.load_lease.count,
+                                         .finished_before =
+                                             state->txns.evicted + state->txns.finished.count};
+    struct buf header = BUF_INIT;
+
+    (void)txn;
+    if (lease == NULL) {
+        fail_call(call, result->err != 0 ? result->err : TG_STALE, result->msg.text);
+        return;
+    }
+    msg_txn_begin_reply_init(&reply.plan);
+    int err = txn_plan_fill_lease(state, lease, &reply.plan);
+    if (err == 0)
+        msg_load_lease_reply_encode(&reply, &header);
+    complete(call, err, "", buf_slice(&header));
+    msg_load_lease_reply_close(&reply);
+    buf_close(&header);
+}
+
+void txn_manager_load_lease(struct txn_manager *m, const struct msg_load_lease *message,
+                            txn_manager_done *done, void *data)
+{
+    struct txn_call *call = open_call(m, done, data, COMMAND_LOAD_LEASE);
+    struct command_load_lease *lease = &call->command.load_lease;
+    struct table *table;
+    struct tg_errmsg msg;
+
+    lease->node = message->node;
+    lease->epoch = message->epoch;
+    lease->count = message->count;
+    memcpy(lease->db, message->db, sizeof lease->db);
+    memcpy(lease->table, message->table, sizeof lease->table);
+    call->respond = respond_to_lease;
+    int err = load_lease_check(state_of(call), lease, &table, &msg);
+    if (err != 0)
+        fail_call(call, err, msg.text);
+    else
+        propose(call);
+}
+
+/* A delay by back-pressure counts toward the wait for VISIBLE. */
+static void respond_to_leased_load(struct txn_call *call, const struct apply_result *result,
+                                   const struct txn *txn)
+{
+    call->delayed = false;
+    call->until_ms = call->arrived_ms +
+                     MIN(call->command.load.done.message.wait_visible_ms, TXN_WAIT_VISIBLE_MS_MAX);
+    respond_to_load(call, result, txn);
+}
+
+void txn_manager_load(struct txn_manager *m, const struct msg_load *message, txn_manager_done *done,
+                      void *data)
+{
+    struct txn_call *call = open_call(m, done, data, COMMAND_LOAD);
+
+    copy_begin(state_of(call), &message->begin, &call->command.load.begin);
+    copy_report(state_of(call), &message->report, &call->command.load.done);
+    call->txn = message->report.txn;
+    call->respond = respond_to_leased_load;
+    call->arrived_ms = clock_monotonic_ms(m->clock);
+    admit(call, call->arrived_ms);
 }
 
 /* ---- Two-phase requests ---- */

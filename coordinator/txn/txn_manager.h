@@ -35,6 +35,10 @@ void txn_manager_begin(struct txn_manager *manager, const struct msg_txn_begin *
                        txn_manager_done *done, void *data);
 void txn_manager_load_done(struct txn_manager *manager, const struct msg_load_done *message,
                            txn_manager_done *done, void *data);
+void txn_manager_load_lease(struct txn_manager *manager, const struct msg_load_lease *message,
+                            txn_manager_done *done, void *data);
+void txn_manager_load(struct txn_manager *manager, const struct msg_load *message,
+                      txn_manager_done *done, void *data);
 void txn_manager_load_failed(struct txn_manager *manager, const struct msg_load_failed *message,
                              txn_manager_done *done, void *data);
 void txn_manager_2pc(struct txn_manager *manager, const struct msg_txn_2pc *message,

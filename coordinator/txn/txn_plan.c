@@ -80,6 +80,31 @@ static int fill_tablets(const struct state *state, const struct table *table, pa
     return 0;
 }
 
+static int fill_table(const struct state *state, const struct table *table, partition_id staged,
+                      bool all_partitions, struct msg_txn_begin_reply *reply)
+{
+    reply->table = table->id;
+    reply->write_all = table->write_all;
+    reply->feature_level = state->feature_level;
+    reply->zones = state_table_zones(state, table);
+    int err = schema_copy(&table->schema, &reply->schema);
+    return err != 0 ? err : fill_tablets(state, table, staged, all_partitions, reply);
+}
+
+int txn_plan_fill_lease(const struct state *state, const struct load_lease *lease,
+                        struct msg_txn_begin_reply *reply)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, lease->table);
+
+    TG_CHECK(table != NULL && !table->dropped);
+    reply->txn = lease->first_txn;
+    reply->state = TXN_PREPARE;
+    reply->rowset = lease->first_rowset;
+    reply->load_no = 1;
+    reply->placement_epoch = table->placement_epoch;
+    return fill_table(state, table, 0, false, reply);
+}
+
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
                   bool all_partitions, struct msg_txn_begin_reply *reply)
 {
@@ -93,12 +118,8 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     reply->state = (enum txn_state)txn->state;
     reply->rowset = rowset;
     reply->load_no = load->load_no;
-    reply->table = table->id;
     reply->placement_epoch = load->placement_epoch;
     reply->timeout_ms = txn->timeout_ms;
-    reply->write_all = table->write_all;
-    reply->feature_level = state->feature_level;
-    reply->zones = state_table_zones(state, table);
     snprintf(reply->label, sizeof reply->label, "%s", txn->label != NULL ? txn->label : "");
     const struct auto_range *range = auto_increment_find(table, rowset);
     if (range != NULL) {
@@ -106,6 +127,5 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
         reply->auto_end = range->end;
         reply->must_scan_keys = auto_increment_must_scan(table);
     }
-    int err = schema_copy(&table->schema, &reply->schema);
-    return err != 0 ? err : fill_tablets(state, table, load->intent.staged, all_partitions, reply);
+    return fill_table(state, table, load->intent.staged, all_partitions, reply);
 }

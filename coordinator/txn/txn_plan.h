@@ -10,5 +10,8 @@
  * TG_NOT_FOUND (the table was dropped) or TG_NOMEM. */
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
                   bool all_partitions, struct msg_txn_begin_reply *reply);
+/* The same for the first load of a lease. Returns 0 or TG_NOMEM. */
+int txn_plan_fill_lease(const struct state *state, const struct load_lease *lease,
+                        struct msg_txn_begin_reply *reply);
 
 #endif

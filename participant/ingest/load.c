@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -19,6 +20,7 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_archive.h"
+#include "participant/ingest/lease_cache.h"
 #include "participant/ingest/load_history.h"
 #include "participant/ingest/load_pipeline.h"
 #include "participant/ingest/small_load.h"
@@ -65,6 +67,8 @@ struct load {
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
     bool report_may_have_applied;
     bool is_small; /* it may be written on the loop */
+    bool prefetched;
+    struct lease_claim claim; /* while it has a lease, pipeline.plan is borrowed from that */
     int worker_err;
     struct plan_fetch *fetch; /* while EXTENDING */
     struct loop_call fetch_post;
@@ -101,14 +105,48 @@ static void copy_text(char *to, size_t size, const char *from)
     to[len] = 0;
 }
 
+static bool is_leased(const struct load *load)
+{
+    return load->claim.lease != NULL;
+}
+
+/* Discards the attempt under a lease, which cannot take effect any more. Its rows become garbage. */
+static void start_over(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+
+    if (load->result.on_loop)
+        lease_cache_forget(pipeline->context->leases, load->request.db, load->request.table);
+    lease_claim_release(&load->claim, &pipeline->plan);
+    msg_load_done_close(&pipeline->report);
+    pipeline->msg.text[0] = 0;
+    pipeline->deadline_ms = load->state_deadline_ms =
+        load->started_ms + pipeline->options->timeout_ms;
+    load->result = (struct load_result){0};
+    load->written_ms = 0;
+    load->report_may_have_applied = false;
+    enter(load, BEGINNING);
+}
+
+/* The load cannot be written on the loop. A worker needs a transaction. */
+static void leave_loop(struct load *load)
+{
+    if (is_leased(load))
+        start_over(load);
+    else
+        enter(load, WRITING);
+}
+
 static void on_timer(void *data)
 {
     struct load *load = data;
 
     if (load->state == SEALING)
         replicator_wake(load->pipeline.replicator);
+    else if (load->state == PREFETCHING)
+        leave_loop(load);
     else
-        enter(load, load->state == PREFETCHING ? WRITING : load->state);
+        enter(load, load->state);
 }
 
 static void start_timer(struct load *load, uint64_t ms)
@@ -263,6 +301,10 @@ static void on_abort_reply(void *data, const struct rpc_reply *reply)
         succeed(load, txn.state); /* the report was applied but its response was lost */
         return;
     }
+    if (err == 0 && txn.state == TXN_UNKNOWN && is_leased(load)) {
+        start_over(load);
+        return;
+    }
     bool aborted = err == TG_TXN_ABORTED || (err == 0 && txn.state == TXN_ABORTED);
     /* A transaction that the leader has evicted may have committed first. */
     bool missing = err == TG_TXN_NOT_FOUND || (err == 0 && txn.state == TXN_UNKNOWN);
@@ -282,7 +324,9 @@ static void send_abort(struct load *load)
                                       .request_id = pipeline->live.id,
                                       .txn = pipeline->report.txn,
                                       .rowset = pipeline->report.rowset,
-                                      .schema_id = pipeline->report.schema_id};
+                                      .schema_id = pipeline->report.schema_id,
+                                      .leased = is_leased(load),
+                                      .finished_before = load->claim.finished_before};
     struct buf header = BUF_INIT;
 
     copy_text(message.reason, sizeof message.reason, pipeline->msg.text);
@@ -296,7 +340,7 @@ static void accept_plan(struct load *load)
 {
     struct load_pipeline *pipeline = &load->pipeline;
 
-    load->result.txn = pipeline->plan.txn;
+    load->result.txn = is_leased(load) ? 0 : pipeline->plan.txn; /* it may yet get another */
     load->result.table = pipeline->plan.table;
     load->result.feature_level = pipeline->plan.feature_level;
     copy_text(load->result.label, sizeof load->result.label, pipeline->plan.label);
@@ -318,13 +362,45 @@ static void accept_plan(struct load *load)
         start_abort(load);
         return;
     }
-    load->is_small =
-        load->request.peek != NULL &&
-        small_load_qualifies(pipeline->options, &pipeline->plan, load->request.size_hint);
-    if (pipeline->source->accept != NULL)
+    load->is_small = is_leased(load) || (load->request.peek != NULL &&
+                                         small_load_qualifies(pipeline->options, &pipeline->plan,
+                                                              load->request.size_hint));
+    if (load->prefetched)
+        enter(load, load->is_small ? WRITING_ON_LOOP : WRITING);
+    else if (pipeline->source->accept != NULL)
         enter(load, load->is_small ? VALIDATING : WRITING);
     else
         enter(load, load->request.prefetch != NULL ? PREFETCHING : WRITING);
+}
+
+static bool may_use_lease(const struct load *load)
+{
+    const struct load_request *request = &load->request;
+
+    return load->pipeline.context->leases != NULL && request->peek != NULL &&
+           request->expected_table == 0 && request->options->join == 0 &&
+           load_intent_is_plain(&request->options->intent);
+}
+
+static void on_leased(struct loop_call *post)
+{
+    accept_plan(post->data);
+}
+
+static void begin(struct load *load)
+{
+    struct load_pipeline *pipeline = &load->pipeline;
+    const struct load_request *request = &load->request;
+
+    if (may_use_lease(load) &&
+        lease_cache_claim(pipeline->context->leases, request->db, request->table, request->options,
+                          request->size_hint, &load->claim, &pipeline->plan)) {
+        pipeline->deadline_ms = MIN(pipeline->deadline_ms, load->claim.ends_ms);
+        load->post = (struct loop_call){.run = on_leased, .data = load};
+        loop_post(pipeline->context->loop, &load->post); /* prefetch may need the load's handle */
+    } else {
+        enter(load, BEGINNING);
+    }
 }
 
 static void on_begin_reply(void *data, const struct rpc_reply *reply)
@@ -399,7 +475,7 @@ static int fetch_plan(void *data, const struct partition_map *create,
     return err;
 }
 
-static void send_begin(struct load *load)
+static struct msg_txn_begin make_begin(const struct load *load)
 {
     const struct load_options *options = load->request.options;
     struct msg_txn_begin message = {.node = load->pipeline.node,
@@ -409,7 +485,6 @@ static void send_begin(struct load *load)
                                     .intent = options->intent,
                                     .two_phase = options->two_phase_commit,
                                     .timeout_ms = options->timeout_ms};
-    struct buf header = BUF_INIT;
 
     copy_text(message.db, sizeof message.db, load->request.db);
     copy_text(message.table, sizeof message.table, load->request.table);
@@ -420,6 +495,14 @@ static void send_begin(struct load *load)
         message.planned_table = load->pipeline.plan.table;
         message.create = *load->fetch->create;
     }
+    return message;
+}
+
+static void send_begin(struct load *load)
+{
+    const struct msg_txn_begin message = make_begin(load);
+    struct buf header = BUF_INIT;
+
     msg_txn_begin_encode(&message, &header);
     call_leader(load, MSG_TXN_BEGIN, &header,
                 load->state == EXTENDING ? on_extend_reply : on_begin_reply);
@@ -444,15 +527,17 @@ static void validate(struct load *load)
 {
     if (!take_turn(load))
         return;
-    const bool valid = load_body_validate(&load->pipeline);
-
-    if (valid)
-        load->pipeline.source->accept = NULL; /* prefetch asks for the input instead */
-    enter(load, valid ? PREFETCHING : WRITING);
+    if (!load_body_validate(&load->pipeline)) {
+        leave_loop(load);
+        return;
+    }
+    load->pipeline.source->accept = NULL; /* prefetch asks for the input instead */
+    enter(load, PREFETCHING);
 }
 
 static void prefetch(struct load *load)
 {
+    load->prefetched = true;
     load->request.prefetch(load->request.data);
     if (load->state == PREFETCHING) /* the callback may have ended the wait */
         start_timer(load, PREFETCH_MS);
@@ -469,7 +554,10 @@ static void write_on_loop(struct load *load)
     const bool written = load->request.peek(load->request.data, &body) &&
                          small_load_fits(pipeline->options, &pipeline->plan, body) &&
                          load_body_try(pipeline, body);
-    enter(load, written ? SEALING : WRITING);
+    if (written)
+        enter(load, SEALING);
+    else
+        leave_loop(load);
 }
 
 static void run_worker(void *data)
@@ -489,6 +577,10 @@ static void end_writing(struct load *load, int err)
     if (err == 0 && load->request.attach != NULL)
         err = load->request.attach(load->request.data, &load->result, &load->pipeline.report.batch,
                                    &load->pipeline.msg);
+    if (err != 0 && is_leased(load)) {
+        start_over(load);
+        return;
+    }
     load->result.input_err = err;
     if (load->result.err == 0)
         load->result.err = err;
@@ -497,6 +589,9 @@ static void end_writing(struct load *load, int err)
         return;
     }
     load->written_ms = now_ms(load);
+    load->pipeline.deadline_ms = load->state_deadline_ms; /* no longer that of a lease */
+    load->result.txn = load->pipeline.plan.txn;
+    load->result.leased = is_leased(load);
     enter(load, REPORTING);
 }
 
@@ -567,7 +662,7 @@ static void on_report_reply(void *data, const struct rpc_reply *reply)
     int err = decode_txn_reply(reply, &txn);
     uint64_t publish_wait_ms = load->pipeline.context->publish_wait_ms;
 
-    load->report_may_have_applied |= tg_err_may_have_applied(err);
+    load->report_may_have_applied |= tg_err_may_have_applied(err) || is_leased(load);
     if (retry(load, reply->err))
         return;
     if (err == TG_ALTERED) {
@@ -618,6 +713,11 @@ static void send_report(struct load *load)
 
     if (report->finish == LOAD_FINISH_COMMIT && load->pipeline.context->publish_wait_ms > 0)
         report->wait_visible_ms = time_left(load, VISIBLE_WAIT_MS);
+    if (is_leased(load) && load->state == REPORTING) {
+        msg_load_encode(&(struct msg_load){make_begin(load), *report}, &header);
+        call_leader(load, MSG_LOAD, &header, on_report_reply);
+        return;
+    }
     msg_load_done_encode(report, &header);
     call_leader(load, MSG_LOAD_DONE, &header,
                 load->state == REPORTING ? on_report_reply : on_publish_reply);
@@ -646,11 +746,15 @@ static void complete(struct load *load)
     if (context->history != NULL)
         load_history_add(context->history, load->pipeline.node, clock_wall_us(context->clock),
                          request, r);
+    if (r->status == LOAD_SUCCESS && r->on_loop && r->feature_level >= 2 && may_use_lease(load))
+        lease_cache_count(context->leases, request->db, request->table);
     request->done(request->data, r);
 
     if (load->timer != NULL)
         loop_timer_close(load->timer);
     msg_load_done_close(&load->pipeline.report);
+    if (is_leased(load))
+        lease_claim_release(&load->claim, &load->pipeline.plan);
     msg_txn_begin_reply_close(&load->pipeline.plan);
     free(load);
     pthread_mutex_lock(&context->lock);
@@ -665,17 +769,18 @@ static const struct {
     void (*action)(struct load *load);
     unsigned successors; /* bit set of states */
 } states[] = {
-    [BEGINNING] = {send_begin, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING |
-                                   1 << ABORTING | 1 << DONE},
-    [VALIDATING] = {validate, 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING},
-    [PREFETCHING] = {prefetch, 1 << WRITING_ON_LOOP | 1 << WRITING},
-    [WRITING_ON_LOOP] = {write_on_loop, 1 << WRITING_ON_LOOP | 1 << WRITING | 1 << SEALING},
+    [BEGINNING] = {send_begin, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING |
+                                   1 << WRITING_ON_LOOP | 1 << WRITING | 1 << ABORTING | 1 << DONE},
+    [VALIDATING] = {validate, 1 << BEGINNING | 1 << VALIDATING | 1 << PREFETCHING | 1 << WRITING},
+    [PREFETCHING] = {prefetch, 1 << BEGINNING | 1 << WRITING_ON_LOOP | 1 << WRITING},
+    [WRITING_ON_LOOP] = {write_on_loop,
+                         1 << BEGINNING | 1 << WRITING_ON_LOOP | 1 << WRITING | 1 << SEALING},
     [WRITING] = {start_worker, 1 << EXTENDING | 1 << SEALING | 1 << ABORTING},
     [EXTENDING] = {send_begin, 1 << EXTENDING},
-    [SEALING] = {poll_seals, 1 << SEALING | 1 << REPORTING | 1 << ABORTING},
+    [SEALING] = {poll_seals, 1 << BEGINNING | 1 << SEALING | 1 << REPORTING | 1 << ABORTING},
     [REPORTING] = {send_report, 1 << REPORTING | 1 << PUBLISHING | 1 << ABORTING | 1 << DONE},
     [PUBLISHING] = {send_report, 1 << PUBLISHING | 1 << DONE},
-    [ABORTING] = {send_abort, 1 << ABORTING | 1 << DONE},
+    [ABORTING] = {send_abort, 1 << BEGINNING | 1 << ABORTING | 1 << DONE},
     [DONE] = {complete, 0},
 };
 
@@ -822,7 +927,7 @@ struct load *load_start(struct load_context *context, const struct load_request 
         load->process = (struct process){.ops = &OPS, .data = load, .user = request->user};
         if (strcmp(request->user, SYSTEM_USER) != 0)
             process_add(context->processes, &load->process);
-        enter(load, BEGINNING);
+        begin(load);
     } else {
         load->post = (struct loop_call){.run = on_rejected, .data = load};
         loop_post(context->loop, &load->post);

@@ -12,6 +12,10 @@
  * VALIDATING and WRITING_ON_LOOP try to spare a small load (small_load.h) its worker. They never fail
  * it: if anything is in the way, they discard their work and WRITING starts from the first byte.
  *
+ * A small load that finds a load lease (rule 24) skips BEGINNING, and its report also begins it. That too
+ * is only an attempt: if anything is in the way, the load starts over from BEGINNING, which gives every
+ * error its usual response. Once it has sent the report, it must pass ABORTING to learn that it may.
+ *
  * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
  * status is LOAD_UNKNOWN (rule 11 in docs/internals/transactions.md). */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_H
@@ -60,6 +64,7 @@ struct load_context {
     struct process_list *processes; /* may be NULL */
     struct error_logs *errors;      /* may be NULL */
     struct load_history *history;   /* may be NULL; used on the loop */
+    struct lease_cache *leases;     /* may be NULL; likewise */
     struct thread_pool *helpers;    /* may be NULL; runs the load_tasks of large loads */
     unsigned loads_max;             /* concurrent loads, shared as in fair_share.h */
     uint64_t memory_bytes;          /* memtable limit of one load */
@@ -104,6 +109,7 @@ struct load_result {
     char first_error[256];
     char error_file[ERROR_LOG_NAME_BYTES]; /* "" if there is no error log */
     bool on_loop;                          /* its rows were written without a worker */
+    bool leased;                           /* it had no begin of its own */
     uint64_t total_rows;
     uint64_t loaded_rows;
     uint64_t filtered_rows;
@@ -138,7 +144,7 @@ struct load_request {
      * partition. They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */
     int (*copy)(void *data, const struct schema *schema, load_add_rows *add, void *load,
                 struct tg_errmsg *msg);
-    /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
+    /* Optional; called once on the loop. Asks the caller to buffer the input and then call
      * load_input_ready(), which saves a small load the cost of a worker blocking for it. If the
      * source has `accept`, only one of the two is called, and only once the options are found valid. */
     void (*prefetch)(void *data);

@@ -20,16 +20,19 @@ static void count_loads(enum load_status status, uint64_t loads, uint64_t rows, 
     metric_add(metric_counter("tidegate_load_bytes_total", "input bytes of loads", NULL, 0), bytes);
 }
 
-static void count_on_loop(uint64_t loads)
+static void count_small(bool on_loop, bool leased)
 {
     metric_add(metric_counter("tidegate_loads_on_loop_total",
                               "small loads that were parsed without a worker thread", NULL, 0),
-               loads);
+               on_loop);
+    metric_add(metric_counter("tidegate_loads_leased_total",
+                              "small loads that used a load lease instead of a begin", NULL, 0),
+               leased);
 }
 
 void load_metrics_init(void)
 {
-    count_on_loop(0);
+    count_small(false, false);
     for (enum load_status status = LOAD_SUCCESS; status <= LOAD_UNKNOWN; status++)
         count_loads(status, 0, 0, 0);
 }
@@ -37,7 +40,7 @@ void load_metrics_init(void)
 void load_metrics_add(const struct load_result *result)
 {
     count_loads(result->status, 1, result->loaded_rows, result->bytes);
-    count_on_loop(result->on_loop ? 1 : 0);
+    count_small(result->on_loop, result->leased);
 }
 
 static void add_error(struct load_history *history, node_id node, uint64_t now_us,

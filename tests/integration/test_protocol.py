@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Wire compatibility: the exact responses that Apache Doris connectors match on."""
 
+import itertools
 import re
 import socket
 
@@ -68,6 +69,41 @@ def test_small_load_needs_no_worker(c):
         tide.wait_until("the loop parses a load", lambda h=headers: on_loop(b"1\n", h))
         assert not on_loop(b"1\nbad\trow\n", headers)
         assert not on_loop(b"1" + b"\n" * 16384, headers)
+
+
+def test_frequent_small_loads_need_no_begin(c):
+    node = c.participants[0]
+    c.create_table("leased", "k INT")
+    labels = (f"leased{i}" for i in itertools.count())
+
+    def load(body, **headers):
+        headers = {"label": next(labels), **headers}
+        return request(node.http, "PUT", "/api/d/leased/_stream_load", body, headers).json()
+
+    def get_lease(body, **headers):
+        """Returns the response of a load that used a lease."""
+
+        def attempt():
+            for _ in range(20):
+                assert load(body)["Status"] == "Success"
+            before = node.metric("tidegate_loads_leased_total")
+            response = load(body, **headers)
+            return node.metric("tidegate_loads_leased_total") > before and response
+
+        return tide.wait_until("a load uses a lease", attempt)
+
+    first = get_lease(b"1\n")
+    assert (first["Status"], first["NumberLoadedRows"]) == ("Success", 1), first
+    again = load(b"1\n", label=first["Label"])
+    assert (again["Status"], again["ExistingJobStatus"]) == ("Label Already Exists", "FINISHED")
+    assert f"relate to txn [{first['TxnId']}]" in again["Message"] and again["LoadBytes"] == 0
+
+    get_lease(b"1\n")
+    c.sql("ALTER TABLE d.leased ADD COLUMN v INT")
+    assert load(b"2\t3\n")["Status"] == "Success"
+    get_lease(b"1\t1\n")
+    c.sql("DROP TABLE d.leased")
+    assert "table not found" in load(b"1\t1\n")["Message"]
 
 
 def test_redirect(c):

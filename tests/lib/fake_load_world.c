@@ -95,13 +95,45 @@ static int on_done(struct fake_load_world *w, struct buf *head, struct buf *out)
     return err;
 }
 
+static int on_lease(struct fake_load_world *w, struct buf *head, struct buf *out)
+{
+    struct msg_load_lease message;
+
+    TG_CHECK(msg_load_lease_decode(buf_slice(head), &message) == 0);
+    struct msg_load_lease_reply reply = {.count = message.count};
+    msg_txn_begin_reply_init(&reply.plan);
+    fake_load_world_plan(w, &reply.plan);
+    reply.plan.txn = reply.plan.rowset = FAKE_LEASED_TXN + w->leased_ids;
+    w->leases++;
+    w->leased_ids += message.count;
+    msg_load_lease_reply_encode(&reply, out);
+    msg_load_lease_reply_close(&reply);
+    return w->lease_err;
+}
+
+static int on_load(struct fake_load_world *w, struct buf *head, struct buf *out)
+{
+    struct msg_load message;
+
+    TG_CHECK(msg_load_decode(buf_slice(head), &message) == 0);
+    w->begin = message.begin;
+    buf_clear(head);
+    msg_load_done_encode(&message.report, head);
+    msg_load_close(&message);
+    if (w->load_err != 0 && !w->done_applies)
+        return w->load_err;
+    w->state = TXN_PREPARE;
+    int err = on_done(w, head, out);
+    return w->load_err != 0 ? w->load_err : err;
+}
+
 static int on_failed(struct fake_load_world *w, struct buf *head, struct buf *out)
 {
     TG_CHECK(msg_load_failed_decode(slice_of(head->data, head->len), &w->failed) == 0);
     w->fails++;
     if (w->fail_err != 0)
         return w->fail_err;
-    if (w->state == TXN_PREPARE || w->state == TXN_UNKNOWN)
+    if (w->state == TXN_PREPARE || (w->state == TXN_UNKNOWN && !w->failed.leased))
         w->state = TXN_ABORTED;
     encode_state(w, out);
     return 0;
@@ -137,6 +169,10 @@ static void call_leader(void *ctx, uint16_t type, struct buf *head, uint64_t tim
         r->err = on_begin(w, head, &r->head);
     else if (type == MSG_LOAD_DONE)
         r->err = on_done(w, head, &r->head);
+    else if (type == MSG_LOAD_LEASE)
+        r->err = on_lease(w, head, &r->head);
+    else if (type == MSG_LOAD)
+        r->err = on_load(w, head, &r->head);
     else
         r->err = on_failed(w, head, &r->head);
     if (tg_err_retry_at_leader(r->err))
@@ -156,6 +192,9 @@ static int take_message(struct fake_load_world *w, node_id node,
         return w->replicate_err[node];
     for (uint32_t i = 0; i < message->piece_count; i++) {
         struct fake_replica *replica = &w->tablets[node][message->pieces[i].tablet - 100];
+        if (message->rowset != replica->rowset) /* the load has started over */
+            buf_clear(&replica->content);
+        replica->rowset = message->rowset;
         if (message->pieces[i].offset != replica->content.len)
             return TG_STALE;
         buf_append(&replica->content, payload.data + at, message->pieces[i].len);
@@ -172,6 +211,8 @@ static int take_message(struct fake_load_world *w, node_id node,
         struct cursor cursor;
         rowset_meta_encode(&message->seals[i], &bytes);
         cursor_init(&cursor, bytes.data, bytes.len);
+        rowset_meta_close(&replica->meta);
+        rowset_meta_init(&replica->meta);
         TG_CHECK(rowset_meta_decode(&cursor, &replica->meta) == 0);
         buf_close(&bytes);
         replica->sealed = true;

@@ -11,8 +11,10 @@
 #include "tests/lib/fake_clock.h"
 
 enum { FAKE_BUCKETS_MAX = 64, FAKE_NODES_MAX = 3, FAKE_TXN = 1001, FAKE_ROWSET = 501 };
+enum { FAKE_LEASED_TXN = 2001 }; /* the first; rowset ids are the same */
 
 struct fake_replica {
+    rowset_id rowset;
     struct buf content;
     bool sealed;
     struct rowset_meta meta;
@@ -33,6 +35,8 @@ struct fake_load_world {
     bool done_applies;   /* a report takes effect despite its error */
     int done_retry_err;  /* result of later reports */
     unsigned visible_at; /* number of the report at which COMMITTED becomes VISIBLE */
+    int lease_err;       /* result of every request for a lease */
+    int load_err;        /* result of every MSG_LOAD; it takes effect if done_applies is set */
     int fail_err;        /* result of every abort */
     int replicate_err[FAKE_NODES_MAX + 1]; /* by node */
     bool silent[FAKE_NODES_MAX + 1];       /* the node never responds */
@@ -47,6 +51,7 @@ struct fake_load_world {
     unsigned begins;
     unsigned done_calls;
     unsigned fails;
+    unsigned leases, leased_ids;           /* not cleared by a reset */
     unsigned messages[FAKE_NODES_MAX + 1]; /* MSG_REPLICATE by node */
     struct fake_replica tablets[FAKE_NODES_MAX + 1][FAKE_BUCKETS_MAX];
     struct held {

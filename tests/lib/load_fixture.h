@@ -14,6 +14,7 @@
 
 #include <cmocka.h>
 
+#include "participant/ingest/lease_cache.h"
 #include "participant/ingest/load.h"
 #include "tests/lib/fake_clock.h"
 #include "tests/lib/fake_load_world.h"
@@ -28,6 +29,7 @@ struct fixture {
     struct error_logs *errors;
     struct memory_budget memory;
     struct load_context context;
+    struct lease_cache leases;
     struct load *load;
     void (*prefetch)(void *data);
     bool (*peek)(void *data, struct slice *body);
@@ -87,6 +89,7 @@ static inline void teardown(struct fixture *f)
 {
     load_context_close(&f->context);
     loop_close(f->context.loop);
+    lease_cache_close(&f->leases);
     fake_load_world_close(&f->world);
     live_requests_close(f->live);
     error_logs_close(f->errors);

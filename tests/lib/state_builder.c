@@ -287,6 +287,60 @@ int state_builder_done(struct state_builder *builder, txn_id id, rowset_id rowse
     return state_builder_apply(builder, &command);
 }
 
+int state_builder_lease(struct state_builder *builder, node_id node, const char *db,
+                        const char *table, uint32_t count)
+{
+    struct command command = {
+        .type = COMMAND_LOAD_LEASE,
+        .load_lease = {.node = node, .epoch = state_builder_epoch(builder, node), .count = count}};
+    SET(command.load_lease.db, db);
+    SET(command.load_lease.table, table);
+    return state_builder_apply(builder, &command);
+}
+
+struct command state_builder_load_command(struct state_builder *builder, txn_id txn,
+                                          const char *label, bool two_phase)
+{
+    const struct load_lease *lease = load_leases_find_open(&builder->state.load_leases, txn);
+    TG_CHECK(lease != NULL);
+    const struct table *table = catalog_table_by_id(&builder->state.catalog, lease->table);
+    const struct request_key key = fresh_key(builder, lease->node);
+    struct load_report_tablet *report = tg_must_malloc(sizeof *report);
+    *report = (struct load_report_tablet){.tablet = table->tablets[0]->id,
+                                          .sealed = tablet_all(table->tablets[0]),
+                                          .rows = 10,
+                                          .bytes = 100};
+    struct command command = {
+        .type = COMMAND_LOAD,
+        .load = {
+            .begin = {.key = key, .user = "root", .two_phase = two_phase, .timeout_ms = 600000},
+            .done = {.message = {.node = key.node,
+                                 .epoch = key.epoch,
+                                 .request_id = key.request,
+                                 .txn = txn,
+                                 .rowset = lease->first_rowset + (txn - lease->first_txn),
+                                 .placement_epoch = table->placement_epoch,
+                                 .finish = two_phase ? LOAD_FINISH_PRECOMMIT : LOAD_FINISH_COMMIT,
+                                 .rows = 10,
+                                 .tablet_count = 1,
+                                 .tablets = report},
+                     .reachability = builder->reachability}}};
+    SET(command.load.begin.db, catalog_database_by_id(&builder->state.catalog, table->db)->name);
+    SET(command.load.begin.table, table->name);
+    SET(command.load.begin.label, label);
+    return command;
+}
+
+struct command state_builder_cancel_command(const struct command *load, uint64_t finished_before)
+{
+    return (struct command){.type = COMMAND_LOAD_FAILED,
+                            .load_failed = {.key = load->load.begin.key,
+                                            .txn = load->load.done.message.txn,
+                                            .rowset = load->load.done.message.rowset,
+                                            .leased = true,
+                                            .finished_before = finished_before}};
+}
+
 int state_builder_failed(struct state_builder *builder, txn_id id, rowset_id rowset,
                          const char *reason)
 {

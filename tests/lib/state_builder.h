@@ -77,6 +77,14 @@ int state_builder_done(struct state_builder *builder, txn_id txn, rowset_id rows
                        uint64_t buckets, uint8_t sealed);
 int state_builder_failed(struct state_builder *builder, txn_id txn, rowset_id rowset,
                          const char *reason);
+/* LOAD_LEASE of `count` ids; the first is in builder->last.first_leased. */
+int state_builder_lease(struct state_builder *builder, node_id node, const char *db,
+                        const char *table, uint32_t count);
+/* Returns a LOAD for an open id, with 10 rows in the first bucket on all replicas. The caller closes it. */
+struct command state_builder_load_command(struct state_builder *builder, txn_id txn,
+                                          const char *label, bool two_phase);
+/* The LOAD_FAILED that follows a LOAD. */
+struct command state_builder_cancel_command(const struct command *load, uint64_t finished_before);
 /* TXN_PRECOMMIT, TXN_COMMIT or TXN_ABORT by a client's fresh request. */
 int state_builder_finish(struct state_builder *builder, enum command_type type, txn_id txn);
 /* TXN_VISIBLE or TXN_CONFIRM: these slots have bound every tablet. */

@@ -29,7 +29,8 @@ struct cluster_sim_options {
     bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
     bool load_jobs;
     bool read_leases;
-    unsigned mutant; /* 0, or a deliberate bug that the checks must detect */
+    bool load_leases; /* adds streams of small loads, which take a lease after the first */
+    unsigned mutant;  /* 0, or a deliberate bug that the checks must detect */
 };
 
 enum cluster_sim_mutant {
@@ -106,6 +107,9 @@ struct cluster_sim_result {
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
     /* Faults aimed at a visible version that no replica has bound. */
     uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;
+    uint64_t leased_loads;    /* that succeeded without a begin */
+    uint64_t discarded_loads; /* that wrote under a lease, and then started over */
+    uint64_t late_loads;      /* copies of a LOAD that were held back */
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

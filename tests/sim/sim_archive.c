@@ -16,6 +16,7 @@ struct sim_archive {
     struct memory_archive memory;
     struct memory_operation *performed[SLOTS]; /* and not yet completed */
     struct txn *fetched[TXNS_MAX];             /* by id, for sim_archive_txn */
+    bool begun[TXNS_MAX];                      /* load leases skip ids */
 };
 
 static int draw_fault(struct sim_net *net)
@@ -94,12 +95,20 @@ static void keep_copy(void *data, int err, const char *error, const struct txn *
     *(struct txn **)data = txn != NULL ? txn_copy(txn) : NULL;
 }
 
+void sim_archive_note_txns(struct sim_archive *archive, const struct state *state)
+{
+    for (txn_id id = 0; (id = txn_ids_next(&state->txns.by_id, id + 1)) < TXNS_MAX;)
+        archive->begun[id] = true;
+}
+
 const struct txn *sim_archive_find(struct sim_archive *archive, const struct state *state,
                                    txn_id id)
 {
     if (!state_txn_is_evicted(state, id))
         return txn_table_find(&state->txns, id);
     TG_CHECK(id < TXNS_MAX);
+    if (!archive->begun[id])
+        return NULL;
     if (archive->fetched[id] == NULL) {
         struct txn_query query = {.kind = TXN_SEARCH_ID, .id = id, .limit = 1};
         struct memory_archive view = archive->memory; /* the same rows, with a queue of its own */
@@ -115,7 +124,7 @@ const struct txn *sim_archive_txn(struct sim_archive *archive, const struct stat
 {
     const struct txn *txn = sim_archive_find(archive, state, id);
 
-    if (txn == NULL && state_txn_is_evicted(state, id))
+    if (txn == NULL && state_txn_is_evicted(state, id) && archive->begun[id])
         sim_net_fail(archive->net, "transaction %lu was evicted but is not in the archive", id);
     return txn;
 }

@@ -13,6 +13,8 @@ void sim_archive_close(struct sim_archive *archive);
 struct memory_archive *sim_archive_memory(struct sim_archive *archive);
 /* Fails every operation in flight. Call it when a coordinator crashes. */
 void sim_archive_cancel(struct sim_archive *archive);
+/* Call it with every new state. Load leases skip ids, so only these are expected in the archive. */
+void sim_archive_note_txns(struct sim_archive *archive, const struct state *state);
 /* For checks: the transaction, from memory or the archive, or NULL. Those that load the archive table
  * are not archived. */
 const struct txn *sim_archive_find(struct sim_archive *archive, const struct state *state,

@@ -12,6 +12,8 @@
 #include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/invariants.h"
 #include "coordinator/state/table_schemas.h"
+#include "tests/sim/sim_archive.h"
+#include "tests/sim/sim_check_leases.h"
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
 #include "tests/sim/sim_check_retention.h"
@@ -43,6 +45,7 @@ void sim_check_close(struct sim_check *check)
         next = load->next;
         free(load);
     }
+    buf_close(&check->ids);
     free(check->as_of);
     free(check->hashes);
     free(check);
@@ -384,6 +387,8 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
     else if (check->hashes[index] != hash)
         sim_net_fail(check->net, "coordinator %u diverged at index %lu", coordinator + 1,
                      (unsigned long)index);
+    if (index > check->net->applied)
+        sim_archive_note_txns(check->net->archive, state);
     if (check->next_rowset < state->next_rowset)
         check->next_rowset = state->next_rowset;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
@@ -399,6 +404,7 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
         const char *violation = state_check(state);
         if (violation != NULL)
             sim_net_fail(check->net, "index %lu: %s", (unsigned long)index, violation);
+        sim_check_leases(check, state);
         check->net->applied = index;
         check->read_epoch = state->read_epoch;
     }

@@ -220,6 +220,10 @@ static void check_history(struct sim_check *check, const struct state *state,
         outcome != TXN_UNKNOWN)
         sim_net_fail(check->net, "%s was reported aborted but is %s", history->label,
                      txn_state_name(outcome));
+    if (history->discarded != 0 &&
+        sim_archive_txn(check->net->archive, state, history->discarded) != NULL)
+        sim_net_fail(check->net, "%s started over, but its leased id %lu has begun", history->label,
+                     history->discarded);
     if (history->commit_us == 0 && !history->deduplicated && outcome == TXN_VISIBLE)
         sim_net_fail(check->net, "%s is visible but no commit was requested", history->label);
     if (!history->deduplicated)

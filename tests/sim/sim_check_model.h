@@ -79,6 +79,7 @@ struct sim_check {
     struct sim_floors floors;   /* acknowledged or read */
     struct sim_floors reported; /* acknowledged */
     struct check_load *loads;   /* in the order of their rowset ids */
+    struct buf ids;             /* by transaction id, for sim_check_leases.c */
     uint32_t as_of_count, as_of_capacity;
     struct check_as_of *as_of;
     rowset_id next_rowset; /* maximum over all applied states */

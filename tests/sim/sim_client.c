@@ -27,6 +27,8 @@ enum {
     SIM_REPEAT_PERMILLE = 350,     /* another load into the same table */
     SIM_OVERWRITE_PERMILLE = 40,
     SIM_CONDITION_PERMILLE = 100,
+    SIM_STREAM_PERMILLE = 940, /* with load_leases: a stream of small loads continues */
+    SIM_STREAM_US_MAX = 30 * 1000,
     SIM_RETRY_PERMILLE = 600
 };
 
@@ -40,6 +42,7 @@ struct sim_load {
     struct load_intent intent;
     uint64_t request_hi, request_lo; /* the client's request key */
     bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
+    bool follows;                    /* another load, and so is small and plain */
     unsigned finishing;              /* commits and aborts in flight */
     struct sim_load *prev, *next;
 
@@ -66,6 +69,7 @@ struct sim_clients {
 
 static void load_begin(struct sim_load *load);
 static void load_finish(struct sim_load *load);
+static void load_follow(const struct sim_load *load);
 
 /* ---- lifecycle ---- */
 
@@ -144,10 +148,21 @@ static void load_record_commit(struct sim_load *load, enum txn_state state)
 
 /* ---- one load; these run on the participant ---- */
 
+static void load_set_txn(struct sim_load *load, txn_id txn)
+{
+    struct sim_history *history = load->history;
+    if (history->kind != SIM_MULTI && history->txn != 0 && history->txn != txn) {
+        history->discarded = history->txn;
+        load->clients->net->result->discarded_loads++;
+    }
+    if (txn != 0 || history->kind != SIM_MULTI)
+        history->txn = txn;
+}
+
 static void on_written(void *data, const struct msg_txn_begin_reply *plan)
 {
     struct sim_load *load = data;
-    load->history->txn = plan->txn;
+    load_set_txn(load, plan->txn);
     load->tablets = sim_check_load(load->clients->check, plan, load->input.content.rows,
                                    load->input.content.count, &load->intent);
     if (load_is_plain(load))
@@ -221,10 +236,12 @@ static void on_loaded(void *data, const struct load_result *result)
     load->clients->net->result->loop_writes += result->on_loop;
     load->clients->net->result->spread_loop_writes += result->on_loop && load->tablets > 1;
     load->clients->net->result->worker_writes += load->tablets > 0 && !result->on_loop;
+    if (load->follows || (result->on_loop && result->status == LOAD_SUCCESS))
+        load_follow(load);
     load->running = false;
     load_options_close(&load->options);
-    if (result->txn != 0)
-        load->history->txn = result->txn;
+    load_set_txn(load, result->txn);
+    load->clients->net->result->leased_loads += result->leased && result->status == LOAD_SUCCESS;
     if (result->status == LOAD_SUCCESS || result->status == LOAD_PUBLISH_TIMEOUT) {
         load_on_success(load, result->status);
         return;
@@ -265,7 +282,9 @@ static void make_input(struct sim_load *load)
     if (content->merge_on_write && !load->intent.overwrite &&
         sim_world_chance(world, SIM_PARTIAL_PERMILLE))
         content->omitted = sim_world_below(world, 2) == 0 ? SIM_ID : SIM_FILLER;
-    sim_content_generate(content, world);
+    do
+        sim_content_generate(content, world);
+    while (load->follows && content->is_large);
     buf_clear(&load->columns);
     sim_content_columns(content, &load->columns);
     input->world = world;
@@ -273,7 +292,7 @@ static void make_input(struct sim_load *load)
         load->history->kind == SIM_FAILS && sim_world_chance(world, SIM_DISCONNECT_PERMILLE);
     input->written = on_written;
     input->data = load;
-    sim_input_open(input, sim_world_chance(world, SIM_FILES_PERMILLE)
+    sim_input_open(input, !load->follows && sim_world_chance(world, SIM_FILES_PERMILLE)
                               ? (uint32_t)sim_world_between(world, 2, SIM_FILES_MAX)
                               : 1);
 }
@@ -296,7 +315,8 @@ static void start_load(struct loop_call *call)
     load->tablets = 0;
     struct sim_world *world = &load->clients->net->world;
     const bool is_body = load->input.file_count == 1;
-    const bool prefetches = is_body && sim_world_chance(world, SIM_PREFETCH_PERMILLE);
+    const bool prefetches =
+        is_body && (load->follows || sim_world_chance(world, SIM_PREFETCH_PERMILLE));
     const bool fails = load->history->kind == SIM_FAILS;
     if (is_body && sim_world_below(world, 2) == 0) /* as with Expect: 100-continue */
         load->input.source.accept = accept_body;
@@ -322,6 +342,8 @@ static struct load_intent choose_intent(const struct sim_load *load)
     struct sim_world *world = &load->clients->net->world;
     const struct table *table = sim_check_find_table(load->clients->check, load->table);
     struct load_intent intent = {.overwrite = sim_world_chance(world, SIM_OVERWRITE_PERMILLE)};
+    if (load->follows)
+        return (struct load_intent){0};
     if (table == NULL)
         return intent;
     if (intent.overwrite && table->partitions.kind != PARTITION_NONE &&
@@ -478,6 +500,38 @@ static void on_retry(void *data)
     struct sim_load *load = load_open(clients, SIM_PLAIN, ingest, retry.label);
     load->table = retry.table;
     load_begin(load);
+}
+
+struct sim_follower {
+    struct sim_clients *clients;
+    unsigned ingest, table;
+};
+
+static void on_follow(void *data)
+{
+    static const enum sim_load_kind KINDS[] = {SIM_PLAIN, SIM_PLAIN, SIM_2PC, SIM_RACE};
+    struct sim_follower follower = *(struct sim_follower *)data;
+    struct sim_clients *clients = follower.clients;
+    free(data);
+    if (clients->net->settling || clients->count + 2 > SIM_LOADS_MAX)
+        return;
+    struct sim_load *load = load_open(clients, KINDS[sim_world_below(&clients->net->world, 4)],
+                                      follower.ingest, clients->count);
+    load->table = follower.table;
+    load->follows = true;
+    load_begin(load);
+}
+
+/* Makes a stream of small loads into one table through one participant, which then takes a lease. */
+static void load_follow(const struct sim_load *load)
+{
+    struct sim_net *net = load->clients->net;
+    if (!net->options->load_leases || !sim_world_chance(&net->world, SIM_STREAM_PERMILLE))
+        return;
+    struct sim_follower *follower = tg_must_malloc(sizeof *follower);
+    *follower = (struct sim_follower){load->clients, load->ingest, load->table};
+    sim_world_after(&net->world, sim_world_below(&net->world, SIM_STREAM_US_MAX), on_follow,
+                    follower, free);
 }
 
 void sim_clients_load(struct sim_clients *clients)

@@ -35,6 +35,7 @@ enum sim_outcome {
 struct sim_history {
     enum sim_load_kind kind;
     txn_id txn;        /* 0 if unknown */
+    txn_id discarded;  /* the leased id under which it wrote before it started over, or 0 */
     unsigned reported; /* bitmask of enum sim_outcome */
     char label[32];
     uint32_t label_number;

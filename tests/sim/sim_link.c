@@ -8,6 +8,7 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/proto/msg_txn.h"
 #include "common/rpc/rpc_link.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_loop.h"
@@ -19,7 +20,9 @@ enum {
     RESEND_US_MAX = 150 * 1000,
     SILENT_PERMILLE = 100, /* of the broken connections; the client of others learns it at once */
     SILENCE_US_MAX = 3000 * 1000,
-    REPEAT_US = 1000 * 1000
+    REPEAT_US = 1000 * 1000,
+    LATE_PERMILLE = 80,
+    LATE_US_MAX = 2 * LOAD_LEASE_MS * 1000
 };
 
 enum direction { TO_SERVER, TO_CLIENT };
@@ -301,6 +304,38 @@ static void repeat(const struct frame *frame)
                  &payload, REPEAT_US, NULL, NULL);
 }
 
+static void ignore_response(void *data, int err, const char *message, struct slice header)
+{
+    (void)data, (void)err, (void)message, (void)header;
+}
+
+static void serve_late(void *data)
+{
+    struct frame *frame = data;
+    struct sim_coordinator **coordinators = frame->connection->client->coordinators;
+    for (unsigned i = 0; i < SIM_COORDINATORS; i++)
+        if (sim_coordinator_is_up(coordinators[i]) && sim_coordinator_is_leader(coordinators[i]))
+            sim_coordinator_call(coordinators[i], frame->type, buf_slice(&frame->header),
+                                 ignore_response, NULL);
+    frame_close(frame);
+}
+
+/* A copy of a LOAD reaches some leader later: before or after a retry, the end of its lease, a restart of
+ * its sender or its eviction. Returns true if the original is to be lost. */
+static bool hold_back(const struct frame *frame)
+{
+    struct sim_net *net = frame->connection->client->net;
+    if (frame->type != MSG_LOAD || !net->options->load_leases || net->settling ||
+        !sim_world_chance(&net->world, LATE_PERMILLE))
+        return false;
+    struct frame *copy = frame_open(frame->connection, frame->type, frame->id);
+    buf_append(&copy->header, frame->header.data, frame->header.len);
+    sim_world_after(&net->world, sim_world_below(&net->world, LATE_US_MAX), serve_late, copy,
+                    frame_close);
+    net->result->late_loads++;
+    return sim_world_below(&net->world, 2) == 0;
+}
+
 void rpc_link_send(struct rpc_link *link, struct rpc_frame *request, struct buf *header,
                    struct buf *payload)
 {
@@ -316,7 +351,7 @@ void rpc_link_send(struct rpc_link *link, struct rpc_frame *request, struct buf 
     if (connection->server >= SIM_COORDINATORS &&
         sim_world_chance(&net->world, net->repeat_permille))
         repeat(frame);
-    send_frame(frame, TO_SERVER, 0);
+    send_frame(frame, TO_SERVER, hold_back(frame) ? SIM_TAP_NEVER : 0);
 }
 
 static void on_closed(struct loop_call *post)

@@ -187,6 +187,8 @@ static void *process_main(void *data)
     int err = loop_open(&env.loop, &msg);
     if (err == 0)
         err = participant_core_open(&participant->core, &env, &msg);
+    if (net->options->load_leases)
+        participant->core.load_leases.loads_min = 1;
     if (err == 0 && participant->rejoins && net->options->mutant == MUTANT_WIPES_SILENTLY) {
         err = store_identity_save(participant->core.store, &participant->identity);
         participant->rejoins = err != 0;

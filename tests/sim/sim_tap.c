@@ -292,8 +292,13 @@ uint64_t sim_tap_incoming(struct sim_participant *participant, uint16_t type, st
         chance(participant, REGISTER_EXIT_PERMILLE))
         fiber_spawn(&participant->process, true, exit_soon, &participant->net->world);
     /* The request has been applied, which its load cannot know. */
-    if ((type == MSG_TXN_BEGIN || type == MSG_LOAD_DONE || type == MSG_LOAD_FAILED) &&
+    if ((type == MSG_TXN_BEGIN || type == MSG_LOAD_DONE || type == MSG_LOAD_FAILED ||
+         type == MSG_LOAD_LEASE) &&
         injects_faults(participant) && chance(participant, NO_RESPONSE_PERMILLE))
+        return SIM_TAP_NEVER;
+    /* Its transaction may then be evicted before the retry. */
+    if (type == MSG_LOAD && !participant->net->settling &&
+        chance(participant, NO_RESPONSE_PERMILLE))
         return SIM_TAP_NEVER;
     return type == MSG_HEARTBEAT ? tap_heartbeat(participant, header) : 0;
 }

@@ -165,6 +165,31 @@ static void test_load_jobs_and_read_leases(void **state)
     assert_true(messages > 0 && retried > 0 && leased_reads > 0 && shared_points > 0);
 }
 
+static void test_load_leases(void **state)
+{
+    (void)state;
+    struct sim_seeds seeds = sim_seeds_of(3);
+    uint64_t leased = 0, discarded = 0, late = 0;
+    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults =
+                                                  seed % 3 != 1, /* or only DDL and moves */
+                                              .load_leases = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("SEEDS=%lu-%lu %s", seed, seed, result.failure);
+        leased += result.leased_loads;
+        discarded += result.discarded_loads;
+        late += result.late_loads;
+    }
+    print_message("%lu loads used a lease, %lu started over, %lu were held back\n", leased,
+                  discarded, late);
+    assert_true(leased > 0 && discarded > 0 && late > 0);
+}
+
 static void test_deterministic(void **state)
 {
     (void)state;
@@ -229,6 +254,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_with_faults),
         cmocka_unit_test(test_failed_archive_loads),
         cmocka_unit_test(test_load_jobs_and_read_leases),
+        cmocka_unit_test(test_load_leases),
         cmocka_unit_test(test_deterministic),
         cmocka_unit_test(test_mutants_detected),
     };

@@ -54,7 +54,8 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .operations = operations(),
                                               .inject_faults = true,
                                               .load_jobs = seed % 17 >= 12,
-                                              .read_leases = seed % 19 >= 10};
+                                              .read_leases = seed % 19 >= 10,
+                                              .load_leases = seed % 23 >= 17};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -154,6 +155,8 @@ static void print_sum(const struct sum *sum, double seconds)
         all->rebucketings, all->partial_updates, all->differences, all->ttl_reads);
     printf("read leases: %lu cached points, %lu of them used to read rows; %lu shared points\n",
            all->leased_points, all->leased_reads, all->shared_points);
+    printf("load leases: %lu loads used one, %lu started over, %lu were held back\n",
+           all->leased_loads, all->discarded_loads, all->late_loads);
     printf("pauses: %lu of a leader; %lu latest reads reached a deposed one\n", all->pauses,
            all->deposed_reads);
     printf("unbound versions: %lu crashes of all nodes, %lu of the leader, %lu of all replicas but "

@@ -537,6 +537,21 @@ static void run_unpublished_versions(struct state_builder *b)
     assert_int_equal(state_builder_find(b, "d", "v")->unpublished, 2);
 }
 
+/* Leaves a load lease with a used id, a cancelled one and an open one. */
+static void run_load_lease(struct state_builder *b)
+{
+    assert_int_equal(state_builder_lease(b, 1, "d", "v", 3), 0);
+    const txn_id first = b->last.first_leased;
+    struct command used = state_builder_load_command(b, first, "leased", true);
+    struct command unused = state_builder_load_command(b, first + 2, "cancelled", true);
+    struct command cancel = state_builder_cancel_command(&unused, 1);
+    apply(b, &used);
+    apply(b, &cancel);
+    command_close(&used);
+    command_close(&unused);
+    assert_int_equal(b->state.load_leases.count, 1);
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -559,6 +574,7 @@ static void test_golden_level_2(void **unused)
     run_supplied_keys(&b);
     run_outdated_job(&b, table);
     run_unpublished_versions(&b);
+    run_load_lease(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");

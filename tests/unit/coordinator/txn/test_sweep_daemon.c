@@ -112,13 +112,31 @@ static void test_close_with_round_in_flight(void **state)
     assert_int_equal(fake_consensus_run(f->scene.fake), 1);
 }
 
+static void test_load_lease_expires_in_an_idle_cluster(void **state)
+{
+    struct fixture *f = *state;
+    const struct state *s = coordinator_scene_state(&f->scene);
+    const struct command lease = {
+        .type = COMMAND_LOAD_LEASE,
+        .load_lease = {1, participants_find(&s->participants, 1)->epoch, "d", "t", 8}};
+
+    coordinator_scene_commit_visibly(&f->scene);
+    assert_int_equal(fake_consensus_do(f->scene.fake, &lease).err, 0);
+    for (unsigned i = 0; i < 4; i++) {
+        fake_clock_advance_ms(&f->scene.clock, LOAD_LEASE_MS / 2);
+        daemon_run(f->daemon);
+        assert_int_equal(fake_consensus_run(f->scene.fake), i == 1);
+        assert_int_equal(s->txn_low_water == s->next_txn, i >= 1);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_precommit_times_out),        TEST(test_wall_clock_jump_is_ignored),
         TEST(test_follower_does_not_sweep),    TEST(test_lost_round_is_retried),
-        TEST(test_close_with_round_in_flight),
+        TEST(test_close_with_round_in_flight), TEST(test_load_lease_expires_in_an_idle_cluster),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -533,6 +533,46 @@ static void test_delayed_load_fails_over(void **state)
     buf_close(&response.head);
 }
 
+static void send_leased(struct fixture *f, const struct msg_load_lease_reply *lease, unsigned i,
+                        struct response *response)
+{
+    struct msg_load message;
+
+    coordinator_scene_begin(&f->scene, 1, i + 1, i == 0 ? "a" : "b", false, &message.begin);
+    coordinator_scene_done(&f->scene, 1, i + 1, lease->plan.txn + i, lease->plan.rowset + i,
+                           LOAD_FINISH_COMMIT, 7, &message.report);
+    txn_manager_load(f->txns, &message, on_done, response);
+    msg_load_done_close(&message.report);
+    fake_consensus_run(f->scene.fake);
+}
+
+static void test_backlog_holds_back_leased_loads(void **state)
+{
+    struct fixture *f = *state;
+    const struct state *s = coordinator_scene_state(&f->scene);
+    const struct msg_load_lease message = {1, participants_find(&s->participants, 1)->epoch, "d",
+                                           "t", 2};
+    struct response granted = {0}, delayed = {0}, refused = {0};
+    struct msg_load_lease_reply lease;
+
+    coordinator_scene_commit_visibly(&f->scene);
+    txn_manager_load_lease(f->txns, &message, on_done, &granted);
+    fake_consensus_run(f->scene.fake);
+    assert_int_equal(msg_load_lease_reply_decode(header_of(&granted), &lease), 0);
+    report_backlog(f, BACKPRESSURE_TAIL_MAX);
+    send_leased(f, &lease, 1, &refused);
+    assert_int_equal(refused.err, TG_LIMIT);
+    report_backlog(f, BACKPRESSURE_TAIL_MAX - 1);
+    send_leased(f, &lease, 0, &delayed);
+    assert_int_equal(delayed.count, 0);
+    elapse(f, TXN_BEGIN_DELAY_MS_MAX);
+    assert_int_equal(reply_of(&delayed).state, TXN_VISIBLE);
+    msg_load_lease_reply_close(&lease);
+    buf_close(&granted.head);
+    buf_close(&delayed.head);
+    buf_close(&refused.head);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -553,6 +593,7 @@ int main(void)
         TEST(test_concurrent_begins_with_one_label),
         TEST(test_backlog_delays_then_refuses),
         TEST(test_delayed_load_fails_over),
+        TEST(test_backlog_holds_back_leased_loads),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small loads, which run on the loop. */
+/* Small loads, which run on the loop and may use a load lease. */
 #include "participant/ingest/small_load.h"
 
 #include <setjmp.h>
@@ -318,6 +318,200 @@ static void test_small_load_waits_for_its_turn(void **state)
     teardown(&f);
 }
 
+/* ---- load leases ---- */
+
+enum { LOADS_MIN = 3 };
+
+static void setup_leases(struct fixture *f)
+{
+    setup(f, KEY_UNIQUE, 1, "k INT, v INT", 1);
+    allow_loop(f);
+    f->world.schema.merge_on_write = true;
+    f->world.edit_plan = raise_level;
+    f->leases = (struct lease_cache){.calls = &f->world.calls,
+                                     .clock = &f->clock.clock,
+                                     .identity = &f->identity,
+                                     .loads_min = LOADS_MIN};
+    f->context.leases = &f->leases;
+}
+
+static void stop_loop(struct loop_call *call)
+{
+    loop_stop(call->data);
+}
+
+/* Also delivers the response to a request for a lease. Returns whether the load used one. */
+static bool load_row(struct fixture *f)
+{
+    struct loop_call stop = {.run = stop_loop, .data = f->context.loop};
+
+    assert_int_equal(load(f, "", "1\t1\n"), LOAD_SUCCESS);
+    assert_int_equal(f->world.begins, !f->result.leased);
+    loop_post(f->context.loop, &stop);
+    loop_run(f->context.loop);
+    return f->result.leased;
+}
+
+static void get_lease(struct fixture *f)
+{
+    for (unsigned i = 0; !load_row(f); i++)
+        assert_true(i < LOADS_MIN);
+}
+
+static void test_only_frequent_loads_take_a_lease(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup_leases(&f);
+    for (unsigned i = 0; i < 20; i++) {
+        assert_false(load_row(&f));
+        fake_clock_advance_ms(&f.clock, 600);
+    }
+    f.world.edit_plan = NULL; /* below feature level 2 */
+    for (unsigned i = 0; i < 20; i++)
+        assert_false(load_row(&f));
+    assert_int_equal(f.world.leases, 0);
+
+    f.world.edit_plan = raise_level;
+    get_lease(&f);
+    txn_id last = f.result.txn;
+    for (unsigned i = 0; i < 500; i++, last = f.result.txn) {
+        fake_clock_advance_ms(&f.clock, i < 400 ? 1 : 50);
+        assert_true(load_row(&f));
+        assert_true(f.result.txn > last && f.world.done.rowset == f.result.txn);
+    }
+    assert_in_range(f.world.leases, 5, 12);
+    assert_string_equal(f.result.label, "made-up-label");
+    assert_string_equal(f.world.begin.label, "made-up-label");
+
+    lease_cache_trim(&f.leases, FAKE_LEASED_TXN + f.world.leased_ids);
+    assert_false(load_row(&f));
+    assert_true(load_row(&f));
+    fake_clock_advance_ms(&f.clock, LOAD_LEASE_MS);
+    f.world.lease_err = TG_REFUSED;
+    f.world.leases = 0;
+    for (unsigned i = 0; i < 20; i++)
+        assert_false(load_row(&f));
+    assert_int_equal(f.world.leases, 1);
+    teardown(&f);
+}
+
+static void test_lease_changes_no_response(void **state)
+{
+    static const struct {
+        const char *headers, *body;
+        int begin_err, replicate_err, read_err;
+        bool leased;
+    } cases[] = {
+        {"two_phase_commit: true", "1\t2\n", .leased = true},
+        {"columns: k; partial_columns: true", "1\n", .leased = true},
+        {"", "1\t2\n", .leased = true}, /* with the rules of the table again */
+        {"", "1\t2\nbad\n", .leased = false},
+        {ANY_RATIO, "1\t2\nbad\n", .leased = false},
+        {"columns: none", "1\n", .leased = false},
+        {"where: k > 0", "1\t2\n", .leased = false},
+        {"txn_id: 7; two_phase_commit: true", "1\t2\n", .leased = false},
+        {"if_version: 7", "1\t2\n", .leased = false},
+        {"overwrite: true", "1\t2\n", .leased = false},
+        {"", "1\t2\n", .begin_err = TG_LABEL_EXISTS},
+        {"", "1\t2\n", .begin_err = TG_LIMIT},
+        {"", "1\t2\n", .replicate_err = TG_NOSPACE},
+        {"", "1\t2\n", .read_err = TG_CLOSED},
+    };
+    struct fixture f;
+    (void)state;
+    setup_leases(&f);
+    f.world.existing = TXN_VISIBLE;
+    for (size_t i = 0; i < 2 * (sizeof cases / sizeof cases[0]); i++) {
+        struct buf seen[2] = {BUF_INIT, BUF_INIT};
+
+        f.expects_continue = i % 2;
+        get_lease(&f);
+        f.world.load_err = f.world.begin_err = cases[i / 2].begin_err;
+        f.world.replicate_err[1] = cases[i / 2].replicate_err;
+        f.read_err = cases[i / 2].read_err;
+        for (unsigned leases = 0; leases < 2; leases++) {
+            const struct load_result *r = &f.result;
+            struct buf *out = &seen[leases];
+
+            f.context.leases = leases ? &f.leases : NULL;
+            load(&f, cases[i / 2].headers, cases[i / 2].body);
+            char *rows = r->status == LOAD_SUCCESS ? fake_load_world_rows(&f.world, 1) : strdup("");
+            buf_printf(out, "%d %d %d %d %s %s: %lu %lu %lu %lu, txn %lu, %s", r->status, r->err,
+                       r->existing, f.world.state, r->message, r->first_error, r->total_rows,
+                       r->loaded_rows, r->filtered_rows, r->bytes, r->leased ? FAKE_TXN : r->txn,
+                       rows);
+            if (r->status == LOAD_SUCCESS)
+                buf_printf(out, "%lx",
+                           checksum64(&f.world.done.tablets[0].digest, sizeof(struct digest)));
+            free(rows);
+        }
+        assert_string_equal(buf_cstr(&seen[1]), buf_cstr(&seen[0]));
+        assert_int_equal(f.result.leased, cases[i / 2].leased);
+        f.world.load_err = f.world.begin_err = f.world.replicate_err[1] = f.read_err = 0;
+        buf_close(&seen[0]);
+        buf_close(&seen[1]);
+    }
+    teardown(&f);
+}
+
+static void test_refused_load_starts_over_only_once_cancelled(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup_leases(&f);
+    get_lease(&f);
+    f.world.load_err = TG_STALE;
+    assert_false(load_row(&f));
+    assert_true(f.world.fails == 1 && f.world.failed.leased);
+    assert_int_equal(f.result.txn, FAKE_TXN);
+    assert_false(load_row(&f));
+    assert_int_equal(f.world.fails, 0); /* the lease was dropped */
+
+    f.world.done_applies = true; /* an earlier copy of the request, which has been evicted */
+    get_lease(&f);
+    assert_int_equal(f.world.fails, 1);
+
+    f.world.done_applies = false;
+    f.world.fail_err = TG_TXN_NOT_FOUND; /* the archive has lost rows */
+    assert_int_equal(load(&f, "", "1\t1\n"), LOAD_UNKNOWN);
+    assert_int_equal(f.world.begins, 0);
+    teardown(&f);
+}
+
+static void respond_after_lease(struct loop_call *call)
+{
+    struct fixture *f = call->data;
+
+    expire(call);
+    f->world.silent[1] = f->world.held_count == 0;
+}
+
+static void arrive_late(void *data)
+{
+    struct fixture *f = data;
+
+    assert_false(f->accepted);
+    f->accepted = true;
+}
+
+static void test_slow_load_does_not_outlive_its_lease(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup_leases(&f);
+    get_lease(&f);
+    f.prefetch = arrive_late;
+    assert_false(load_row(&f));
+    f.prefetch = prefetch_body;
+    assert_true(load_row(&f));
+    f.world.silent[1] = true;
+    f.later = (struct loop_call){.run = respond_after_lease, .data = &f};
+    assert_false(load_row(&f));
+    assert_int_equal(f.world.fails, 0);
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -327,6 +521,10 @@ int main(void)
         cmocka_unit_test(test_long_work_needs_a_worker),
         cmocka_unit_test(test_loop_awaits_the_seals),
         cmocka_unit_test(test_small_load_waits_for_its_turn),
+        cmocka_unit_test(test_only_frequent_loads_take_a_lease),
+        cmocka_unit_test(test_lease_changes_no_response),
+        cmocka_unit_test(test_refused_load_starts_over_only_once_cancelled),
+        cmocka_unit_test(test_slow_load_does_not_outlive_its_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
