@@ -283,7 +283,7 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
     core->load_leases = (struct lease_cache){.calls = &core->load_calls,
                                              .clock = core->env.clock,
                                              .identity = &core->identity,
-                                             .loads_min = LEASE_CACHE_LOADS_MIN};
+                                             .loads_min = (uint32_t)o->load_lease_rate};
     core->loads = (struct load_context){.loop = core->env.loop,
                                         .calls = &core->load_calls,
                                         .clock = core->env.clock,

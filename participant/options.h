@@ -48,6 +48,7 @@ struct participant_options {
     uint64_t plain_http_port;
 
     uint64_t loads_max;
+    uint64_t load_lease_rate;
     uint64_t memory_bytes;
     uint64_t load_memory_bytes;
     uint64_t loads_memory_bytes;

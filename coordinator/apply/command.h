@@ -260,14 +260,6 @@ RECORD_DECLARE(reachability, REACHABILITY_FIELDS);
     F(SINCE(2, RECORD(auto_report)), auto_report)   /* likewise */                           \
     F(SINCE(2, RECORD(reachability)), reachability) /* LOAD_FINISH_COMMIT */
 
-/* LOAD_LEASE reserves ids for small loads; see coordinator/state/load_leases.h. */
-#define COMMAND_LOAD_LEASE_FIELDS(F) \
-    F(UINT(node_id), node)           \
-    F(UINT(uint64_t), epoch)         \
-    F(CHARS(NAME_BYTES), db)         \
-    F(CHARS(NAME_BYTES), table)      \
-    F(RANGE(uint32_t, 1, LOAD_LEASE_IDS_MAX), count)
-
 /* LOAD is a TXN_BEGIN and a LOAD_DONE with the leased ids of the latter. It applies both or neither. */
 #define COMMAND_LOAD_FIELDS(F)      \
     F(RECORD(command_begin), begin) \
@@ -510,7 +502,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(LOAD_START, 21, load_start, apply_load_start, 1, NEW_WORK)                               \
     BODY(load_done, COMMAND_LOAD_DONE_FIELDS, )                                                    \
         X(LOAD_DONE, 22, load_done, apply_load_done, 1)                                            \
-    BODY(load_lease, COMMAND_LOAD_LEASE_FIELDS, )                                                  \
+    BODY(load_lease, MSG_LOAD_LEASE_FIELDS, )                                                      \
         X(LOAD_LEASE, 34, load_lease, apply_load_lease, 2, NEW_WORK)                               \
     BODY(load, COMMAND_LOAD_FIELDS, )                                                              \
         X(LOAD, 35, load, apply_load, 2, NEW_WORK)                                                 \

@@ -102,6 +102,7 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_TIMELINE_EVICT:
     case COMMAND_TIMELINE_SUMMARIZE:
     case COMMAND_HOLD_SET:
+    case COMMAND_HOLD_DROP:
     case COMMAND_CLEAN_BEGIN:
     case COMMAND_CLEAN_END:
     case COMMAND_CLUSTERING_MARK:

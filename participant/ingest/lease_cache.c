@@ -174,7 +174,7 @@ void lease_cache_count(struct lease_cache *cache, const char *db, const char *ta
     const uint64_t now_ms = clock_monotonic_ms(cache->clock);
     struct leased_table *t = find(cache, db, table);
 
-    if (t == NULL && (t = add(cache, db, table, now_ms)) == NULL)
+    if (cache->loads_min == 0 || (t == NULL && (t = add(cache, db, table, now_ms)) == NULL))
         return;
     if (now_ms >= t->second_ms + SECOND_MS) {
         t->loads_before = now_ms < t->second_ms + 2 * SECOND_MS ? t->loads : 0;

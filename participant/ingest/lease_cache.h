@@ -13,10 +13,7 @@
 #include "participant/ingest/load_calls.h"
 #include "participant/link/node_identity.h"
 
-enum {
-    LEASE_CACHE_TABLES = 32,
-    LEASE_CACHE_LOADS_MIN = 16 /* small loads into a table within a second, on this node */
-};
+enum { LEASE_CACHE_TABLES = 32 };
 
 struct held_lease;
 
@@ -36,7 +33,7 @@ struct lease_cache {
     const struct load_calls *calls;
     struct clock *clock;
     const struct node_identity *identity;
-    uint32_t loads_min;
+    uint32_t loads_min; /* small loads into a table within a second; 0 for no leases */
     struct leased_table tables[LEASE_CACHE_TABLES];
 };
 

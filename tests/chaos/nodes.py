@@ -26,7 +26,10 @@ DEFAULTS = {
         "participant_lease_ms": 3000,
         **dict(option.split("=") for option in tide.AGGRESSIVE_EXPIRY),
     },
-    "participant": dict(option.split("=") for option in tide.AGGRESSIVE_COMPACTION),
+    "participant": {
+        "load_lease_rate": 1,
+        **dict(option.split("=") for option in tide.AGGRESSIVE_COMPACTION),
+    },
 }
 STORM = {"coordinator": {"snapshot_bytes": "64k"}, "participant": {"heartbeat_ms": 50}}
 

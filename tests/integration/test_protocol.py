@@ -71,7 +71,9 @@ def test_small_load_needs_no_worker(c):
         assert not on_loop(b"1" + b"\n" * 16384, headers)
 
 
-def test_frequent_small_loads_need_no_begin(c):
+def test_frequent_small_loads_need_no_begin(cluster):
+    c = cluster(1, 1, participant=["load_lease_rate=1"])
+    c.sql("CREATE DATABASE d")
     node = c.participants[0]
     c.create_table("leased", "k INT")
     labels = (f"leased{i}" for i in itertools.count())
@@ -84,8 +86,7 @@ def test_frequent_small_loads_need_no_begin(c):
         """Returns the response of a load that used a lease."""
 
         def attempt():
-            for _ in range(20):
-                assert load(body)["Status"] == "Success"
+            assert load(body)["Status"] == "Success"
             before = node.metric("tidegate_loads_leased_total")
             response = load(body, **headers)
             return node.metric("tidegate_loads_leased_total") > before and response

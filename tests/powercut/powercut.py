@@ -250,7 +250,7 @@ def main():
     begin = time.monotonic()
     reserve = ["disk_reserve_bytes=8m"]
     coordinator = [*reserve, *tide.AGGRESSIVE_EXPIRY]
-    participant = [*reserve, *tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=200"]
+    participant = [*reserve, *tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=200", "load_lease_rate=1"]
     with tide.Cluster(options.coordinators, 3, coordinator, participant) as cluster:
         rig = PowerCuts(options, cluster)
         try:

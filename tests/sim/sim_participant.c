@@ -184,11 +184,11 @@ static void *process_main(void *data)
     struct tg_errmsg msg = {{0}};
     sim_participant_address(participant->node, addresses.rpc);
     snprintf(addresses.http, sizeof addresses.http, "127.0.0.1:%u", 8039 + participant->node);
+    if (net->options->load_leases)
+        participant->options.load_lease_rate = 1;
     int err = loop_open(&env.loop, &msg);
     if (err == 0)
         err = participant_core_open(&participant->core, &env, &msg);
-    if (net->options->load_leases)
-        participant->core.load_leases.loads_min = 1;
     if (err == 0 && participant->rejoins && net->options->mutant == MUTANT_WIPES_SILENTLY) {
         err = store_identity_save(participant->core.store, &participant->identity);
         participant->rejoins = err != 0;

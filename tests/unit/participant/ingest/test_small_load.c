@@ -370,9 +370,13 @@ static void test_only_frequent_loads_take_a_lease(void **state)
     f.world.edit_plan = NULL; /* below feature level 2 */
     for (unsigned i = 0; i < 20; i++)
         assert_false(load_row(&f));
+    f.world.edit_plan = raise_level;
+    f.leases.loads_min = 0;
+    for (unsigned i = 0; i < 20; i++)
+        assert_false(load_row(&f));
     assert_int_equal(f.world.leases, 0);
 
-    f.world.edit_plan = raise_level;
+    f.leases.loads_min = LOADS_MIN;
     get_lease(&f);
     txn_id last = f.result.txn;
     for (unsigned i = 0; i < 500; i++, last = f.result.txn) {
