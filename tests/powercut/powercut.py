@@ -51,6 +51,7 @@ class PowerCuts:
         self.acked = 0
         self.aborted = 0
         self.unknown = 0
+        self.leased = 0
         self.heal_s = []
         self.feature_counts = Counter()
         self.shims = {}
@@ -126,6 +127,7 @@ class PowerCuts:
 
     def run_cut(self, number, ledger):
         choice, nodes = self.scope()
+        self.leased += sum(n.metrics().get("tidegate_loads_leased_total", 0) for n in nodes)
         moment = self.moment(nodes)
         before = {node.name: node.log_size() for node in nodes}
         self.cut(nodes)
@@ -224,7 +226,8 @@ class PowerCuts:
         heal = sorted(self.heal_s) or [0.0]
         print(
             f"seed {self.options.seed}: {sum(self.cuts.values())} cuts in {seconds:.0f} s, "
-            f"{self.acked} acknowledged, {self.aborted} aborted, {self.unknown} unknown, "
+            f"{self.acked} acknowledged, at least {self.leased} with a lease, "
+            f"{self.aborted} aborted, {self.unknown} unknown, "
             f"{len(self.violations)} violations"
         )
         print("  cuts: " + ", ".join(f"{k} {v}" for k, v in sorted(self.cuts.items())))
