@@ -274,10 +274,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        TEST(test_ids_are_open_until_the_lease_ends),
         TEST(test_load_begins_and_reports_once),
         TEST(test_load_is_checked_like_a_begin_and_a_report),
         TEST(test_ids_of_a_label_ascend),
-        TEST(test_ids_are_open_until_the_lease_ends),
         TEST(test_cancelled_id_never_begins),
         TEST(test_evicted_load_is_not_taken_for_unused),
         TEST(test_change_of_the_plan_ends_the_lease),
