@@ -228,6 +228,7 @@ static void test_change_of_the_plan_ends_the_lease(void **state)
         renew("l", false);
         if (state_builder_apply(&b, &changes[i]) != 0)
             fail_msg("change %zu: %s", i, b.last.msg.text);
+        assert_int_equal(b.state.load_leases.count, 0);
         check_refused(TG_STALE);
     }
     ddl_close(&ddl);
