@@ -45,8 +45,6 @@ struct lost_version {
     const struct tablet *tablet;
     version_t version;
     bool replaced;
-    bool
-        has_no_rows; /* in this tablet; a loss is a range of versions, which may include such ones */
 };
 
 const struct txn *sim_check_version_txn(struct sim_net *net, const struct state *state,
@@ -60,13 +58,17 @@ const struct txn *sim_check_version_txn(struct sim_net *net, const struct state 
     return NULL;
 }
 
-static rowset_id rowset_of(struct sim_net *net, const struct state *state,
+/* The first rowset of the version that has rows in the tablet, or 0. A loss is a range of versions,
+ * which may include some without. Unlike the model, this also covers versions that are not visible. */
+static rowset_id rowset_of(const struct sim_check *check, const struct state *state,
                            const struct lost_version *lost)
 {
-    const struct txn *txn = sim_check_version_txn(net, state, lost->table, lost->version);
-    for (uint32_t i = 0; txn != NULL && i < txn->load_count; i++)
-        if (txn->loads[i].table == lost->table->id)
-            return txn->loads[i].rowset;
+    const struct txn *txn = sim_check_version_txn(check->net, state, lost->table, lost->version);
+    const uint64_t bit = sim_tablet_bit(sim_check_table(check, lost->table->id), lost->tablet->id);
+    for (const struct check_load *load = check->loads; txn != NULL && load != NULL;
+         load = load->next)
+        if (load->txn == txn->id && load->table == lost->table->id && (load->tablets & bit) != 0)
+            return load->rowset;
     return 0;
 }
 
@@ -78,7 +80,7 @@ static void check_lost_version(struct sim_check *check, const struct state *stat
     if (!check->loss_injected)
         sim_net_fail(check->net, "version %lu of tablet %lu was declared lost without a data loss",
                      version, tablet);
-    else if (!lost->has_no_rows && rowset_of(check->net, state, lost) >= check->lost_below)
+    else if (rowset_of(check, state, lost) >= check->lost_below)
         sim_net_fail(check->net,
                      "version %lu of tablet %lu is lost but was written after the data loss",
                      version, tablet);
@@ -127,8 +129,6 @@ void sim_check_record_lost(struct sim_check *check, const struct state *state,
             if ((model->lost[lost.version - 1] & bit) == 0) {
                 model->lost[lost.version - 1] |= bit;
                 check->net->result->lost_versions++;
-                lost.has_no_rows = lost.version <= model->count &&
-                                   (model->versions[lost.version - 1].written & bit) == 0;
                 check_lost_version(check, state, &lost);
             }
             lost.replaced = lost.replaced ||
