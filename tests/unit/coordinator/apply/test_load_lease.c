@@ -213,7 +213,7 @@ static void test_change_of_the_plan_ends_the_lease(void **state)
         {COMMAND_ALTER_COLUMNS, .alter_schema = {.db = "d", .table = "t", .change = ddl.change}},
         {COMMAND_SET_TIME_ZONE, .time_zone.name = "+08:00"},
         {COMMAND_REPLICA_ADD, .move = {tablet, 4, table->placement_epoch}},
-        {COMMAND_REPLICA_CATCH_UP, .replica = {tablet, 4}},
+        {COMMAND_REPLICA_CATCH_UP, .replica = {.tablet = tablet, .node = 4}},
         {COMMAND_ACTION_REQUEST,
          .action_request = {.table = table->id, .kind = ACTION_REBUCKET, .buckets = 2}}};
 
