@@ -94,6 +94,7 @@ void bench_create_table(struct client *coordinator, const char *name, unsigned b
     bench_sql(coordinator, "bench", "CREATE DATABASE IF NOT EXISTS bench");
     snprintf(statement, sizeof statement, "DROP TABLE IF EXISTS bench.%s", name);
     bench_sql(coordinator, "bench", statement);
+    bench_sql(coordinator, "bench", "PURGE CATALOG RECYCLE BIN");
     snprintf(statement, sizeof statement,
              "CREATE TABLE bench.%s (orderkey BIGINT NOT NULL, linenumber TINYINT NOT NULL, "
              "custkey INT, partkey INT, suppkey INT, orderdate DATE, orderpriority VARCHAR(15), "

@@ -45,7 +45,7 @@ static void count_tablets(struct coordinator *c, bool leads)
                           (all_online ||
                            health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
             c->counting.under_replicated += usable < table->replication;
-            c->counting.without_quorum += 2 * usable <= table->replication;
+            c->counting.without_quorum += table_is_live(table) && 2 * usable <= table->replication;
         }
         visited += 1 + table->tablet_count;
     }

@@ -86,6 +86,10 @@ const struct config_option coordinator_option_table[] = {
            "Milliseconds for which small loads into DUPLICATE tables are stored twice, which makes "
            "their changes faster to read; 0 keeps both copies until the version expires.",
            NULL),
+    NUMBER(recycle_bin_keep_s, 0, 31536000, "86400",
+           "Seconds for which a dropped database, table or partition can be recovered; 0 turns the "
+           "recycle bin off. The leader's value at the time of the drop applies.",
+           NULL),
 
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
            "Seconds before a precommitted transaction is aborted unless it is committed.",

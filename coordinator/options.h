@@ -47,6 +47,7 @@ struct coordinator_options {
     uint64_t heartbeat_ms;
     uint64_t clean_interval_ms;
     uint64_t changelog_keep_ms;
+    uint64_t recycle_bin_keep_s;
     uint64_t participant_lease_ms;
     uint64_t replace_dead_after_s;
     bool balance;

@@ -159,7 +159,7 @@ def archive(run):
     ours.create(dataset, buckets=1)
     with ThreadPoolExecutor(32) as pool:
         list(pool.map(lambda _: ours.load(dataset, line, label=str(uuid.uuid4())), range(loads)))
-    ours.sql(f"DROP TABLE {dataset.name} FORCE")
+    ours.drop(dataset)
     # Only now, so that the batches are as large as those of the default options.
     ours.restart(archive_after_s=0, timeline_memory=1)
     ours.wait_for_archive(loads)
@@ -178,7 +178,7 @@ def small(run):
         ours.create(dataset, buckets=tables[model][0], model=model)
         loads, rate = ours.small_loads(dataset, clients)
         expect("rows in Tidegate", ours.count(dataset), 100 * loads)
-        ours.sql(f"DROP TABLE {dataset.name} FORCE")
+        ours.drop(dataset)
         return rate
 
     rows = []

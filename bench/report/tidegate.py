@@ -104,8 +104,12 @@ class Tidegate:
         text = request(node, "GET", "/metrics").read().decode()
         return float(re.search(rf"^tidegate_{name} (\S+)", text, re.M)[1])
 
-    def create(self, dataset, replicas=3, buckets=BUCKETS, model="DUPLICATE", partitions=""):
+    def drop(self, dataset):
         self.sql(f"DROP TABLE IF EXISTS {dataset.name} FORCE")
+        self.sql("PURGE CATALOG RECYCLE BIN")
+
+    def create(self, dataset, replicas=3, buckets=BUCKETS, model="DUPLICATE", partitions=""):
+        self.drop(dataset)
         self.sql(f"""CREATE TABLE {dataset.name} ({dataset.definitions()})
             {model} KEY({", ".join(dataset.key)}) {partitions}
             DISTRIBUTED BY HASH({dataset.distribution}) BUCKETS {buckets}

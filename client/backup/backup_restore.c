@@ -51,7 +51,14 @@ static int drop_database(struct restore *r, const char *name)
     buf_append_str(&r->sql, "DROP DATABASE IF EXISTS ");
     ascii_backquote(name, &r->sql);
     buf_append_str(&r->sql, " FORCE");
-    return backup_session_sql(&r->session, &r->sql);
+    int err = backup_session_sql(&r->session, &r->sql);
+    if (err != 0)
+        return err;
+    /* It would only take up space in the recycle bin. This fails if the cluster has none. */
+    buf_append_str(&r->sql, "PURGE DATABASE ");
+    ascii_backquote(name, &r->sql);
+    (void)backup_session_sql(&r->session, &r->sql);
+    return 0;
 }
 
 /* Sets `stale` to the staging database of an earlier run, or to "". */

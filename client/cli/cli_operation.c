@@ -113,12 +113,32 @@ static void print_lost(const struct json_value *data)
     }
 }
 
+static void print_recycle_bin(const struct json_value *data)
+{
+    const struct json_value *entries = json_value_get(data, "entries");
+    const struct json_value *row;
+    struct json_iter iter;
+    const int name = table_column_width(entries, "name", 4),
+              db = table_column_width(entries, "db", 8);
+    const int table = table_column_width(entries, "table", 5),
+              user = table_column_width(entries, "user", 4);
+
+    printf("%-9s %-*s %6s %-*s %-*s %14s %-27s %-*s %10s\n", "TYPE", name, "NAME", "ID", db,
+           "DATABASE", table, "TABLE", "BYTES", "DROPPED", user, "USER", "EXPIRES IN");
+    for (json_iter_init(&iter, entries); json_iter_element(&iter, &row);)
+        printf("%-9.*s %-*.*s %6.*s %-*.*s %-*.*s %14.*s %-27.*s %-*.*s %8.*s s\n",
+               MEMBER(row, "type"), name, MEMBER(row, "name"), MEMBER(row, "id"), db,
+               MEMBER(row, "db"), table, MEMBER(row, "table"), MEMBER(row, "stored_bytes"),
+               MEMBER(row, "dropped"), user, MEMBER(row, "user"), MEMBER(row, "expires_in"));
+}
+
 /* For output that a row's `line` cannot describe. */
 static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
     [QUERY_COMPACT] = print_action,
     [QUERY_CLUSTERING] = print_action,
     [QUERY_CLEAN] = print_clean,
     [QUERY_RESTORE] = print_restore,
+    [QUERY_RECYCLE_BIN] = print_recycle_bin,
     [QUERY_DECLARE_LOST] = print_lost};
 
 static void append_line(const char *line, const struct json_value *row, struct buf *out)
@@ -232,7 +252,7 @@ static void add_flags(struct request *request, const struct operation *op)
     }
 }
 
-/* The arguments from `at` on are the table, if the operation has one, and the required parameters. */
+/* The arguments from `at` on are the table or database, if the operation has one, and the required parameters. */
 static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, size_t at,
                           struct request *request)
 {
@@ -246,9 +266,17 @@ static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, 
     } else if (strstr(op->path, "{table}") != NULL &&
                !cli_take_table(args, at, &request->connect, &request->table)) {
         return cli_usage_error(usage, "expected either DB.TABLE, or --db and --table");
+    } else if (strstr(op->path, "{db}/_") != NULL && at < args->count) {
+        request->connect.db = args->items[at++];
     }
     if (strstr(op->path, "{db}") != NULL && request->connect.db[0] == '\0')
         return cli_usage_error(usage, "--db is required");
+    /* Otherwise a change would affect more than the user has named. */
+    if (strcmp(op->method, "GET") != 0 &&
+        ((request->table != NULL && strstr(op->path, "{table}") == NULL) ||
+         (request->connect.db[0] != '\0' && strstr(op->path, "{db}") == NULL)))
+        return cli_usage_error(usage, "%s cannot be limited to a %s", op->command,
+                               request->table != NULL ? "table" : "database");
     for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
         const size_t i = find_flag(request, p);
         const char *text = request->given[i].is_set ? "true" : request->given[i].text;

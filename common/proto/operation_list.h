@@ -41,6 +41,15 @@
      {NULL, "user", RESULT_TEXT}},                                                                \
     .line = "{name}: version {version}, expires in {expires_in} s"
 #define DROPPED_COLUMNS {{"Dropped", "dropped", RESULT_TEXT}}, .line = "{dropped}: dropped"
+#define PARTITION_PARAMETER                                                                       \
+    {"name", NULL, OP_TEXT, .rule = OP_REQUIRED, .min = 1, .max = NAME_BYTES - 1}
+#define ENTRY_PARAMETER                                                                           \
+    {"id", NULL, OP_NUMBER, .min = 1, .max = INT64_MAX,                                           \
+     .flag = {"N", "id in the recycle bin (default: the newest with the name)"}}
+#define AS_PARAMETER                                                                              \
+    {"as", "AS", OP_TEXT, .min = 1, .max = NAME_BYTES - 1, .flag = {"NAME", "give it this name"}}
+#define RECOVERED_COLUMNS {{"Recovered", "recovered", RESULT_TEXT}}, .line = "{recovered}: recovered"
+#define PURGED_COLUMNS {{"Purged", "purged", RESULT_TEXT}}, .line = "{purged}: purged"
 
 /* ---- History ---- */
 
@@ -173,6 +182,83 @@ OPERATION(CLEAN, 12, step, op_clean, .level = 1, .need = PRIV_ALTER,
         {"LiveBytes", "live_bytes", RESULT_NUMBER},
         {"ReclaimableBytes", "reclaimable_bytes", RESULT_NUMBER},
         {NULL, "unreported_replicas", RESULT_NUMBER}, {"Kept", "kept", RESULT_JSON}})
+
+/* ---- The recycle bin ---- */
+
+OPERATION(RECYCLE_BIN, 55, lister, op_list_recycle_bin, .level = 2, .need = NEED_LOGIN,
+    .method = "GET", .path = "/api/_recycle_bin",
+    .sql = {.keywords = "SHOW CATALOG RECYCLE BIN", .operands = "[WHERE]"},
+    .command = "recycle-bin",
+    .help = {"[--name NAME]", "list the dropped objects that can be recovered",
+        "Lists the dropped databases, tables and partitions that you may recover, newest first."},
+    .parameters = {
+        {"name", "NAME", OP_TEXT, .min = 1, .max = NAME_BYTES - 1,
+         .flag = {"NAME", "only those with this name"}},
+        {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = QUERY_ROWS_MAX,
+         .flag = {"N", "at most this many (default and maximum 10000)"}}},
+    .list = "entries",
+    .columns = {
+        {"Type", "type", RESULT_TEXT}, {"Name", "name", RESULT_TEXT}, {NULL, "id", RESULT_NUMBER},
+        {"DbId", NULL, RESULT_NUMBER}, {"TableId", NULL, RESULT_NUMBER},
+        {"PartitionId", NULL, RESULT_NUMBER}, {"DropTime", "dropped", RESULT_TEXT},
+        {"DataSize", "stored_bytes", RESULT_NUMBER}, {"Tablets", "tablets", RESULT_NUMBER},
+        {"DbName", "db", RESULT_TEXT}, {"TableName", "table", RESULT_TEXT},
+        {"User", "user", RESULT_TEXT}, {"ExpiresIn", "expires_in", RESULT_NUMBER}})
+
+OPERATION(RECOVER_TABLE, 56, step, op_recover_table, .level = 2, .need = PRIV_DROP,
+    .method = "POST", .path = "/api/{db}/{table}/_recover",
+    .sql = {.keywords = "RECOVER TABLE", .operands = "{table} [id]"},
+    .command = "recover table",
+    .help = {"table|database|partition DB[.TABLE] [PARTITION]",
+        "bring back a dropped table, database or partition",
+        "Takes it out of the recycle bin, with its history, savepoints and labels."},
+    .parameters = {ENTRY_PARAMETER, AS_PARAMETER},
+    .columns = RECOVERED_COLUMNS)
+
+OPERATION(RECOVER_DATABASE, 57, step, op_recover_database, .level = 2, .need = PRIV_DROP,
+    .method = "POST", .path = "/api/{db}/_recover",
+    .sql = {.keywords = "RECOVER DATABASE", .operands = "{db} [id]"},
+    .command = "recover database",
+    .parameters = {ENTRY_PARAMETER, AS_PARAMETER},
+    .columns = RECOVERED_COLUMNS)
+
+OPERATION(RECOVER_PARTITION, 58, step, op_recover_partition, .level = 2, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_recover_partition",
+    .sql = {.keywords = "RECOVER PARTITION", .operands = "{name} [id] [as] FROM {table}"},
+    .command = "recover partition",
+    .parameters = {PARTITION_PARAMETER, ENTRY_PARAMETER, AS_PARAMETER},
+    .columns = RECOVERED_COLUMNS)
+
+OPERATION(PURGE_TABLE, 59, step, op_purge_table, .level = 2, .need = PRIV_DROP,
+    .method = "POST", .path = "/api/{db}/{table}/_purge",
+    .sql = {.keywords = "PURGE TABLE", .operands = "{table} [id]"},
+    .command = "purge table",
+    .help = {"table|database|partition|all [DB[.TABLE]] [PARTITION]",
+        "permanently delete what is in the recycle bin",
+        "Deletes a dropped table, database or partition now, or the whole recycle bin. The rows of\n"
+        "a partition stay until the versions that have them are cleaned."},
+    .parameters = {ENTRY_PARAMETER},
+    .columns = PURGED_COLUMNS)
+
+OPERATION(PURGE_DATABASE, 60, step, op_purge_database, .level = 2, .need = PRIV_DROP,
+    .method = "POST", .path = "/api/{db}/_purge",
+    .sql = {.keywords = "PURGE DATABASE", .operands = "{db} [id]"},
+    .command = "purge database",
+    .parameters = {ENTRY_PARAMETER},
+    .columns = PURGED_COLUMNS)
+
+OPERATION(PURGE_PARTITION, 61, step, op_purge_partition, .level = 2, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_purge_partition",
+    .sql = {.keywords = "PURGE PARTITION", .operands = "{name} [id] FROM {table}"},
+    .command = "purge partition",
+    .parameters = {PARTITION_PARAMETER, ENTRY_PARAMETER},
+    .columns = PURGED_COLUMNS)
+
+OPERATION(PURGE_ALL, 62, step, op_purge_all, .level = 2, .need = PRIV_ADMIN,
+    .method = "DELETE", .path = "/api/_recycle_bin",
+    .sql = {.keywords = "PURGE CATALOG RECYCLE BIN", .operands = ""},
+    .command = "purge all",
+    .columns = PURGED_COLUMNS)
 
 /* ---- Layout ---- */
 

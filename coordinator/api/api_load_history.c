@@ -163,7 +163,7 @@ static int authorize(const struct api_request *request, const struct load_error 
                                        txn != NULL ? txn->begin_us : error->time_us);
     const uint32_t need = is_own ? NEED_ANY : PRIV_SELECT;
 
-    if (table != NULL && !table->dropped)
+    if (table_is_live(table))
         return guard_check(guard, user, need,
                            catalog_database_by_id(&state->catalog, table->db)->name, table->name,
                            NULL);

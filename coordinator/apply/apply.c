@@ -127,6 +127,7 @@ uint64_t state_estimate_work(const struct state *state, const struct command *co
         return work;
     case COMMAND_PARTITION_ADD:
     case COMMAND_LOAD_JOB_COMMIT:
+    case COMMAND_RECYCLE_EXPIRE:
         return BATCH_WORK_MAX;
     default: /* Statements are rare, and many of them visit a whole table. */
         return command_statement_key(command) != NULL ? BATCH_WORK_MAX : 0;

@@ -21,6 +21,7 @@
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/instant.h"
 #include "coordinator/state/load_jobs.h"
+#include "coordinator/state/recycle_bin.h"
 #include "coordinator/state/request_key.h"
 
 enum { BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024, COMMAND_REASON_BYTES = 256 };
@@ -93,7 +94,23 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(CHARS(NAME_BYTES), table)                           \
     F(BOOL, if_exists) /* for CREATE_DB: IF NOT EXISTS */ \
     F(BOOL, force)                                        \
-    F(INLINE(request_key), key)
+    F(INLINE(request_key), key)                           \
+    F(SINCE(2, UINT(uint32_t)), recycle_s) /* DROP: time in the recycle bin; 0 deletes at once */
+
+/* Recovers or purges the newest entry of the recycle bin that has these names, and the id unless it is 0. */
+#define COMMAND_RECYCLED_FIELDS(F)                          \
+    F(INLINE(request_key), key)                             \
+    F(RANGE(enum recycle_kind, 0, RECYCLE_PARTITION), kind) \
+    F(CHARS(NAME_BYTES), db)                                \
+    F(CHARS(NAME_BYTES), table)                             \
+    F(CHARS(NAME_BYTES), partition)                         \
+    F(UINT(uint64_t), id)                                   \
+    F(CHARS(NAME_BYTES), new_name) /* RECYCLE_RECOVER; "" for the old one */
+
+/* Purges the entries of the recycle bin that have expired, or all. */
+#define COMMAND_RECYCLE_EXPIRE_FIELDS(F) \
+    F(INLINE(request_key), key)          \
+    F(BOOL, all)
 
 /* Changes to a table's retention properties. The zero value changes nothing. */
 #define RETENTION_CHANGE_FIELDS(F) \
@@ -148,7 +165,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(BOOL, force)     /* DROP: even under a precommitted transaction */                        \
     F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */ \
     F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */         \
-    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                             \
+    F(SINCE(2, UINT(uint32_t)), recycle_s) /* DROP: time in the recycle bin */
 
 #define COMMAND_USER_CHANGE_FIELDS(F) \
     F(INLINE(request_key), key)       \
@@ -441,6 +459,11 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name))                                    \
         X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name))                              \
         X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
+    BODY(recycled, COMMAND_RECYCLED_FIELDS, )                                                      \
+        X(RECYCLE_RECOVER, 185, recycled, apply_recycle_recover, 2, STATEMENT(recycled))           \
+        X(RECYCLE_PURGE, 186, recycled, apply_recycle_purge, 2, STATEMENT(recycled))               \
+    BODY(recycle_expire, COMMAND_RECYCLE_EXPIRE_FIELDS, )                                          \
+        X(RECYCLE_EXPIRE, 187, recycle_expire, apply_recycle_expire, 2, STATEMENT(recycle_expire)) \
     BODY(create_table, COMMAND_CREATE_TABLE_FIELDS, )                                              \
         X(CREATE_TABLE, 12, create_table, apply_create_table, 1, STATEMENT(create_table), NEW_WORK)\
     BODY(user_change, COMMAND_USER_CHANGE_FIELDS, )                                              \

@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/partitions.h"
+#include "coordinator/apply/recycle_bin.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/archive_table.h"
@@ -26,8 +27,10 @@ int apply_create_db(struct state *state, const struct command_name *command,
         return tg_fail(&result->msg, TG_EXISTS, "Can't create database '%s'; database exists",
                        command->db);
     }
-    if (HASH_CNT(hh, catalog->databases) >= DATABASES_MAX)
-        return tg_fail(&result->msg, TG_LIMIT, "too many databases (limit %d)", DATABASES_MAX);
+    if (HASH_CNT(hh_id, catalog->databases_by_id) >= DATABASES_MAX)
+        return tg_fail(&result->msg, TG_LIMIT,
+                       "too many databases (limit %d); drop some and purge the recycle bin",
+                       DATABASES_MAX);
     if (txn_check_state_growth(state, &result->msg) != 0)
         return TG_LIMIT;
 
@@ -60,20 +63,6 @@ int apply_rename_db(struct state *state, const struct command_alter_schema *comm
     return 0;
 }
 
-static void drop_table(struct state *state, struct database *database, struct table *table)
-{
-    HASH_DELETE(hh_name, database->tables, table);
-    table->dropped = true;
-    timeline_drop(&state->timeline, timeline_of_table(table->id));
-    state->read_epoch++;
-    catalog_table_ref(table); /* keeps the table alive while transactions release it */
-    /* This visits every publishing transaction, and a database can have many tables, so it is skipped
-     * if none refers to the table. It also finishes other transactions, which level 1 must still do. */
-    if (table->txn_refs > 1 || state->feature_level < 2)
-        txn_skip_dropped_table(state, table);
-    catalog_table_unref(&state->catalog, table);
-}
-
 int apply_drop_db(struct state *state, const struct command_name *command,
                   struct apply_result *result)
 {
@@ -95,14 +84,7 @@ int apply_drop_db(struct state *state, const struct command_name *command,
                        command->db, HASH_CNT(hh_name, database->tables), command->db);
 
     result->time_us = state_take_time(state);
-    struct table *table;
-    struct table *next;
-    HASH_ITER(hh_name, database->tables, table, next)
-    drop_table(state, database, table);
-    HASH_DELETE(hh_id, catalog->databases_by_id, database);
-    HASH_DELETE(hh, catalog->databases, database);
-    timeline_drop(&state->timeline, timeline_of_db(database->id));
-    free(database);
+    recycle_database(state, database, result->time_us, command->recycle_s);
     return 0;
 }
 
@@ -123,7 +105,8 @@ static int check_table(const struct state *state, const struct command_create_ta
     }
     if (HASH_CNT(hh, state->catalog.tables) >= state_tables_max(state))
         return tg_fail(msg, TG_LIMIT,
-                       "too many tables in the cluster (limit %u); drop some, or raise max_tablets",
+                       "too many tables in the cluster (limit %u); drop some and purge the recycle "
+                       "bin, or raise max_tablets",
                        state_tables_max(state));
     if (command->distribution_count == 0 && command->schema.key_model != KEY_DUPLICATE)
         return tg_fail(msg, TG_INVALID, "only a DUPLICATE table can be distributed randomly");
@@ -320,7 +303,8 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
     return err;
 }
 
-/* FORCE also drops the archive, as the last resort when it cannot be repaired or has grown too large. */
+/* FORCE also drops the archive, as the last resort when it cannot be repaired or has grown too large.
+ * That is permanent. */
 int apply_drop_table(struct state *state, const struct command_name *command,
                      struct apply_result *result)
 {
@@ -341,7 +325,8 @@ int apply_drop_table(struct state *state, const struct command_name *command,
     result->time_us = state_take_time(state);
     if (database->id == SYSTEM_DB_ID)
         label_filter_set_lost(&state->txns.evicted_labels);
-    drop_table(state, database, table);
+    recycle_table(state, table, result->time_us,
+                  database->id != SYSTEM_DB_ID ? command->recycle_s : 0);
     return 0;
 }
 

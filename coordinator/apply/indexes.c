@@ -82,7 +82,7 @@ int apply_index_change(struct state *state, const struct command_index *command,
     struct table *table = catalog_table_by_id(&state->catalog, command->table);
     struct index_list indexes = {0};
 
-    if (table == NULL || table->dropped)
+    if (!table_is_live(table))
         return tg_fail(&result->msg, TG_NOT_FOUND, "table %" PRIu64 " has been dropped",
                        command->table);
     int err = build_list(table, command, &indexes, &result->msg);

@@ -5,7 +5,8 @@
 #include "coordinator/apply/handlers.h"
 #include <string.h>
 
-static const struct table *find_live_table(const struct state *state, table_id id)
+/* A table in the recycle bin keeps its timeline, and its committed transactions still complete. */
+static const struct table *find_table(const struct state *state, table_id id)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, id);
     return table != NULL && !table->dropped ? table : NULL;
@@ -14,7 +15,7 @@ static const struct table *find_live_table(const struct state *state, table_id i
 /* The archive has no timeline, or archiving would create more to archive. */
 static void append(struct state *state, db_id db, struct instant *instant)
 {
-    if (db == SYSTEM_DB_ID || catalog_database_by_id(&state->catalog, db) == NULL)
+    if (db == SYSTEM_DB_ID || catalog_stored_database(&state->catalog, db) == NULL)
         return;
     struct buf bytes = BUF_INIT;
     record_encode(instant_record, instant, &bytes);
@@ -27,7 +28,7 @@ static void append(struct state *state, db_id db, struct instant *instant)
     struct slice encoded = slice_of(bytes.data, bytes.len);
     timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);
     for (uint32_t i = 0; i < instant->table_count; i++)
-        if (find_live_table(state, instant->tables[i].table) != NULL)
+        if (find_table(state, instant->tables[i].table) != NULL)
             timeline_append(&state->timeline, timeline_of_table(instant->tables[i].table),
                             instant->completed_us, encoded);
     buf_close(&bytes);
@@ -56,7 +57,7 @@ struct instant *instant_request(struct state *state, const struct table *table,
 
 void instant_complete(struct state *state, struct instant *instant)
 {
-    const struct table *table = find_live_table(state, instant->tables[0].table);
+    const struct table *table = find_table(state, instant->tables[0].table);
     TG_CHECK(table != NULL);
     instant->state = INSTANT_COMPLETED;
     instant->completed_us = state_take_time(state);
@@ -70,7 +71,7 @@ int apply_timeline_summarize(struct state *state, const struct command_summarize
     (void)result;
     for (uint32_t i = 0; i < command->count; i++) {
         const struct work_summary *summary = &command->summaries[i];
-        const struct table *table = find_live_table(state, summary->table);
+        const struct table *table = find_table(state, summary->table);
         if (table == NULL)
             continue;
         struct instant *instant = instant_request(state, table, summary->action, 0);

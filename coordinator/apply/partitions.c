@@ -12,6 +12,7 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/partitions.h"
+#include "coordinator/state/recycle_bin.h"
 
 enum { DEFINITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit in a response */ };
 
@@ -253,14 +254,14 @@ int partitions_check_limits(const struct state *state, const struct table *table
         return tg_fail(
             msg, TG_LIMIT,
             "table %s would exceed %d partitions, %d tablets or %d bytes of partition values; use "
-            "wider partitions or fewer buckets, or drop and clean old partitions",
+            "wider partitions or fewer buckets, or drop, purge and clean old partitions",
             table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, DEFINITIONS_BYTES_MAX);
     if (HASH_CNT(hh, state->catalog.tablets) + tablets > state_tablets_max(state))
-        return tg_fail(
-            msg, TG_LIMIT,
-            "too many tablets in the cluster (limit %u) to add %u to table %s; "
-            "use fewer buckets, drop tables, drop and clean partitions, or raise max_tablets",
-            state_tablets_max(state), tablets, table->name);
+        return tg_fail(msg, TG_LIMIT,
+                       "too many tablets in the cluster (limit %u) to add %u to table %s; "
+                       "use fewer buckets, drop tables or partitions and purge the recycle bin, "
+                       "clean tables, or raise max_tablets",
+                       state_tablets_max(state), tablets, table->name);
     return txn_check_state_size(state, msg);
 }
 
@@ -319,7 +320,7 @@ static int find_table(const struct state *state, const struct command_partitions
 {
     result->table = command->table;
     *table = catalog_table_by_id(&state->catalog, command->table);
-    if (*table == NULL || (*table)->dropped)
+    if (!table_is_live(*table))
         return tg_fail(&result->msg, TG_NOT_FOUND, "table %" PRIu64 " was dropped", command->table);
     if ((*table)->partitions.kind == PARTITION_NONE)
         return tg_fail(&result->msg, TG_INVALID, "table %s is not partitioned", (*table)->name);
@@ -391,6 +392,10 @@ static int replace(struct state *state, const struct command_partitions *command
         return err;
     const struct txn *txn =
         drop ? txn_commit_drop(state, table, named) : txn_commit_truncate(state, table, named);
+    for (uint32_t i = 0; drop && i < table->partitions.count; i++)
+        if (named[i])
+            recycle_partition(state, table, table->partitions.list[i].id, txn->commit_us,
+                              command->recycle_s);
     txn_report(txn, result);
     result->time_us = txn->commit_us;
     return 0;

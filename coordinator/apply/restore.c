@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Restore (docs/internals/maintenance.md). The target is resolved here, so that the log orders it with cleans. */
+#include "coordinator/apply/restore.h"
+
 #include <inttypes.h>
 
 #include "common/base/check.h"
@@ -44,6 +46,15 @@ static int check_precommitted(const struct state *state, const struct table *tab
                    table->name, txn->id, narrows ? "columns" : "partitions", parent);
 }
 
+static int check_limits(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    if (table->retention.restore_count == RESTORES_MAX)
+        return tg_fail(msg, TG_REFUSED,
+                       "table %s retains too many restores (limit %d); clean it first", table->name,
+                       RESTORES_MAX);
+    return txn_check_unpublished(state, table, msg);
+}
+
 static int check_restore(const struct state *state, const struct table *table,
                          const struct command_restore *command, version_t parent,
                          struct tg_errmsg *msg)
@@ -53,11 +64,7 @@ static int check_restore(const struct state *state, const struct table *table,
                        "could not restore table %s: its current version is %" PRIu64
                        ", not %" PRIu64,
                        table->name, table->committed, command->if_version);
-    if (table->retention.restore_count == RESTORES_MAX)
-        return tg_fail(msg, TG_REFUSED,
-                       "table %s retains too many restores (limit %d); clean it first", table->name,
-                       RESTORES_MAX);
-    int err = txn_check_unpublished(state, table, msg);
+    int err = check_limits(state, table, msg);
     if (err == 0 && table_schema_at(table, parent) != &table->schema)
         err = txn_check_state_growth(state, msg); /* the current schema joins the history */
     if (err == 0)
@@ -65,17 +72,62 @@ static int check_restore(const struct state *state, const struct table *table,
     return err != 0 || command->force ? err : check_precommitted(state, table, parent, msg);
 }
 
-static void restore_partition(struct partition *partition, struct restore restore)
+/* Returns a dropped partition to the table's last committed version. */
+static void revive_partition(struct table *table, struct partition *partition)
 {
-    bool existed = partition_exists_at(partition, restore.parent);
+    TG_CHECK_MEMORY(partition_add_gap(partition, (struct partition_gap){partition->dropped,
+                                                                        table->committed}) == 0);
+    partition->dropped = 0;
+    partition->changed = table->committed;
+    table_unrecycle_partition(table, partition->id);
+}
 
-    if (existed == partition_exists_at(partition, restore.version))
+static void restore_partition(struct table *table, struct partition *partition, version_t parent)
+{
+    bool existed = partition_exists_at(partition, parent);
+
+    if (existed == partition_exists_at(partition, table->committed))
         return;
     if (existed)
-        TG_CHECK_MEMORY(partition_add_gap(partition, (struct partition_gap){partition->dropped,
-                                                                            restore.version}) == 0);
-    partition->dropped = existed ? 0 : restore.version;
-    partition->changed = restore.version;
+        revive_partition(table, partition);
+    else
+        partition->dropped = partition->changed = table->committed;
+}
+
+static void commit_restore(struct state *state, struct table *table, version_t parent,
+                           struct apply_result *result)
+{
+    struct table_retention *retention = &table->retention;
+
+    TG_CHECK(retention_keeps(&retention->issued, parent));
+    const struct txn *txn = txn_commit_restore(state, table, parent);
+    retention->restores = tg_must_reallocarray(retention->restores, retention->restore_count + 1,
+                                               sizeof *retention->restores);
+    retention->restores[retention->restore_count++] = (struct restore){table->committed, parent};
+    txn_report(txn, result);
+    result->table = table->id;
+    result->time_us = txn->commit_us;
+}
+
+/* A restore of the latest version involves no replica, and the feed reports it as a difference. */
+int restore_dropped_partition(struct state *state, struct table *table, struct partition *partition,
+                              struct apply_result *result)
+{
+    const version_t last = partition->dropped - 1;
+
+    if (table->history.narrowed > last)
+        return tg_fail(&result->msg, TG_REFUSED,
+                       "could not recover partition '%s': version %" PRIu64
+                       " restored other columns of table %s, which may not hold its rows; restore "
+                       "version %" PRIu64 " instead",
+                       partition->name, table->history.narrowed, table->name, last);
+    int err = check_limits(state, table, &result->msg);
+    if (err != 0)
+        return err;
+    commit_restore(state, table, table->committed, result);
+    revive_partition(table, partition);
+    auto_increment_restored(table, last);
+    return 0;
 }
 
 int apply_restore(struct state *state, const struct command_restore *command,
@@ -83,38 +135,29 @@ int apply_restore(struct state *state, const struct command_restore *command,
 {
     struct database *database;
     struct table *table;
-    struct restore restore = {0};
+    version_t parent = 0;
     int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
 
     if (err == 0)
         err = catalog_find_table(database, command->table, &table, &result->msg);
     if (err == 0)
-        err = table_resolve_bound(state, table, command->to, &restore.parent, &result->msg);
+        err = table_resolve_bound(state, table, command->to, &parent, &result->msg);
     if (err == 0)
-        err = check_restore(state, table, command, restore.parent, &result->msg);
+        err = check_restore(state, table, command, parent, &result->msg);
     if (err != 0)
         return err;
 
-    struct table_retention *retention = &table->retention;
-    TG_CHECK(retention_keeps(&retention->issued, restore.parent));
-    const struct txn *txn = txn_commit_restore(state, table, restore.parent);
-    restore.version = table->committed;
-    retention->restores =
-        tg_must_reallocarray(retention->restores, retention->restore_count + 1, sizeof restore);
-    retention->restores[retention->restore_count++] = restore;
+    commit_restore(state, table, parent, result);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
-        restore_partition(partition, restore);
+        restore_partition(table, partition, parent);
         if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
             table->default_buckets = partition->bucket_count;
     }
     const uint32_t schema_id = table->schema.id;
-    table_restore_schema(table, restore.parent);
+    table_restore_schema(table, parent);
     if (table->schema.id != schema_id)
         load_jobs_follow_schema(state, table);
-    auto_increment_restored(table, restore.parent);
-    txn_report(txn, result);
-    result->table = table->id;
-    result->time_us = txn->commit_us;
+    auto_increment_restored(table, parent);
     return 0;
 }

@@ -25,7 +25,7 @@
 static struct table *find_table(const struct state *state, table_id id, struct apply_result *result)
 {
     struct table *table = catalog_table_by_id(&state->catalog, id);
-    if (table != NULL && !table->dropped)
+    if (table_is_live(table))
         return table;
     tg_fail(&result->msg, TG_NOT_FOUND, "table %" PRIu64 " has been dropped", id);
     return NULL;

@@ -45,7 +45,7 @@ static int begin_result(const struct state *state, const struct command_begin *c
     if (newest == NULL || newest->state == TXN_ABORTED ||
         txn_has_expired(newest, state->elapsed_ms, state->limits.label_keep_ms))
         return 0;
-    return txn_fail_label_used(newest, result);
+    return txn_fail_label_used(state, newest, result);
 }
 
 static int load_start_result(const struct state *state, const struct command_load_start *command,

@@ -35,7 +35,7 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
         return tg_fail(msg, TG_NOT_FOUND, "unknown database, database id=%" PRIu64, txn->db);
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
-        if (table == NULL || table->dropped)
+        if (!table_is_live(table))
             return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
                            table != NULL ? table->name : "");
     }

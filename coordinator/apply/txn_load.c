@@ -168,7 +168,7 @@ int txn_precheck_load_done(const struct txn *txn, const struct msg_load_done *me
 static int check_placement(const struct table *table, const struct txn_load *load,
                            const struct msg_load_done *message, struct tg_errmsg *msg)
 {
-    if (table == NULL || table->dropped)
+    if (!table_is_live(table))
         return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
                        table != NULL ? table->name : "");
     if (message->placement_epoch != load->placement_epoch)

@@ -284,7 +284,7 @@ static void set_visible(struct state *state, struct txn *txn)
     for (uint32_t i = 0; i < txn->load_count; i++)
         count_visible_rows(&state->catalog, &txn->loads[i]);
     instant_add_txn(state, txn);
-    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    struct database *database = catalog_stored_database(&state->catalog, txn->db);
     TG_CHECK(database == NULL || database->running_txns > 0);
     if (database != NULL)
         database->running_txns--;
@@ -349,7 +349,7 @@ void txn_set_published(struct state *state, struct txn *txn)
 /* Moves a transaction that is on no list to the finished list, and frees its publishing data. */
 static void set_finished(struct state *state, struct txn *txn)
 {
-    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    struct database *database = catalog_stored_database(&state->catalog, txn->db);
     if (txn->state == TXN_ABORTED) {
         txn->final_elapsed_ms = state->elapsed_ms;
         TG_CHECK(database == NULL || database->running_txns > 0);

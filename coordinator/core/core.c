@@ -17,6 +17,7 @@
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/retention/clean_daemon.h"
+#include "coordinator/retention/recycle_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 
@@ -32,6 +33,7 @@ static const struct daemon_type *const daemon_types[] = {
     &timeline_daemon,      /* summarizes and archives timelines */
     &job_daemon,           /* runs Routine Loads and Broker Loads */
     &clean_daemon,         /* expires versions; clustering; dynamic partitions */
+    &recycle_daemon,       /* purges expired entries of the recycle bin */
     &move_daemon,          /* adds and removes replicas */
     &sweep_daemon,         /* aborts transactions that time out */
     &probe_daemon,         /* checks that participants can be reached */
@@ -74,6 +76,7 @@ void coordinator_core_init(struct coordinator_core *core,
                                        .growth = &core->growth,
                                        .self = options->self,
                                        .changelog_keep_ms = options->daemons.changelog_keep_ms,
+                                       .recycle_bin_keep_s = options->daemons.recycle_bin_keep_s,
                                        .feature_level = options->daemons.feature_level,
                                        .peer_status = &core->peers.table};
     core_peers_init(core);

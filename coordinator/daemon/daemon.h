@@ -28,7 +28,8 @@ struct daemon_options {
     bool balance;
     uint64_t compare_interval_ms; /* 0: never */
     uint64_t clean_interval_ms;
-    uint64_t changelog_keep_ms; /* 0: until the versions expire */
+    uint64_t changelog_keep_ms;  /* 0: until the versions expire */
+    uint32_t recycle_bin_keep_s; /* 0: no recycle bin */
     uint64_t archive_after_ms;
     uint64_t timeline_sealed_bytes; /* pages are archived once this much is sealed; not 0 */
     uint64_t timeline_summary_ms;   /* the period that one summary covers */

@@ -458,7 +458,7 @@ void job_planner_plan(const struct job_view *view, struct job_planner *planner)
     for (uint32_t i = 0; i < job->target_count; i++) {
         const struct table *table =
             catalog_table_by_id(&view->state->catalog, job->targets[i].table);
-        if (table == NULL || table->dropped) {
+        if (!table_is_live(table)) {
             give_up(view, planner, COMMAND_LOAD_JOB_CANCEL, "table %s was dropped",
                     job->targets[i].name);
             return;

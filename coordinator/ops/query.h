@@ -34,6 +34,7 @@ struct query_context {
     struct query_workers *workers; /* if NULL, their work is done on the calling thread */
     struct query_growth *growth;   /* may be NULL */
     uint64_t self;                 /* this coordinator's id */
+    uint32_t recycle_bin_keep_s;
     uint16_t mysql_port;
     const struct daemon *repairs, *publisher; /* if NULL, query_declare_lost fails */
     const struct peer_table *peers;           /* may be NULL */

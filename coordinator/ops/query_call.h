@@ -45,6 +45,7 @@ struct query_call {
     /* Copies from the state for the worker, and what it makes of them. All owned. */
     struct {
         table_id table;
+        char name[NAME_BYTES]; /* of the object, for the response */
         uint32_t distribution_count, distribution[DISTRIBUTION_COLUMNS_MAX];
         struct load_job job;
         struct buf response;

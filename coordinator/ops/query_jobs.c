@@ -90,7 +90,7 @@ static void on_label_found(void *data, int err, const char *error, const struct 
         query_fail(call, err, error);
     else if (txn != NULL && txn->state != TXN_ABORTED &&
              !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
-        query_fail(call, txn_fail_label_used(txn, &used), used.msg.text);
+        query_fail(call, txn_fail_label_used(state, txn, &used), used.msg.text);
     else
         query_change_jobs(call);
 }

@@ -15,7 +15,7 @@ static const struct table *table_of(const struct query_call *call)
 {
     const struct table *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
 
-    return table != NULL && !table->dropped ? table : NULL;
+    return table_is_live(table) ? table : NULL;
 }
 
 static int fail_dropped(const struct query_call *call, struct tg_errmsg *msg)

@@ -100,6 +100,24 @@ static void build_name(const struct query_call *call, struct command *command)
     command->name.force = call->ddl.force;
 }
 
+static uint32_t recycle_s(const struct query_call *call)
+{
+    return recycle_period(query_state(call), call->context.recycle_bin_keep_s);
+}
+
+/* A new leader may not know the feature level before its barrier, and would drop permanently. */
+static int drop(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = call->ddl.kind == DDL_DROP_TABLE ? COMMAND_DROP_TABLE
+                                                                       : COMMAND_DROP_DB,
+                              .name.recycle_s = recycle_s(call)};
+
+    (void)msg;
+    build_name(call, &command);
+    query_propose(call, &command, NULL);
+    return 0;
+}
+
 /* Copies what a worker needs of the statement's table. The commands name the table by its id, and
  * are checked again when they are applied. */
 static int copy_table(struct query_call *call, struct tg_errmsg *msg)
@@ -195,6 +213,8 @@ static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
                                              .if_exists = ddl->if_exists,
                                              .force = ddl->force}};
 
+    if (command.type == COMMAND_PARTITION_DROP)
+        command.partitions.recycle_s = recycle_s(call);
     command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
     return propose(call, &command, msg);
 }
@@ -219,7 +239,7 @@ static const struct statement_handler {
     query_lister *list;
 } handlers[] = {
     [DDL_CREATE_DATABASE] = {PRIV_CREATE, .command = COMMAND_CREATE_DB, .build = build_name},
-    [DDL_DROP_DATABASE] = {PRIV_DROP, .command = COMMAND_DROP_DB, .build = build_name},
+    [DDL_DROP_DATABASE] = {PRIV_DROP, .after_barrier = drop},
     [DDL_RENAME_DATABASE] = {PRIV_ADMIN, .command = COMMAND_RENAME_DB, .build = build_alter_schema},
     [DDL_CREATE_TABLE] = {PRIV_CREATE, .command = COMMAND_CREATE_TABLE,
                           .build = build_create_table},
@@ -227,7 +247,7 @@ static const struct statement_handler {
     [DDL_ALTER_COLUMNS] = {PRIV_ALTER, .command = COMMAND_ALTER_COLUMNS,
                            .build = build_alter_schema},
     [DDL_RENAME_TABLE] = {PRIV_ALTER, .command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
-    [DDL_DROP_TABLE] = {PRIV_DROP, .command = COMMAND_DROP_TABLE, .build = build_name},
+    [DDL_DROP_TABLE] = {PRIV_DROP, .after_barrier = drop},
     [DDL_TRUNCATE_TABLE] = {PRIV_LOAD, .command = COMMAND_TRUNCATE_TABLE, .build = build_name},
     [DDL_ADD_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},
     [DDL_DROP_PARTITIONS] = {PRIV_ALTER, .after_barrier = change_partitions},

@@ -49,6 +49,13 @@ static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, s
         sql_lexer_step(lexer);
 }
 
+static void parse_optional(struct sql_lexer *lexer, const struct op_parameter *p,
+                           struct op_args *args)
+{
+    if (p->keyword != NULL ? sql_lexer_take(lexer, p->keyword) : lexer->token.kind == SQL_NUMBER)
+        parse_value(lexer, p, args);
+}
+
 static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[NAME_BYTES],
                           char table[NAME_BYTES], struct op_args *args)
 {
@@ -63,6 +70,10 @@ static void parse_pattern(struct sql_lexer *lexer, const char *pattern, char db[
             sql_lexer_name(lexer, "a database name", db, NAME_BYTES);
         else if (word[0] == '{')
             parse_value(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
+        else if (strcmp(word, "[WHERE]") == 0)
+            sql_lexer_take(lexer, "WHERE");
+        else if (word[0] == '[')
+            parse_optional(lexer, op_parameter(args->op, slice_of(pattern + 1, len - 2)), args);
         else
             sql_lexer_expect(lexer, word);
     }

@@ -87,7 +87,7 @@ static void plan_partitions(struct clean_daemon *d, const struct clean_view *vie
     struct dynamic_policy policy;
     struct time_zone zone;
 
-    if (table->dropped || table->dynamic.count == 0 ||
+    if (!table_is_live(table) || table->dynamic.count == 0 ||
         dynamic_policy_parse(&table->dynamic, &table->partitions, &table->schema, &policy, NULL) !=
             0 ||
         !policy.enabled)
@@ -107,10 +107,13 @@ static void run(struct daemon *daemon)
     if (daemon->calls != NULL)
         return;
     d->proposed = 0;
-    const struct clean_view view = {.state = daemon_state(&d->base),
-                                    .health = d->base.context->health,
-                                    .elapsed_ms = daemon_elapsed_ms(&d->base),
-                                    .now_ms = daemon_now_ms(&d->base)};
+    const struct clean_view view = {
+        .state = daemon_state(&d->base),
+        .health = d->base.context->health,
+        .elapsed_ms = daemon_elapsed_ms(&d->base),
+        .now_ms = daemon_now_ms(&d->base),
+        .recycle_s =
+            recycle_period(daemon_state(daemon), daemon->context->options.recycle_bin_keep_s)};
     bool is_due = view.now_ms >= d->next_pass_ms;
     const struct table *table = view.state->catalog.tables; /* in order of id */
     uint32_t tablets = 0;

@@ -223,7 +223,7 @@ void clean_plan(const struct clean_view *view, const struct table *table, bool a
     const struct plan plan = {.view = view, .table = table, .emit = emit, .data = data};
     const struct table_retention *retention = &table->retention;
 
-    if (table->dropped || (!automatic && retention->action_count == 0))
+    if (!table_is_live(table) || (!automatic && retention->action_count == 0))
         return;
     bool holds_expire = plan_expired_holds(&plan);
     bool record_is_current = plan_end(&plan);

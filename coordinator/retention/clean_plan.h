@@ -15,6 +15,7 @@ struct clean_view {
     const struct health *health;
     uint64_t elapsed_ms; /* the leader's, which may be ahead of the state's */
     uint64_t now_ms;     /* monotonic */
+    uint32_t recycle_s;  /* for the partitions that the leader drops */
 };
 
 /* Receives a planned command, which is valid only during the call. Must not change the state. */

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/state/horizon.h"
+#include "coordinator/state/partitions.h"
 #include "coordinator/state/replica.h"
 
 enum { READERS_LISTED_MAX = 256 };
@@ -18,7 +19,8 @@ struct weighted_span {
 struct usage {
     const struct table *table;
     uint64_t live_bytes, reclaimable_bytes;
-    uint32_t unreported; /* replicas */
+    uint64_t recycled_bytes; /* the live ones that the latest rows of recycled partitions take */
+    uint32_t unreported;     /* replicas */
     size_t span_count;
     struct weighted_span *spans;
 };
@@ -70,7 +72,7 @@ static version_t last_user(const struct table_retention *retention,
     return partition->dropped - 1;
 }
 
-static void add_report(struct usage *usage, const struct partition *partition,
+static void add_report(struct usage *usage, const struct partition *partition, bool is_in_bin,
                        const struct replica_report *report)
 {
     const struct table *table = usage->table;
@@ -86,7 +88,9 @@ static void add_report(struct usage *usage, const struct partition *partition,
         newest -= MIN(newest, span->bytes);
     }
     /* Replicas do not know that their partition was dropped, which made all of it history. */
-    if (partition->dropped != 0 && partition->dropped <= table->visible) {
+    if (is_in_bin) {
+        usage->recycled_bytes += MIN(newest, live);
+    } else if (partition->dropped != 0 && partition->dropped <= table->visible) {
         version_t version = last_user(&table->retention, partition);
 
         live -= add_span(usage, version, version, newest);
@@ -99,18 +103,21 @@ static void add_report(struct usage *usage, const struct partition *partition,
 static struct usage collect_usage(const struct replica_reports *reports, const struct table *table)
 {
     struct usage usage = {.table = table};
+    bool in_bin[PARTITIONS_MAX] = {0};
 
+    table_mark_recycled(table, in_bin);
     usage.spans = tg_must_calloc(
         (size_t)table->tablet_count * REPLICAS_MAX * (REPORT_SPANS_MAX + 1), sizeof *usage.spans);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
+        const struct partition *partition = tablet_partition(tablet);
 
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             node_id node = tablet->replicas[slot].node;
             const struct replica_report *report = replica_reports_find(reports, tablet->id, node);
 
             if (report != NULL)
-                add_report(&usage, tablet_partition(tablet), report);
+                add_report(&usage, partition, in_bin[partition - table->partitions.list], report);
             else if (node != 0 && tablet_last_touched(tablet) > 0)
                 usage.unreported++;
         }
@@ -205,6 +212,12 @@ static void print_reasons(const struct clean_view *view, const struct usage *usa
             print_reason(usage, (struct reason){.kind = "restore", .version = restore->parent},
                          out);
     }
+    if (table->recycled_partition_count > 0) {
+        json_writer_object(out);
+        json_member_str(out, "reason", "recycled");
+        json_member_uint(out, "bytes", usage->recycled_bytes);
+        json_writer_object_end(out);
+    }
     for (unsigned listed = 0;
          listed < READERS_LISTED_MAX && (pin = clean_next_pin(view, table, &iter)) != NULL;) {
         if (pin->version >= table->visible)
@@ -257,7 +270,7 @@ void clean_report_append(const struct clean_view *view, const struct table *tabl
     result_uint(out, horizon);
     result_uint(out, table->visible);
     result_uint_if(out, dry_run, count_expiring(&table->retention, horizon));
-    result_uint(out, usage.live_bytes - stored);
+    result_uint(out, usage.live_bytes - MIN(usage.live_bytes, stored + usage.recycled_bytes));
     result_uint(out, usage.live_bytes - freed);
     result_uint(out, usage.reclaimable_bytes + freed);
     result_uint(out, usage.unreported);

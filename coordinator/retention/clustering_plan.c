@@ -182,7 +182,7 @@ void clustering_plan(const struct clean_view *view, const struct table *table, b
     const struct plan plan = {.view = view, .table = table, .emit = emit, .data = data};
     const struct table_action *action = first_unstarted(&table->retention);
 
-    if (table->dropped)
+    if (!table_is_live(table))
         return;
     if (action != NULL && !clean_action_may_start(table, action))
         action = NULL;

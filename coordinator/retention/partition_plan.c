@@ -37,7 +37,8 @@ void partition_plan(const struct clean_view *view, const struct table *table,
                               .partitions = {.table = table->id,
                                              .if_exists = true,
                                              .automatic = true,
-                                             .dynamic_seq = table->dynamic_seq}};
+                                             .dynamic_seq = table->dynamic_seq,
+                                             .recycle_s = view->recycle_s}};
     struct partition_map expired = {0};
     struct partition_map missing = {0};
     uint64_t expiry_us = settled_time(view, wall_us);
@@ -48,6 +49,7 @@ void partition_plan(const struct clean_view *view, const struct table *table,
                     0);
     emit_partitions(&command, &expired, emit, data);
     command.type = COMMAND_PARTITION_ADD;
+    command.partitions.recycle_s = 0;
     command.partitions.candidate_count = health_candidates(
         view->health, &view->state->participants, view->now_ms, command.partitions.candidates);
     emit_partitions(&command, &missing, emit, data);

@@ -132,6 +132,7 @@ static struct query_context context_of(const struct dispatch *dispatch)
                                   .publisher = dispatch->publisher,
                                   .peers = dispatch->peer_status,
                                   .self = dispatch->self,
+                                  .recycle_bin_keep_s = dispatch->recycle_bin_keep_s,
                                   .mysql_port = dispatch->mysql_port};
 }
 

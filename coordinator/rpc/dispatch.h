@@ -56,9 +56,10 @@ struct dispatch {
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
     uint64_t self;
-    uint64_t changelog_keep_ms; /* see struct daemon_options */
-    uint32_t feature_level;     /* the highest to which this node lets the cluster rise */
-    uint16_t mysql_port;        /* 0 if it is not open */
+    uint64_t changelog_keep_ms;  /* see struct daemon_options */
+    uint32_t recycle_bin_keep_s; /* likewise */
+    uint32_t feature_level;      /* the highest to which this node lets the cluster rise */
+    uint16_t mysql_port;         /* 0 if it is not open */
     const struct peer_table *peer_status;
     uint32_t peer_count;
     struct dispatch_peer peers[DISPATCH_PEERS_MAX];

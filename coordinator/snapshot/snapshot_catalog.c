@@ -236,13 +236,17 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(RECORD(schema_history)), history)                                                \
     F(ADDED(RECORD(index_list)), indexes)                                                    \
     F(ADDED(RECORD(auto_tracking)), auto_tracking)                                           \
-    F(ADDED(UINT(version_t)), unpublished)
+    F(ADDED(UINT(version_t)), unpublished)                                                   \
+    F(ADDED(RECORD(recycled)), recycled)                                                     \
+    F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
+      recycled_partitions)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
-#define DATABASE_FIELDS(F)     \
-    F(UINT(db_id), id)         \
-    F(CHARS(NAME_BYTES), name) \
-    F(UINT(uint64_t), created_us)
+#define DATABASE_FIELDS(F)        \
+    F(UINT(db_id), id)            \
+    F(CHARS(NAME_BYTES), name)    \
+    F(UINT(uint64_t), created_us) \
+    F(ADDED(RECORD(recycled)), recycled)
 static RECORD_DEFINE(database, DATABASE_FIELDS, );
 
 /* ---- The catalog ---- */
@@ -250,9 +254,9 @@ static RECORD_DEFINE(database, DATABASE_FIELDS, );
 void catalog_encode(const struct catalog *catalog, struct buf *out)
 {
     mp_array(out, 2);
-    mp_array(out, HASH_CNT(hh, catalog->databases));
-    for (const struct database *database = catalog->databases; database != NULL;
-         database = database->hh.next)
+    mp_array(out, HASH_CNT(hh_id, catalog->databases_by_id));
+    for (const struct database *database = catalog->databases_by_id; database != NULL;
+         database = database->hh_id.next)
         record_encode(database_record, database, out);
     mp_array(out, HASH_CNT(hh, catalog->tables));
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next)
@@ -263,8 +267,10 @@ static void decode_database(struct cursor *cursor, struct catalog *catalog)
 {
     struct database *database = tg_must_calloc(1, sizeof *database);
     record_read(database_record, cursor, database);
-    if (cursor->err == 0 && (catalog_database_by_id(catalog, database->id) != NULL ||
-                             catalog_database(catalog, database->name) != NULL))
+    if (cursor->err == 0 &&
+        (catalog_stored_database(catalog, database->id) != NULL ||
+         (is_recycled(&database->recycled) ? database->id == SYSTEM_DB_ID
+                                           : catalog_database(catalog, database->name) != NULL)))
         cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0)
         free(database);
@@ -281,8 +287,9 @@ static bool fits_catalog(const struct catalog *catalog, const struct table *tabl
     }
     if (catalog_table_by_id(catalog, table->id) != NULL)
         return false;
-    const struct database *database = catalog_database_by_id(catalog, table->db);
-    return table->dropped || (database != NULL && catalog_table(database, table->name) == NULL);
+    const struct database *database = catalog_stored_database(catalog, table->db);
+    return table->dropped || (database != NULL && (is_recycled(&table->recycled) ||
+                                                   catalog_table(database, table->name) == NULL));
 }
 
 /* Apply relies on the next completion time being later than all recorded ones. */

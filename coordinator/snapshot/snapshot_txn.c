@@ -94,7 +94,7 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
     txn_list_append(list, txn);
     for (uint32_t i = 0; i < txn->table_count; i++)
         catalog_table_ref(catalog_table_by_id(&state->catalog, txn->tables[i].table));
-    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    struct database *database = catalog_stored_database(&state->catalog, txn->db);
     if (database != NULL && txn->state != TXN_VISIBLE)
         database->running_txns++;
 }

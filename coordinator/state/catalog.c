@@ -10,6 +10,8 @@
 #include "common/base/log.h"
 
 RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
+RECORD_DEFINE(recycled, RECYCLED_FIELDS, );
+RECORD_DEFINE(recycled_partition, RECYCLED_PARTITION_FIELDS, );
 
 struct database *catalog_database(const struct catalog *catalog, const char *name)
 {
@@ -18,11 +20,17 @@ struct database *catalog_database(const struct catalog *catalog, const char *nam
     return found;
 }
 
-struct database *catalog_database_by_id(const struct catalog *catalog, db_id id)
+struct database *catalog_stored_database(const struct catalog *catalog, db_id id)
 {
     struct database *found;
     HASH_FIND(hh_id, catalog->databases_by_id, &id, sizeof id, found);
     return found;
+}
+
+struct database *catalog_database_by_id(const struct catalog *catalog, db_id id)
+{
+    struct database *found = catalog_stored_database(catalog, id);
+    return found != NULL && !is_recycled(&found->recycled) ? found : NULL;
 }
 
 struct table *catalog_table(const struct database *database, const char *name)
@@ -87,9 +95,11 @@ int catalog_find_table(const struct database *database, const char *name, struct
 
 void catalog_add_database(struct catalog *catalog, struct database *database)
 {
+    HASH_ADD(hh_id, catalog->databases_by_id, id, sizeof database->id, database);
+    if (is_recycled(&database->recycled))
+        return;
     TG_CHECK(catalog_database(catalog, database->name) == NULL);
     HASH_ADD_KEYPTR(hh, catalog->databases, database->name, strlen(database->name), database);
-    HASH_ADD(hh_id, catalog->databases_by_id, id, sizeof database->id, database);
 }
 
 /* A dropped table is indexed by id only, so that its name can be reused. */
@@ -97,10 +107,15 @@ void catalog_add_table(struct catalog *catalog, struct table *table)
 {
     table_measure_definition(table);
     HASH_ADD(hh, catalog->tables, id, sizeof table->id, table);
-    struct database *database = catalog_database_by_id(catalog, table->db);
-    TG_CHECK(table->dropped || (database != NULL && catalog_table(database, table->name) == NULL));
-    if (!table->dropped)
-        HASH_ADD_KEYPTR(hh_name, database->tables, table->name, strlen(table->name), table);
+    if (table->dropped)
+        return;
+    struct database *database = catalog_stored_database(catalog, table->db);
+    TG_CHECK(database != NULL);
+    table->in_recycle_bin = is_recycled(&table->recycled) || is_recycled(&database->recycled);
+    if (is_recycled(&table->recycled))
+        return;
+    TG_CHECK(catalog_table(database, table->name) == NULL);
+    HASH_ADD_KEYPTR(hh_name, database->tables, table->name, strlen(table->name), table);
 }
 
 static int compare_table_ids(const struct table *a, const struct table *b)
@@ -108,14 +123,96 @@ static int compare_table_ids(const struct table *a, const struct table *b)
     return (a->id > b->id) - (a->id < b->id);
 }
 
-void catalog_rename_table(struct catalog *catalog, struct table *table, const char name[NAME_BYTES])
+static void add_name(struct catalog *catalog, struct table *table, const char name[NAME_BYTES])
 {
     struct database *database = catalog_database_by_id(catalog, table->db);
-    HASH_DELETE(hh_name, database->tables, table);
+    TG_CHECK(catalog_table(database, name) == NULL);
     memcpy(table->name, name, NAME_BYTES);
     /* Iteration must have the same order as after restoring a snapshot. */
     HASH_ADD_KEYPTR_INORDER(hh_name, database->tables, table->name, strlen(table->name), table,
                             compare_table_ids);
+}
+
+static void remove_name(struct catalog *catalog, struct table *table)
+{
+    struct database *database = catalog_stored_database(catalog, table->db);
+    HASH_DELETE(hh_name, database->tables, table);
+}
+
+void catalog_rename_table(struct catalog *catalog, struct table *table, const char name[NAME_BYTES])
+{
+    remove_name(catalog, table);
+    add_name(catalog, table, name);
+}
+
+void catalog_recycle_table(struct catalog *catalog, struct table *table, struct recycled recycled)
+{
+    TG_CHECK(table_is_live(table));
+    remove_name(catalog, table);
+    table->recycled = recycled;
+    table->in_recycle_bin = true;
+}
+
+void catalog_recover_table(struct catalog *catalog, struct table *table,
+                           const char name[NAME_BYTES])
+{
+    TG_CHECK(is_recycled(&table->recycled) && !table->dropped);
+    add_name(catalog, table, name);
+    table->recycled = (struct recycled){0};
+    table->in_recycle_bin = false;
+}
+
+void catalog_drop_table(struct catalog *catalog, struct table *table)
+{
+    TG_CHECK(!table->dropped);
+    if (!is_recycled(&table->recycled))
+        remove_name(catalog, table);
+    table->dropped = true;
+    table->in_recycle_bin = false;
+}
+
+static void set_recycled(struct database *database, struct recycled recycled)
+{
+    database->recycled = recycled;
+    for (struct table *table = database->tables; table != NULL; table = table->hh_name.next)
+        table->in_recycle_bin = is_recycled(&recycled);
+}
+
+void catalog_recycle_database(struct catalog *catalog, struct database *database,
+                              struct recycled recycled)
+{
+    TG_CHECK(!is_recycled(&database->recycled));
+    HASH_DELETE(hh, catalog->databases, database);
+    set_recycled(database, recycled);
+}
+
+void catalog_recover_database(struct catalog *catalog, struct database *database,
+                              const char name[NAME_BYTES])
+{
+    TG_CHECK(is_recycled(&database->recycled));
+    HASH_DELETE(hh_id, catalog->databases_by_id, database);
+    memcpy(database->name, name, NAME_BYTES);
+    set_recycled(database, (struct recycled){0});
+    catalog_add_database(catalog, database);
+}
+
+void catalog_remove_database(struct catalog *catalog, struct database *database)
+{
+    TG_CHECK(database->tables == NULL);
+    HASH_DELETE(hh_id, catalog->databases_by_id, database);
+    if (!is_recycled(&database->recycled))
+        HASH_DELETE(hh, catalog->databases, database);
+    free(database);
+}
+
+void table_unrecycle_partition(struct table *table, partition_id partition)
+{
+    struct recycled_partition *list = table->recycled_partitions;
+    uint32_t at = 0;
+    while (at < table->recycled_partition_count && list[at].id != partition)
+        at++;
+    if (at < table->recycled_partition_count)
+        memmove(list + at, list + at + 1, (--table->recycled_partition_count - at) * sizeof *list);
 }
 
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
@@ -157,6 +254,7 @@ static void tablet_free(struct tablet *tablet)
 void table_strip(struct table *table)
 {
     partition_map_close(&table->partitions);
+    free(table->recycled_partitions);
     free(table->truncations);
     free(table->auto_ranges);
     record_close(auto_tracking_record, &table->auto_tracking);
@@ -167,6 +265,8 @@ void table_strip(struct table *table)
     record_close(table_retention_record, &table->retention);
     schema_close(&table->schema);
     record_close(schema_history_record, &table->history);
+    table->recycled_partitions = NULL;
+    table->recycled_partition_count = 0;
     table->truncations = NULL;
     table->auto_ranges = NULL;
     table->distribution = NULL;
@@ -244,7 +344,7 @@ void catalog_close(struct catalog *catalog)
 {
     struct database *database;
     struct database *next_database;
-    HASH_ITER(hh, catalog->databases, database, next_database)
+    HASH_ITER(hh_id, catalog->databases_by_id, database, next_database)
     HASH_CLEAR(hh_name, database->tables);
     HASH_CLEAR(hh, catalog->tablets);
     struct table *table;
@@ -254,10 +354,10 @@ void catalog_close(struct catalog *catalog)
         HASH_DELETE(hh, catalog->tables, table);
         table_free(table);
     }
-    HASH_CLEAR(hh_id, catalog->databases_by_id);
-    HASH_ITER(hh, catalog->databases, database, next_database)
+    HASH_CLEAR(hh, catalog->databases);
+    HASH_ITER(hh_id, catalog->databases_by_id, database, next_database)
     {
-        HASH_DELETE(hh, catalog->databases, database);
+        HASH_DELETE(hh_id, catalog->databases_by_id, database);
         free(database);
     }
     *catalog = (struct catalog){0};
@@ -308,12 +408,13 @@ void table_measure_definition(struct table *table)
 
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
-    uint64_t bytes = HASH_CNT(hh, catalog->databases) * sizeof(struct database);
+    uint64_t bytes = HASH_CNT(hh_id, catalog->databases_by_id) * sizeof(struct database);
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + table->definition_bytes +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
-                 table->auto_range_count * sizeof *table->auto_ranges;
+                 table->auto_range_count * sizeof *table->auto_ranges +
+                 table->recycled_partition_count * sizeof *table->recycled_partitions;
         for (uint32_t i = 0; i < table->tablet_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
                      table->tablets[i]->loss_count * sizeof(struct lost_versions);
@@ -350,7 +451,7 @@ static void remove_superseded(version_t *list, uint32_t *count, version_t at)
 
 version_t table_add_version(struct table *table, bool truncate)
 {
-    TG_CHECK(!table->dropped && table->visible <= table->committed);
+    TG_CHECK(table_is_live(table) && table->visible <= table->committed);
     table->committed++;
     if (truncate) {
         table->truncations = tg_must_reallocarray(

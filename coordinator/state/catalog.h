@@ -129,6 +129,24 @@ enum { PAST_SCHEMAS_MAX = 1024 };
     F(UINT(version_t), narrowed) /* the last restore that the loads begun before it do not fit */
 RECORD_DECLARE(schema_history, SCHEMA_HISTORY_FIELDS);
 
+/* How an object came into the recycle bin (recycle_bin.h). All zero if it is not there. */
+#define RECYCLED_FIELDS(F)                                              \
+    F(UINT(uint64_t), dropped_us)                                       \
+    F(UINT(uint64_t), expires_ms) /* in elapsed time */                 \
+    F(CHARS(NAME_BYTES), user)    /* empty if the cluster dropped it */ \
+    F(UINT(uint32_t), privileges) /* that the user had on it */
+RECORD_DECLARE(recycled, RECYCLED_FIELDS);
+
+#define RECYCLED_PARTITION_FIELDS(F) \
+    F(UINT(partition_id), id)        \
+    F(RECORD(recycled), recycled)
+RECORD_DECLARE(recycled_partition, RECYCLED_PARTITION_FIELDS);
+
+static inline bool is_recycled(const struct recycled *recycled)
+{
+    return recycled->dropped_us != 0;
+}
+
 struct table {
     table_id id;
     db_id db;
@@ -142,7 +160,10 @@ struct table {
     uint8_t replication;
     bool write_all;
     bool occ;
-    bool dropped;                    /* kept while unfinished transactions reference it */
+    bool dropped; /* permanently; kept while unfinished transactions reference it */
+    struct recycled recycled;
+    uint32_t recycled_partition_count;
+    struct recycled_partition *recycled_partitions; /* owned */
     struct partition_map partitions; /* includes dropped ones that a stored version has */
     struct dynamic_properties dynamic;
     uint64_t dynamic_seq; /* incremented when they change */
@@ -166,12 +187,19 @@ struct table {
     struct auto_range *auto_ranges; /* disjoint; owned */
     uint32_t auto_range_count;
     struct auto_tracking auto_tracking;
-    /* These two are derived, and not in snapshots. */
+    /* These three are derived, and not in snapshots. */
     uint64_t definition_bytes; /* see table_measure_definition */
     bool has_losses;           /* false if none of its tablets has any */
+    bool in_recycle_bin;       /* by itself or with its database */
     UT_hash_handle hh;         /* catalog.tables by id */
     UT_hash_handle hh_name;    /* database.tables by name */
 };
+
+/* Whether users can address it. What maintains replicas tests table->dropped instead. Accepts NULL. */
+static inline bool table_is_live(const struct table *table)
+{
+    return table != NULL && !table->dropped && !table->in_recycle_bin;
+}
 
 /* The id of SYSTEM_DB, beyond the reach of the id counter. */
 #define SYSTEM_DB_ID (UINT64_C(1) << 48)
@@ -181,15 +209,17 @@ struct database {
     char name[NAME_BYTES];
     uint64_t created_us;
     uint32_t running_txns;
-    struct table *tables; /* by name (hh_name); excludes dropped tables */
+    struct recycled recycled;
+    struct table *tables; /* by name (hh_name); excludes those that DROP TABLE has dropped */
     UT_hash_handle hh;    /* catalog.databases by name */
     UT_hash_handle hh_id; /* catalog.databases_by_id */
 };
 
 struct catalog {
     struct database *databases;
-    struct database *databases_by_id;
-    struct table *tables; /* includes dropped tables that are still referenced */
+    struct database *databases_by_id; /* in the same order, and those in the recycle bin */
+    struct table
+        *tables; /* includes the recycle bin, and dropped tables that are still referenced */
     struct tablet *tablets;
     uint32_t lagging_count; /* lagging replicas in all tablets */
     struct tablet *lagging; /* tablets with a lagging replica */
@@ -199,6 +229,8 @@ struct catalog {
 /* Lookups return NULL if there is no match. Pointers are valid until the next batch is applied. */
 struct database *catalog_database(const struct catalog *catalog, const char *name);
 struct database *catalog_database_by_id(const struct catalog *catalog, db_id id);
+/* Unlike the two above, this also finds one in the recycle bin. */
+struct database *catalog_stored_database(const struct catalog *catalog, db_id id);
 struct table *catalog_table(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
@@ -293,6 +325,20 @@ void catalog_add_table(struct catalog *catalog, struct table *table);
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
 void catalog_rename_table(struct catalog *catalog, struct table *table,
                           const char name[NAME_BYTES]);
+/* Take a name out of its index and put one back. The new name must be free. */
+void catalog_recycle_database(struct catalog *catalog, struct database *database,
+                              struct recycled recycled);
+void catalog_recycle_table(struct catalog *catalog, struct table *table, struct recycled recycled);
+void catalog_recover_database(struct catalog *catalog, struct database *database,
+                              const char name[NAME_BYTES]);
+void catalog_recover_table(struct catalog *catalog, struct table *table,
+                           const char name[NAME_BYTES]);
+/* Removes the partition's entry in the recycle bin, if it has one. */
+void table_unrecycle_partition(struct table *table, partition_id partition);
+/* Sets table->dropped; releasing the last reference then frees the table. */
+void catalog_drop_table(struct catalog *catalog, struct table *table);
+/* Frees a database whose tables are all dropped. */
+void catalog_remove_database(struct catalog *catalog, struct database *database);
 /* Frees each partition i with removed[i], and its tablets. Later ones move down in both lists. */
 void catalog_remove_partitions(struct catalog *catalog, struct table *table, const bool *removed);
 /* Counts the memory of the schemas, the indexes and the comment. Call it after changing them. */

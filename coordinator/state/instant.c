@@ -99,6 +99,21 @@ static uint32_t add_published(const struct catalog *catalog, const struct txn *t
     return at;
 }
 
+/* Only RECOVER PARTITION returns a partition by restoring the version just before it. */
+static void describe_restore(const struct table *table, const struct instant_table *entry,
+                             struct instant *instant)
+{
+    snprintf(instant->reason, sizeof instant->reason, "to version %" PRIu64, entry->parent);
+    for (uint32_t i = 0; entry->parent + 1 == entry->version && i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+
+        if (partition_is_dropped_at(partition, entry->parent) &&
+            !partition_is_dropped_at(partition, entry->version))
+            snprintf(instant->reason, sizeof instant->reason, "recovered partition %s",
+                     partition->name);
+    }
+}
+
 void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant)
 {
     *instant = (struct instant){.action = load_action(catalog, txn),
@@ -126,7 +141,7 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
             instant->action = INSTANT_REPLACECOMMIT;
         if (txn->tables[i].restore) {
             instant->action = INSTANT_RESTORE;
-            snprintf(instant->reason, sizeof instant->reason, "to version %" PRIu64, entry->parent);
+            describe_restore(catalog_table_by_id(catalog, entry->table), entry, instant);
         }
     }
     for (uint32_t at = 0; at < txn->publish_count;)

@@ -50,6 +50,24 @@ static const char *check_tablet(const struct table *table, const struct tablet *
     return NULL;
 }
 
+static const char *check_recycled_partitions(const struct table *table)
+{
+    bool seen[PARTITIONS_MAX] = {0};
+
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++) {
+        const struct recycled_partition *entry = &table->recycled_partitions[i];
+        const struct partition *partition = partition_by_id(&table->partitions, entry->id);
+
+        REQUIRE(partition != NULL && partition->dropped != 0 &&
+                    partition->dropped != PARTITION_STAGED && is_recycled(&entry->recycled),
+                "a partition in the recycle bin is not a dropped one");
+        REQUIRE(!seen[partition - table->partitions.list],
+                "a partition is in the recycle bin twice");
+        seen[partition - table->partitions.list] = true;
+    }
+    return NULL;
+}
+
 const char *table_check(const struct table *table)
 {
     const char *violation = table_retention_check(&table->retention, table->visible);
@@ -64,6 +82,8 @@ const char *table_check(const struct table *table)
     REQUIRE(is_ascending(table->truncations, table->truncation_count) &&
                 table_last_truncation(table, UINT64_MAX) <= table->committed,
             "the truncations are out of order");
+    if (violation == NULL && table->recycled_partition_count > 0)
+        violation = check_recycled_partitions(table);
     for (uint32_t i = 0; i < table->tablet_count && violation == NULL; i++) {
         REQUIRE(i == 0 || table->tablets[i - 1]->id < table->tablets[i]->id,
                 "the tablets are out of order");
@@ -150,6 +170,9 @@ static const char *check_table_in_state(const struct state *state, const struct 
     REQUIRE(violation == NULL, violation);
     REQUIRE(refs == table->txn_refs, "a table miscounts its transactions");
     REQUIRE(refs > 0 || !table->dropped, "a dropped table was not freed");
+    const struct database *db = catalog_database_by_id(&state->catalog, table->db);
+    REQUIRE(table_is_live(table) == (db != NULL && catalog_table(db, table->name) == table),
+            "the name of a table contradicts whether it is dropped");
     return check_versions(state, table);
 }
 
@@ -217,7 +240,8 @@ const char *state_check(const struct state *state)
             "a load lease has ids that are finished or unassigned");
     for (int i = 0; i < 3; i++)
         REQUIRE((violation = check_list(state, lists[i])) == NULL, violation);
-    for (const struct database *db = state->catalog.databases; db != NULL; db = db->hh.next)
+    for (const struct database *db = state->catalog.databases_by_id; db != NULL;
+         db = db->hh_id.next)
         REQUIRE(count_running(lists[0], db->id) + count_running(lists[1], db->id) +
                         count_running(lists[2], db->id) ==
                     db->running_txns,

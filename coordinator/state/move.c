@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Preconditions for removing replicas and participants. */
 #include "coordinator/state/move.h"
+#include "coordinator/state/recycle_bin.h"
 
 #include <inttypes.h>
 
@@ -45,9 +46,9 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         if (!table->dropped && table->db != SYSTEM_DB_ID && table->replication > left)
             return tg_fail(msg, TG_REFUSED,
-                           "table %s has replication_num %u, and only %u participants would be "
+                           "table %s%s has replication_num %u, and only %u participants would be "
                            "left without participant %u",
-                           table->name, table->replication, left, node);
+                           table->name, recycle_hint(table), table->replication, left, node);
     return 0;
 }
 
@@ -84,9 +85,9 @@ int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *m
          tablet = tablet->hh.next)
         if (depends_on(tablet, tablet_healthy(tablet), node))
             return tg_fail(msg, TG_REFUSED,
-                           "tablet %" PRIu64 " of table %s would be left without a healthy "
+                           "tablet %" PRIu64 " of table %s%s would be left without a healthy "
                            "replica: participant %u has the last one",
-                           tablet->id, tablet->table->name, node);
+                           tablet->id, tablet->table->name, recycle_hint(tablet->table), node);
     for (const struct txn *txn = state->txns.open.first; err == 0 && txn != NULL; txn = txn->next)
         err = check_copies(state, txn, node, msg);
     return err;

@@ -52,6 +52,14 @@ void partitions_open_txns(const struct state *state, const struct table *table,
     }
 }
 
+void table_mark_recycled(const struct table *table, bool in_bin[PARTITIONS_MAX])
+{
+    const struct partition_map *map = &table->partitions;
+
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++)
+        in_bin[partition_by_id(map, table->recycled_partitions[i].id) - map->list] = true;
+}
+
 static void forget_gaps(struct partition *partition, const struct retention *stored)
 {
     uint32_t count = 0;
@@ -80,14 +88,17 @@ static bool is_stored(const struct partition *partition, const struct retention 
 void partitions_remove_unused(struct state *state, struct table *table)
 {
     bool unused[PARTITIONS_MAX] = {0};
+    bool in_bin[PARTITIONS_MAX] = {0};
     bool any = false;
 
+    /* The replicas of these keep their latest rows under any retention record. */
+    table_mark_recycled(table, in_bin);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
 
         forget_gaps(partition, &table->retention.issued);
         unused[i] = partition->dropped != 0 && partition->dropped != PARTITION_STAGED &&
-                    !is_stored(partition, &table->retention.issued);
+                    !in_bin[i] && !is_stored(partition, &table->retention.issued);
         any = any || unused[i];
     }
     if (!any)

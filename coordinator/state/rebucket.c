@@ -9,7 +9,7 @@
 
 struct table_action *rebucket_action(const struct table *table)
 {
-    for (uint32_t i = 0; i < table->retention.action_count && !table->dropped; i++)
+    for (uint32_t i = 0; i < table->retention.action_count && table_is_live(table); i++)
         if (table->retention.actions[i].kind == ACTION_REBUCKET)
             return &table->retention.actions[i];
     return NULL;

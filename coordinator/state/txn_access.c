@@ -7,7 +7,7 @@
 static const struct table *find_live_table(const struct state *state, table_id id)
 {
     const struct table *table = catalog_table_by_id(&state->catalog, id);
-    return table != NULL && !table->dropped ? table : NULL;
+    return table_is_live(table) ? table : NULL;
 }
 
 bool state_allows(const struct state *state, const char *user, uint32_t any_of, db_id db,

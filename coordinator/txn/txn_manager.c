@@ -511,7 +511,7 @@ static bool respond_if_altered(struct txn_call *call, rowset_id rowset, uint32_t
                                     : NULL;
     struct buf header = BUF_INIT;
 
-    if (table == NULL || table->dropped || table->schema.id == schema_id)
+    if (!table_is_live(table) || table->schema.id == schema_id)
         return false;
     schema_encode(&table->schema, &header);
     TG_CHECK_MEMORY(header.err == 0);

@@ -112,7 +112,7 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     const struct table *table =
         load != NULL ? catalog_table_by_id(&state->catalog, load->table) : NULL;
 
-    if (table == NULL || table->dropped)
+    if (!table_is_live(table))
         return TG_NOT_FOUND;
     reply->txn = txn->id;
     reply->state = (enum txn_state)txn->state;

@@ -26,6 +26,7 @@ tags:
   - {name: SQL}
   - {name: Tables}
   - {name: Timeline}
+  - {name: Recycle bin}
   - {name: Backup}
   - {name: Cluster}
   - {name: Node}
@@ -916,6 +917,170 @@ paths:
                   - {properties: {data: {$ref: '#/components/schemas/Restore'}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/_recycle_bin:
+    get:
+      operationId: listRecycleBin
+      tags: [Recycle bin]
+      summary: List the entries that the user may recover, newest first
+      x-requires: [LOGIN]
+      parameters:
+        - {name: name, in: query, schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, default: 10000, maximum: 10000}}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/RecycleBin'}}}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: purgeAll
+      tags: [Recycle bin]
+      summary: Permanently delete all entries
+      x-requires: [ADMIN_PRIV]
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Purged'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_recover:
+    post:
+      operationId: recoverDatabase
+      tags: [Recycle bin]
+      summary: Bring back a dropped database
+      x-requires: [DROP_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_id'
+        - $ref: '#/components/parameters/entry_as'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Recovered'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_recover:
+    post:
+      operationId: recoverTable
+      tags: [Recycle bin]
+      summary: Bring back a dropped table
+      x-requires: [DROP_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_table'
+        - $ref: '#/components/parameters/entry_id'
+        - $ref: '#/components/parameters/entry_as'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Recovered'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_recover_partition:
+    post:
+      operationId: recoverPartition
+      tags: [Recycle bin]
+      summary: Bring back a dropped partition
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_table'
+        - $ref: '#/components/parameters/entry_partition'
+        - $ref: '#/components/parameters/entry_id'
+        - $ref: '#/components/parameters/entry_as'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Recovered'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_purge:
+    post:
+      operationId: purgeDatabase
+      tags: [Recycle bin]
+      summary: Permanently delete a dropped database
+      x-requires: [DROP_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_id'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Purged'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_purge:
+    post:
+      operationId: purgeTable
+      tags: [Recycle bin]
+      summary: Permanently delete a dropped table
+      x-requires: [DROP_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_table'
+        - $ref: '#/components/parameters/entry_id'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Purged'}}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/{table}/_purge_partition:
+    post:
+      operationId: purgePartition
+      tags: [Recycle bin]
+      summary: Permanently delete a dropped partition
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/entry_db'
+        - $ref: '#/components/parameters/entry_table'
+        - $ref: '#/components/parameters/entry_partition'
+        - $ref: '#/components/parameters/entry_id'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Purged'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/{table}/_compact:
     post:
       operationId: compact
@@ -1664,6 +1829,15 @@ components:
       description: Whether an update includes the old row
       schema: {type: boolean}
     label: {name: label, in: query, required: true, schema: {type: string}, example: monday}
+    entry_db: {name: db, in: path, required: true, schema: {type: string}, example: old}
+    entry_table: {name: table, in: path, required: true, schema: {type: string}, example: visits}
+    entry_partition: {name: name, in: query, required: true, schema: {type: string}, example: p1}
+    entry_id:
+      name: id
+      in: query
+      description: The entry in the recycle bin; by default the newest with the name
+      schema: {type: integer, format: int64}
+    entry_as: {name: as, in: query, description: A new name, schema: {type: string}}
     name:
       name: name
       in: query
@@ -2052,6 +2226,24 @@ components:
         txn: {type: integer, format: int64}
         version: {type: integer, format: int64}
         restored_version: {type: integer, format: int64}
+    RecycleBin:
+      type: object
+      properties: {entries: {type: array, items: {$ref: '#/components/schemas/RecycleBinEntry'}}}
+    RecycleBinEntry:
+      type: object
+      properties:
+        type: {type: string, enum: [Database, Table, Partition]}
+        name: {type: string}
+        id: {type: integer, format: int64}
+        dropped: {type: string}
+        stored_bytes: {type: integer, format: int64, description: On all replicas that have reported}
+        tablets: {type: integer, format: int64}
+        db: {type: string}
+        table: {type: string}
+        user: {type: string, description: Who dropped it; empty for dynamic partitioning}
+        expires_in: {type: integer, format: int64, description: Seconds}
+    Recovered: {type: object, properties: {recovered: {type: string}}}
+    Purged: {type: object, properties: {purged: {type: string}}}
     Tables:
       type: object
       properties:

@@ -31,7 +31,7 @@ import tide
 from features import Features, partitioned
 from final import Final
 from history import History
-from ledger import statement
+from ledger import purge, statement
 from nodes import Cluster
 from readers import FeedConsumer, Maintainer, Scanner, Watcher
 from schedule import KINDS, ExitMonitor, plan_rounds
@@ -218,6 +218,7 @@ class Round:
         counts = {**self.history.counts, **checks.statistics(recording, feeds)}
         for table in self.features.keys if self.features else self.tables:
             statement(self.cluster.coordinators, f"DROP TABLE IF EXISTS {table}", DB)
+        purge(self.cluster.coordinators)
         return violations, counts
 
 

@@ -129,6 +129,7 @@ def test_all_versions_match_model(cluster, key_model):
     table.check()
 
     c.sql("DROP TABLE t FORCE", "d")
+    c.sql("PURGE TABLE t", "d")
     for node in c.participants:
         for gauge in ("tidegate_run_bytes", "tidegate_run_garbage_parts"):
             wait_until(f"{gauge} is 0 on {node}", lambda: node.metric(gauge) == 0)

@@ -54,6 +54,7 @@ def compact_logs(c):
     def compacted():
         c.create_table("wide", ", ".join(f"c{i:060} INT" for i in range(200)))
         c.sql("DROP TABLE d.wide")
+        c.sql("PURGE TABLE d.wide")
         return all(node.metric(metric) >= count + 4 for node, count in before.items())
 
     wait_until("four snapshots are taken", compacted, every=0)

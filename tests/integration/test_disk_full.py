@@ -97,8 +97,9 @@ def test_all_disks_full(cluster):
     assert count_rows(c, "new") == rows
     assert count_rows(c, "old") == 10 * old_rows
     assert is_full(c.load("new", b"1,x\n", {"column_separator": ","}))
-    # DROP TABLE works on a full disk, and its space is reused.
+    # DROP and PURGE work on a full disk, and the space is reused.
     c.sql("DROP TABLE old", "d")
+    c.sql("PURGE TABLE old", "d")
     wait_until(
         "the tablets are deleted", lambda: all(len(p.tablets()) <= 2 for p in c.participants)
     )

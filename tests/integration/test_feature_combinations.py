@@ -67,5 +67,9 @@ def test_dry_run_counts_dropped_partitions(cluster):
     assert dry_run()["latest_bytes"] == 0
     assert dry_run()["live_bytes"] > 0
     call("DELETE", "_savepoint?name=s")
+    report = dry_run()
+    assert report["kept"][-1] == {"reason": "recycled", "bytes": report["live_bytes"]}
+    assert report["live_bytes"] > 0
+    c.sql("PURGE PARTITION p FROM d.t")
     assert dry_run()["live_bytes"] == 0
     assert dry_run()["reclaimable_bytes"] > 0

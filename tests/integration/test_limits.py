@@ -87,6 +87,7 @@ def test_state_size_limit(cluster):
         c.load("t", b"1\n"), ANALYSIS + "the cluster's metadata has reached state_memory_max"
     )
     c.sql("DROP TABLE d.wide")
+    c.sql("PURGE TABLE d.wide")
     tide.wait_until("an accepted load", lambda: c.load("t", b"1\n")["Status"] == "Success")
 
 
@@ -116,6 +117,7 @@ def test_state_size_limit_counts_definitions_at_once(cluster):
         assert "state_memory_max" in c.sql(statement, fails=True)
     c.sql(f"CREATE TABLE IF NOT EXISTS {table} (k INT)")
     c.sql(f"DROP TABLE {table}")
+    c.sql(f"PURGE TABLE {table}")
     assert create(created[0])
 
 

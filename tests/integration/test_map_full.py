@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Small LMDB maps and a slow reader: loads succeed or fail cleanly, the scan sees one version, and
-space freed by DROP TABLE is reused while the scan is open."""
+space freed by PURGE TABLE is reused while the scan is open."""
 
 import http.client
 import os
@@ -79,6 +79,7 @@ def test_full_map_with_slow_scan(cluster):
         c.load_eventually(f"churn{i}", body, {**commas, "label": f"churn{i}"})
         churned += len(body)
         c.sql(f"DROP TABLE churn{i} FORCE", "d")
+        c.sql(f"PURGE TABLE churn{i}", "d")
         wait_until("the tablet is deleted", lambda: len(node.tablets()) <= 1)
         assert scan.row()
     assert churned > MAP, f"only {churned} bytes went through"
@@ -109,9 +110,10 @@ def test_full_map_with_slow_scan(cluster):
         pass
     assert len(scan.rows) == KEYS
     assert versions(scan.rows) == {"000000"}
-    # 4. Dropping the table is enough to make loads work again.
+    # 4. Dropping and purging the table is enough to make loads work again.
     c.create_table("other", "k INT, v STRING", "UNIQUE")
     c.sql("DROP TABLE t FORCE", "d")
+    c.sql("PURGE TABLE t", "d")
     c.load_eventually("other", batch(1, range(KEYS)), {**commas, "label": "after"})
     assert len(c.scan("other")) == KEYS
     node.kill()

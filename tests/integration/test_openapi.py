@@ -137,6 +137,17 @@ def check_response(operation, response):
             jsonschema.Draft202012Validator(content[media_type]["schema"]).validate(body)
 
 
+def drop_example(c, path):
+    """Puts the object that the route's example names into the recycle bin."""
+    c.sql("DROP DATABASE IF EXISTS old FORCE")
+    c.sql("CREATE DATABASE old")
+    c.sql("CREATE TABLE old.visits (k INT) PARTITION BY LIST(k) (PARTITION p1 VALUES IN (1))")
+    if path.endswith("_partition"):
+        c.sql("ALTER TABLE old.visits DROP PARTITION p1")
+    else:
+        c.sql("DROP TABLE old.visits" if "{table}" in path else "DROP DATABASE old FORCE")
+
+
 def test_examples(cluster, subtests):
     c = cluster()
     c.sql("CREATE DATABASE shop")
@@ -152,6 +163,8 @@ def test_examples(cluster, subtests):
         incomplete = any(p.get("required") and "example" not in p for p in parameters)
         if incomplete or operation["operationId"] == "declareLost":
             continue
+        if path.endswith(("_recover", "_purge", "_partition", "_recycle_bin")):
+            drop_example(c, path)
         with subtests.test(f"{role}: {method} {path}"):
             check_response(operation, send_example(nodes[role], method, path, operation))
             # Most routes list their parameters when they get an unknown one.

@@ -159,6 +159,7 @@ def test_history_of_a_dropped_partition(cluster):
     before = records(get(c, "_changes?after=0"))
     page = get(c, "_changes?after=0&limit=7")
     c.sql("ALTER TABLE d.t DROP PARTITION p_0_10")
+    c.sql("PURGE PARTITION p_0_10 FROM d.t")
     c.sql("TRUNCATE TABLE d.t PARTITIONS (p_10_20)")
     c.sql("ALTER TABLE d.t ADD PARTITION p_0_10 VALUES [(5), (10))")
     c.load_ok("t", lines([5]))

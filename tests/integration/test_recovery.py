@@ -70,6 +70,7 @@ def test_ids_are_not_reused_and_lost_versions_take_no_loads(cluster):
     tide.assert_load_failed(c.load("ahead", b"1\t3\n"), "")
     assert c.scan("ahead") == [["1", "1"]]
     c.sql("DROP TABLE ahead", "d")
+    c.sql("PURGE TABLE ahead", "d")
     c.wait_repaired()
 
 
@@ -123,6 +124,7 @@ def test_archive_that_is_ahead_can_be_replaced(cluster):
     with lost_entries(c):
         put_and_archive("u", 1, 2)
     c.sql("DROP TABLE u", "d")
+    c.sql("PURGE TABLE u", "d")
     c.sql("DROP TABLE __tidegate.archive FORCE")
     c.wait_repaired()
     put_and_archive("t", 2, 2)

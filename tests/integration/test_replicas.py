@@ -406,6 +406,7 @@ def test_aborted_loads_and_dropped_tables_leave_no_rowsets(c):
     wait_until("it is listed", lambda: '"standing":"sealed"' in node.get("/api/_rowsets").text())
     assert c.end_txn(txn, "abort")["status"] == "Success"
     c.sql("DROP TABLE d.dropped")
+    c.sql("PURGE TABLE d.dropped")
     assert_no_leaks(c)
 
 

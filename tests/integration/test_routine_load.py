@@ -103,6 +103,22 @@ def test_tasks_take_turns(cluster, broker):
     other.wait("it gets the thread", lambda r: r["State"] == "RUNNING")
 
 
+@pytest.mark.slow
+def test_continue_after_recovering_the_table(cluster, broker):
+    c = cluster()
+    broker.produce("t", messages(range(20)))
+    job = start(c, broker.address, "t", source={"kafka_partitions": "0"}, max_batch_rows=10)
+    job.wait_loaded(20)
+    c.sql("DROP TABLE d.t")
+    row = job.wait("it is cancelled", lambda r: r["State"] == "CANCELLED")
+    broker.produce("t", messages(range(20, 30)))
+    c.sql("RECOVER TABLE d.t")
+    source = {"kafka_partitions": "0", "kafka_offsets": int(row["Progress"]["0"]) + 1}
+    Job(c, broker.address, "t", source=source, max_batch_rows=10)
+    tide.wait_until("the rows are visible", lambda: len(c.scan("t")) >= 30)
+    assert sorted(int(k) for k, _ in c.scan("t")) == list(range(30))
+
+
 def test_continue_after_restoring_a_backup(cluster, broker, tmp_path):
     c = cluster()
     broker.produce("t", messages(range(60)))

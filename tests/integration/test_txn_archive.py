@@ -142,6 +142,7 @@ def test_retries_of_a_load_whose_response_was_lost(cluster):
 
 def lose_disk(c):
     c.sql("DROP TABLE t", "d")
+    c.sql("PURGE TABLE t", "d")
     node = c.participants[0]
     node.kill()
     node.wipe()

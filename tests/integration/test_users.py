@@ -88,15 +88,18 @@ def c(cluster):
 # segment; "*" means that the privilege is needed on the whole database.
 ROUTES = {
     "public": "/ /ui/ metrics bootstrap health _load_error_log",
-    "login": "backends frontends query ui _whoami _tables _transactions _load_errors",
+    "login": "backends frontends query ui _whoami _tables _transactions _load_errors "
+    "GET:_recycle_bin",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
     "SELECT *": "/api/{db}/_changes _backup GET:_labels",
     "LOAD": "_stream_load _load _stream_load_2pc _cancel",
-    "ALTER": "_compact _clean _cluster _savepoint",
+    "ALTER": "_compact _clean _cluster _savepoint _recover_partition _purge_partition",
+    "DROP": "_recover _purge",
+    "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
-    "_labels _load_stats",
+    "_labels _load_stats _recycle_bin",
 }
 
 STATEMENTS = {
@@ -144,6 +147,14 @@ STATEMENTS = {
     "DDL_SHOW_JOBS": ("any", "SHOW LOAD"),
     "DDL_SHOW_TASKS": ("any", "SHOW ROUTINE LOAD TASK"),
     "DDL_DROP_TABLE": ("DROP", "DROP TABLE t"),
+    "QUERY_RECYCLE_BIN": ("login", "SHOW CATALOG RECYCLE BIN"),
+    "QUERY_RECOVER_TABLE": ("DROP", "RECOVER TABLE t"),
+    "QUERY_PURGE_TABLE": ("DROP", "PURGE TABLE t"),
+    "QUERY_RECOVER_PARTITION": ("ALTER", "RECOVER PARTITION p FROM t"),
+    "QUERY_PURGE_PARTITION": ("ALTER", "PURGE PARTITION p FROM t"),
+    "QUERY_RECOVER_DATABASE": ("DROP *", "RECOVER DATABASE d"),
+    "QUERY_PURGE_DATABASE": ("DROP *", "PURGE DATABASE d"),
+    "QUERY_PURGE_ALL": ("ADMIN", "PURGE CATALOG RECYCLE BIN"),
     "DDL_CREATE_TABLE": ("CREATE", f"CREATE TABLE t {COLUMNS}"),
     "DDL_DROP_DATABASE": ("DROP *", "DROP DATABASE d"),
     "DDL_CREATE_DATABASE": ("CREATE *", "CREATE DATABASE d"),

@@ -13,6 +13,6 @@ def relocate(command, c):
     command = command.replace("-P 9030", f"-P {9000 + offset}")
     command = re.sub(r"cluster start", rf"\g<0> --port-offset {offset}", command)
     command = re.sub(
-        r"\btidegate (?!cluster|cert)\w+", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
+        r"\btidegate (?!cluster|cert)\w[\w-]*", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
     )
     return re.sub(r"\bcurl ", "curl -sS --fail-with-body ", command)

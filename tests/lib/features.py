@@ -3,6 +3,7 @@
 
 One thread maintains the rig's tables in ways that keep their rows, so the rig's own checks cover it.
 Another compares the other read paths with scans. A third writes a table of its own; see Model.
+A fourth drops, recovers and purges short-lived databases.
 
 Under faults any request may fail, so errors are only counted. Wrong rows are violations."""
 
@@ -75,9 +76,10 @@ class Features:
         self.counts = Counter()
         self.violations = []
         self.threads = []
+        self.scratch = []  # the databases of recycle()
 
     def start(self, stop):
-        for step in (self.maintain, self.read, self.model.change):
+        for step in (self.maintain, self.read, self.model.change, self.recycle):
             self.threads.append(
                 threading.Thread(target=self.repeat, args=(step, stop), daemon=True)
             )
@@ -100,6 +102,7 @@ class Features:
             if thread.is_alive():
                 return [*self.violations, f"{thread.name} of the features hangs"]
         try:
+            tide.wait_until("nothing is left to recover", self.finish_recycling, seconds)
             for table in self.keys:
                 tide.wait_until(f"the jobs of {table} end", lambda t=table: self.idle(t), seconds)
             if not self.violations:
@@ -168,6 +171,52 @@ class Features:
         except Failed:  # it probably exists
             self.sql(f"ALTER TABLE {table} DROP {what} x")
             self.counts[f"drop {what.lower()}"] += 1
+
+    # ---- the recycle bin ----
+
+    def recycle(self):
+        """Each run has its own database, so a request without a response cannot affect another."""
+        if self.random.random() < 0.8:
+            return
+        db = f"{self.db}_{self.model.table}_{len(self.scratch)}"
+        self.scratch.append(db)
+        rows = [(k, self.random.randrange(1000)) for k in range(4)]
+        create = f"CREATE TABLE {db}.t (k INT, v INT) DISTRIBUTED BY HASH(k) BUCKETS 1"
+        self.sql(f"CREATE DATABASE {db}")
+        self.sql(partitioned(create, "k", 2))
+        self.sql(f"INSERT INTO {db}.t VALUES " + ", ".join(map(str, rows)))
+        drop, entry = self.random.choice(
+            [
+                (f"ALTER TABLE {db}.t DROP PARTITION p0", f"PARTITION p0 FROM {db}.t"),
+                (f"DROP TABLE {db}.t", f"TABLE {db}.t"),
+                (f"DROP DATABASE {db} FORCE", f"DATABASE {db}"),
+            ]
+        )
+        self.sql(drop)
+        self.expect_entry(f"RECOVER {entry}", True)
+        version = 3 if "PARTITION" in entry else 1
+        found = self.sql(f"SELECT k, v FROM {db}.t FOR VERSION AS OF {version}")["data"]
+        expect(f"recovered {entry}", sorted(map(tuple, found)), rows)
+        self.sql(drop)
+        self.expect_entry(f"PURGE {entry}", True)
+        self.expect_entry(f"RECOVER {entry}", False)
+        self.counts[f"recover and purge {entry.split()[0].lower()}"] += 1
+
+    def expect_entry(self, text, exists):
+        try:
+            self.sql(text)
+        except Failed as error:
+            if "the recycle bin has no" not in str(error):
+                raise
+            assert not exists, f"{text}: {error}"
+        else:
+            assert exists, f"{text} succeeded after PURGE"
+
+    def finish_recycling(self):
+        self.model.recover()
+        for db in self.scratch:
+            self.sql(f"DROP DATABASE IF EXISTS {db} FORCE")
+        return self.sql("PURGE CATALOG RECYCLE BIN")
 
     # ---- read paths ----
 
@@ -253,15 +302,26 @@ class Model:
             1,
         )
 
+    def recover(self):
+        """Undoes a DROP, which without a response may take effect at any time."""
+        path = f"/api/_recycle_bin?name={self.table}"
+        if self.features.call("GET", path)["entries"]:
+            self.features.sql(f"RECOVER TABLE {self.table}")
+            self.features.counts[f"{self.kind} recover"] += 1
+
     def change(self):
+        self.recover()
         self.check()
         weights = {"load": 4, "insert": 2, "overwrite": 1, "truncate": 1, "restore": 2}
         weights["bulk load"] = 3 * (len(self.versions[-1]) < 2 * BULK_ROWS)
         weights["partial update"] = 3 * (self.kind == "unique")
+        weights["drop"] = 1
         weights["maintain"] = 3  # without a competing load, a rebucketing succeeds
         what = self.random.choices(list(weights), list(weights.values()))[0]
         if what == "maintain":
             self.features.maintain(self.table)
+        elif what == "drop":
+            self.features.sql(f"DROP TABLE {self.table}")
         elif what == "truncate":
             self.send(what, self.features.sql, f"TRUNCATE TABLE {self.table}")
         elif what == "restore":

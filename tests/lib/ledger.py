@@ -86,6 +86,11 @@ def statement(nodes, text, db=DB, seconds=DEADLINE_S):
         time.sleep(0.1)
 
 
+def purge(nodes, seconds=DEADLINE_S):
+    """Frees the space of all that was dropped."""
+    statement(nodes, "PURGE CATALOG RECYCLE BIN", "", seconds)
+
+
 def make_table(cluster, table, buckets=4, replicas=3, unique=False, bounds=()):
     statement(cluster.coordinators, f"CREATE DATABASE IF NOT EXISTS {DB}", "")
     text = DDL.format("IF NOT EXISTS " + table, buckets, replicas)

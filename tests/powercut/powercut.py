@@ -31,6 +31,7 @@ from ledger import (
     check_scan,
     corruption_reports,
     make_table,
+    purge,
     start_cleaning,
     statement,
 )
@@ -209,6 +210,7 @@ class PowerCuts:
         if not self.violations:
             for table in ledger.features.keys if ledger.features else [ledger.table]:
                 statement(self.cluster.coordinators, f"DROP TABLE {table}")
+            purge(self.cluster.coordinators)
 
     def run(self):
         self.start(self.cluster.nodes())

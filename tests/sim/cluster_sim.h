@@ -86,10 +86,11 @@ struct cluster_sim_result {
     uint64_t run_reads, history_reads; /* requests within the version range of a run */
     uint64_t flushes, merges, corrupt_runs, run_discards;
     uint64_t expired_versions, savepoints, holds, restores;
-    uint64_t rebucketings, partial_updates; /* that became visible */
-    uint64_t differences, ttl_reads;        /* of a tablet */
-    uint64_t expired_reads, stale_points;   /* refused by a coordinator; by the read epoch */
-    uint64_t leased_points, leased_reads;   /* taken from a point cache; then used to read rows */
+    uint64_t recovered_tables, recovered_partitions, purged_tables; /* the last also by expiry */
+    uint64_t rebucketings, partial_updates;                         /* that became visible */
+    uint64_t differences, ttl_reads;                                /* of a tablet */
+    uint64_t expired_reads, stale_points; /* refused by a coordinator; by the read epoch */
+    uint64_t leased_points, leased_reads; /* taken from a point cache; then used to read rows */
     uint64_t shared_points;    /* of the latest version, from a request that served several reads */
     uint64_t pinned_reads;     /* of a tablet, that succeeded after their version had expired */
     uint64_t released_reads;   /* requests that a replica refused as expired */

@@ -291,6 +291,10 @@ static void record_version(struct sim_check *check, const struct state *state,
     check->net->result->restores += version->restore;
     if (version->restore && version->parent > 0) {
         uint64_t then = model->versions[version->parent - 1].dropped;
+        if (version->parent + 1 == number && (then & ~version->dropped) != 0) {
+            check->net->result->recovered_partitions++;
+            then &= version->dropped;
+        }
         if ((then & ~version->dropped) != 0 ||
             (tablets_written(model, 0, version->parent) & ~then & version->dropped) != 0)
             sim_net_fail(check->net, "%s: restore %lu has other partitions than its parent",
@@ -374,6 +378,33 @@ static void check_redundancy(struct sim_check *check, const struct table *table)
                          __builtin_popcount(tablet_all(table->tablets[i])), table->replication);
 }
 
+/* Rule 26. Call it for each new state, before the model records that. */
+static void check_recycle_bin(struct sim_check *check, const struct state *state,
+                              struct check_table *model)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, model->id);
+    struct sim_net *net = check->net;
+    if (model->is_gone)
+        return;
+    model->is_gone = table == NULL || table->dropped;
+    if (model->is_gone) {
+        net->result->purged_tables += model->recycled_until_ms != 0;
+        if (sim_recycle_s(net->options->seed) > 0 && !sim_net_purges(net) &&
+            (model->recycled_until_ms == 0 || state->elapsed_ms < model->recycled_until_ms))
+            sim_net_fail(net, "table %lu was deleted before its time in the recycle bin ended",
+                         model->id);
+        return;
+    }
+    const uint64_t until_ms = table->recycled.expires_ms;
+    if (until_ms != 0 && until_ms == model->recycled_until_ms &&
+        (table->committed != model->committed ||
+         table->retention.horizon != model->readable.horizon ||
+         table->retention.issued.seq != model->issued.seq))
+        sim_net_fail(net, "the history of table %lu changed in the recycle bin", model->id);
+    net->result->recovered_tables += model->recycled_until_ms != 0 && until_ms == 0;
+    model->recycled_until_ms = until_ms;
+}
+
 void sim_check_applied(struct sim_check *check, unsigned coordinator)
 {
     uint64_t index = sim_coordinator_applied(check->coordinators[coordinator]);
@@ -391,6 +422,8 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
         sim_archive_note_txns(check->net->archive, state);
     if (check->next_rowset < state->next_rowset)
         check->next_rowset = state->next_rowset;
+    for (uint32_t i = 0; i < check->table_count && index > check->net->applied; i++)
+        check_recycle_bin(check, state, &check->tables[i]);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         if (!table->dropped)
             check_redundancy(check, table);

@@ -8,6 +8,7 @@
 #include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/move.h"
 #include "coordinator/state/rebucket.h"
+#include "coordinator/state/recycle_bin.h"
 #include "participant/store/lmdb_txn.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
@@ -68,6 +69,7 @@ bool sim_check_is_settled(const struct sim_check *check)
     return state != NULL && first != NULL && rebucket_action(first) == NULL &&
            state->txns.open.first == NULL && state->txns.publishing.first == NULL &&
            state->catalog.lagging_count == 0 &&
+           recycle_bin_next_expiry(&state->catalog) == UINT64_MAX &&
            coordinators_changing(&state->coordinators) == NULL && have_applied_all(check, state) &&
            have_moved_all(state);
 }

@@ -41,6 +41,8 @@ struct check_table {
     version_t committed;
     uint64_t *committed_us; /* per version, in elapsed time */
     struct retention readable, issued;
+    uint64_t recycled_until_ms; /* 0 unless it is in the recycle bin */
+    bool is_gone;
 };
 
 /* A replica that survived the injected data loss. */

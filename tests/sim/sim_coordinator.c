@@ -400,6 +400,7 @@ static struct daemon_options daemon_options_of(uint64_t seed, const struct state
         .compare_interval_ms = seed % 2 == 0 ? COMPARE_INTERVAL_MS : 0,
         .clean_interval_ms = 250,
         .changelog_keep_ms = seed % 3 * 400,
+        .recycle_bin_keep_s = sim_recycle_s(seed),
         .archive_after_ms = archive_after_ms[seed % 7],
         .timeline_sealed_bytes = 1,
         .timeline_summary_ms = 2000,

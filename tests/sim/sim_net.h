@@ -90,6 +90,18 @@ static inline bool sim_net_restores(const struct sim_net *net)
     return net->options->seed % 13 < 8;
 }
 
+/* The period of the recycle bin, short enough for entries to expire. */
+static inline uint32_t sim_recycle_s(uint64_t seed)
+{
+    return seed % 17 % 4 * 2;
+}
+
+/* Whether entries of the recycle bin may go before they expire. */
+static inline bool sim_net_purges(const struct sim_net *net)
+{
+    return net->options->seed % 19 % 2 == 0;
+}
+
 static inline bool sim_net_ever_rebuckets(const struct sim_net *net)
 {
     return net->options->seed % 11 % 3 == 1;

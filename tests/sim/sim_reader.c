@@ -770,9 +770,12 @@ void sim_readers_read(struct sim_readers *readers)
 
 /* ---- statements ---- */
 
+enum { RECYCLED_US_MAX = 2500 * 1000 /* exceeds the shortest period of the recycle bin */ };
+
 struct statement {
     struct sim_readers *readers;
     bool create;    /* follows a DROP */
+    bool recycled;  /* a RECOVER or PURGE comes before that */
     bool partition; /* about p1 of t0 instead of the last table */
 };
 
@@ -791,11 +794,32 @@ static void create_again(struct statement *statement)
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
 }
 
+static void recover_or_purge(void *data)
+{
+    struct statement *statement = data;
+    struct sim_net *net = statement->readers->net;
+    struct buf text = BUF_INIT;
+    buf_append_str(&text,
+                   sim_net_purges(net) && sim_world_chance(&net->world, 300) ? "PURGE" : "RECOVER");
+    if (statement->partition)
+        buf_append_str(&text, " PARTITION p1 FROM t0");
+    else
+        buf_printf(&text, " TABLE t%d", SIM_TABLES - 1);
+    sim_setup_statement(net, statement->readers->coordinators, &text, on_statement, statement);
+}
+
 static void on_statement(void *data, int err, struct slice header)
 {
     struct statement *statement = data;
+    struct sim_world *world = &statement->readers->net->world;
     (void)header;
-    sim_world_trace(&statement->readers->net->world, "statement ended err=%d", err);
+    sim_world_trace(world, "statement ended err=%d", err);
+    if (statement->recycled) {
+        statement->recycled = false;
+        sim_world_after(world, sim_world_below(world, RECYCLED_US_MAX) >> sim_world_below(world, 4),
+                        recover_or_purge, statement, free);
+        return;
+    }
     if (statement->create) {
         create_again(statement);
         return;
@@ -811,7 +835,9 @@ void sim_readers_statement(struct sim_readers *readers)
     struct buf text = BUF_INIT;
     TG_CHECK(statement != NULL);
     statement->readers = readers;
-    statement->create = sim_world_chance(world, 400);
+    const bool has_bin = sim_recycle_s(readers->net->options->seed) > 0;
+    statement->create = sim_world_chance(world, has_bin ? 650 : 400);
+    statement->recycled = statement->create && has_bin && sim_world_chance(world, 800);
     statement->partition = sim_setup_has_partitions(readers->net) &&
                            readers->net->result->statements < SIM_TABLETS_MAX / 2 - SIM_BUCKETS &&
                            sim_world_chance(world, 700);

@@ -60,6 +60,7 @@ static void test_with_faults(void **state)
         sum.refused_reads += result.refused_reads;
         sum.merges += result.merges;
         sum.restores += result.restores;
+        sum.recovered_tables += result.recovered_tables;
         sum.rebucketings += result.rebucketings;
         sum.partial_updates += result.partial_updates;
         sum.differences += result.differences;
@@ -92,7 +93,7 @@ static void test_with_faults(void **state)
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0 && sum.comparisons > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0 && sum.archive_table_reads > 0);
-    assert_true(sum.restores > 0 && sum.rebucketings > 0);
+    assert_true(sum.restores > 0 && sum.rebucketings > 0 && sum.recovered_tables > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.run_change_reads > 0);

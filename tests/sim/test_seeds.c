@@ -181,6 +181,8 @@ static void print_sum(const struct sum *sum, double seconds)
            all->clones, all->syncs);
     printf("repair: %lu snapshot clones, %lu range repairs, %lu comparisons\n",
            all->snapshot_clones, all->range_repairs, all->comparisons);
+    printf("recycle bin: %lu tables and %lu partitions recovered, %lu tables purged\n",
+           all->recovered_tables, all->recovered_partitions, all->purged_tables);
     printf("participants: %lu added, %lu decommissioned, %lu recommissioned, %lu dropped, "
            "%lu wiped; %lu move steps, %lu replicas moved back before their deletion\n",
            all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,

@@ -17,7 +17,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 
 import tide
-from ledger import FAILURES, ClientPool, Ledger, check_all, check_scan, make_table, statement
+from ledger import FAILURES, ClientPool, Ledger, check_all, check_scan, make_table, purge, statement
 from shim import KILL, TORN, Shim, parse_options
 
 N_MAX = 200
@@ -83,6 +83,7 @@ class Sweep:
         if self.points_run % TABLE_POINTS == 0:
             if self.ledger is not None:
                 statement(self.cluster.coordinators, f"DROP TABLE {self.ledger.table}")
+                purge(self.cluster.coordinators)
             self.ledger = Ledger(f"t{self.points_run}")
             make_table(self.cluster, self.ledger.table)
         self.points_run += 1

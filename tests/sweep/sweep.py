@@ -46,6 +46,7 @@ from ledger import (
     check_scan,
     corruption_reports,
     make_table,
+    purge,
     scan_eventually,
     statement,
 )
@@ -116,6 +117,7 @@ class Sweep:
             for rest in ("", "one", "gone", "wide"):
                 drop = f"DROP TABLE IF EXISTS {self.ledger.table}{rest}"
                 statement(self.cluster.coordinators, drop)
+            purge(self.cluster.coordinators)
         self.ledger = Ledger(f"t{self.run_count}")
         self.client = Client(self.cluster, self.ledger, self.run_count)
         make_table(self.cluster, self.ledger.table, 3)
@@ -191,6 +193,8 @@ class Sweep:
             statement(where, DDL.format(f"IF NOT EXISTS {ledger.table}gone", 1, 3), seconds=seconds)
             other_table(local, "gone")
             statement(where, f"DROP TABLE {ledger.table}gone", seconds=seconds)
+            statement(where, "SHOW CATALOG RECYCLE BIN", seconds=seconds)
+            purge(where, seconds)
 
         def get(node, path):
             wire.request(node.http, "GET", path, timeout=timeout_s)
@@ -246,6 +250,7 @@ class Sweep:
         copies = 'BUCKETS 1 PROPERTIES ("replication_num" = "1")'
         statement(where, make + copies, seconds=seconds)
         statement(where, f"DROP TABLE IF EXISTS {name}", seconds=seconds)
+        purge(where, seconds)
 
     def make_target_lag(self):
         """Writes while the target is down, so that it needs a repair or a snapshot."""

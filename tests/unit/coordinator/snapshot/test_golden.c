@@ -517,6 +517,36 @@ static void run_outdated_job(struct state_builder *b, table_id table)
     assert_true(b->state.load_jobs.list[0].outdated);
 }
 
+/* Leaves a database, a table and a partition in the recycle bin. */
+static void run_recycle_bin(struct state_builder *b)
+{
+    struct state_builder_table table = {
+        .db = "bin", .table = "t", .buckets = 1, .replication = 1, .partitions = "a"};
+    const struct command drop = {
+        .type = COMMAND_DROP_TABLE, .name = {"bin", "t", .recycle_s = 60}, .user = "root"};
+    struct command entry = {.type = COMMAND_RECYCLE_PURGE,
+                            .recycled = {.kind = RECYCLE_TABLE, .db = "bin", .table = "t"},
+                            .user = "root"};
+    assert_int_equal(state_builder_db(b, "bin"), 0);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(state_builder_table(b, &table), 0);
+        apply(b, &drop);
+    }
+    apply(b, &entry);
+    entry.type = COMMAND_RECYCLE_RECOVER;
+    strcpy(entry.recycled.new_name, "u");
+    apply(b, &entry);
+    apply(b,
+          &(struct command){
+              .type = COMMAND_PARTITION_DROP,
+              .partitions = {.table = state_builder_find(b, "bin", "u")->id,
+                             .partitions = {.count = 1, .list = &(struct partition){.name = "a"}},
+                             .recycle_s = 60}});
+    apply(b, &(struct command){.type = COMMAND_DROP_DB,
+                               .name = {"bin", .force = true, .recycle_s = 60}});
+    apply(b, &(struct command){.type = COMMAND_RECYCLE_EXPIRE});
+}
+
 /* Leaves two versions that are visible, but not published. */
 static void run_unpublished_versions(struct state_builder *b)
 {
@@ -573,6 +603,7 @@ static void test_golden_level_2(void **unused)
     const table_id table = create_numbered_table(&b);
     run_supplied_keys(&b);
     run_outdated_job(&b, table);
+    run_recycle_bin(&b);
     run_unpublished_versions(&b);
     run_load_lease(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
