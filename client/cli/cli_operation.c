@@ -63,6 +63,38 @@ static void print_restore(const struct json_value *data)
     printf("\n");
 }
 
+static void print_revert(const struct json_value *data)
+{
+    const uint64_t version = client_json_uint(data, "version");
+    const bool is_dry_run = slice_equal_str(member_text(data, "state"), "DRY_RUN");
+    const struct json_value *key;
+    struct json_iter iter;
+
+    if (version == 0 && !is_dry_run) {
+        printf("INFLIGHT: it continues in the background; repeat the command to see the outcome\n");
+        return;
+    }
+    if (is_dry_run)
+        printf("dry run: reverting version %.*s\n", MEMBER(data, "reverted_version"));
+    else
+        printf("%.*s: version %" PRIu64 " %s version %.*s; to undo, revert version %" PRIu64 "\n",
+               MEMBER(data, "state"), version,
+               json_value_bool(json_value_get(data, "repeated")) ? "already reverts" : "reverts",
+               MEMBER(data, "reverted_version"), version);
+    if (json_value_get(data, "reverted_rows") != NULL)
+        printf("rows reverted: %.*s; skipped, because later versions wrote them: %.*s\n",
+               MEMBER(data, "reverted_rows"), MEMBER(data, "skipped_rows"));
+    for (json_iter_init(&iter, json_value_get(data, "skipped_keys"));
+         json_iter_element(&iter, &key);) {
+        struct buf text = BUF_INIT;
+
+        json_value_print(key, &text);
+        if (buf_cstr(&text) != NULL)
+            puts((const char *)text.data);
+        buf_close(&text);
+    }
+}
+
 static void print_key(const struct json_value *keys, const char *name)
 {
     const struct json_value *key = json_value_get(keys, name);
@@ -134,6 +166,7 @@ static void print_recycle_bin(const struct json_value *data)
 
 /* For output that a row's `line` cannot describe. */
 static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
+    [QUERY_REVERT] = print_revert,
     [QUERY_COMPACT] = print_action,
     [QUERY_CLUSTERING] = print_action,
     [QUERY_CLEAN] = print_clean,

@@ -7,8 +7,13 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/catalog/partition.h"
+
+_Static_assert((int)REVERT_PARTITIONS_MAX == PARTITIONS_MAX, "a revert may list every partition");
 
 RECORD_DEFINE(commit_condition, COMMIT_CONDITION_FIELDS, );
+RECORD_DEFINE(revert_partition, REVERT_PARTITION_FIELDS, );
+RECORD_DEFINE(revert_intent, REVERT_INTENT_FIELDS, );
 RECORD_DEFINE(load_intent, LOAD_INTENT_FIELDS, );
 
 static int parse_version(const char *name, const char *text, version_t *version,
@@ -44,5 +49,7 @@ struct load_intent load_intent_copy(const struct load_intent *intent)
 
     if (intent->partitions != NULL)
         copy.partitions = tg_must_strdup(intent->partitions);
+    if (intent->revert.partitions != NULL)
+        record_copy(revert_intent_record, &intent->revert, &copy.revert);
     return copy;
 }

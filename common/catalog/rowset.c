@@ -242,6 +242,7 @@ static bool validate_meta(void *record)
         if (meta->rules.data[i] >= RULE_END)
             return false;
     return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows &&
+           (meta->unless_after == 0 || meta->rules.len > 0) &&
            (!rowset_is_shared(meta) || validate_ranges(meta));
 }
 
@@ -263,7 +264,8 @@ static bool validate_meta(void *record)
     F(ADDED(BOOL), has_sequence)                                \
     F(ADDED(BUF(COLUMN_IDS_MAX)), rules)                        \
     F(ADDED(BUF(COLUMN_SET_BYTES_MAX)), columns)                \
-    F(ADDED(BUF(ROWSET_RANGES_MAX *RANGE_BYTES)), ranges)
+    F(ADDED(BUF(ROWSET_RANGES_MAX *RANGE_BYTES)), ranges)       \
+    F(ADDED(UINT(version_t)), unless_after)
 RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
 
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)

@@ -13,6 +13,7 @@
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_register.h"
 #include "common/proto/msg_replicate.h"
+#include "common/proto/msg_revert.h"
 #include "common/proto/msg_sql.h"
 #include "common/proto/msg_status.h"
 #include "common/proto/msg_task.h"
@@ -236,6 +237,11 @@ PART_DEFINE(replica_report, REPLICA_REPORT_FIELDS);
 PART_DEFINE(index_plan, INDEX_PLAN_FIELDS);
 PART_DEFINE(replica_order, REPLICA_ORDER_FIELDS);
 PART_DEFINE(rebucket_order, REBUCKET_ORDER_FIELDS);
+
+/* ---- msg_revert.h ---- */
+
+MESSAGE_DEFINE(msg_revert, MSG_REVERT_FIELDS);
+MESSAGE_DEFINE(msg_revert_reply, MSG_REVERT_REPLY_FIELDS);
 
 /* ---- msg_status.h ---- */
 

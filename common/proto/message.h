@@ -39,6 +39,7 @@ enum { MESSAGE_VERSION = 2 };
     X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                                  \
     X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                              \
     X(TASK, 57, msg_task_record, msg_task_reply_record)                               \
+    X(REVERT, 79, msg_revert_record, msg_revert_reply_record)                         \
     /* From any coordinator to a participant. */                                      \
     X(SQL_OPEN, 70, msg_sql_open_record, msg_sql_reply_record)                        \
     X(SQL_FETCH, 71, msg_sql_cursor_record, msg_sql_reply_record)                     \

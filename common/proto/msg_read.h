@@ -4,6 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_READ_H
 #define TG_COMMON_PROTO_MSG_READ_H
 
+#include "common/catalog/hidden_loads.h"
 #include "common/catalog/index.h"
 #include "common/catalog/partition.h"
 #include "common/catalog/row_key.h"
@@ -110,19 +111,21 @@ RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
 
 /* Where the change feed finds a version's rows. */
 enum version_kind {
-    VERSION_LOAD = 0,    /* in the changelog; it may also empty the table or some partitions */
-    VERSION_NO_ROWS = 1, /* it changes no row, whatever the changelog holds */
-    VERSION_RESTORE = 2, /* by comparing it with the previous version */
-    VERSION_SNAPSHOT = 3 /* by comparing it with the previous one listed; those between expired */
+    VERSION_LOAD = 0,     /* in the changelog; it may also empty the table or some partitions */
+    VERSION_NO_ROWS = 1,  /* it changes no row, whatever the changelog holds */
+    VERSION_RESTORE = 2,  /* by comparing it with the previous version */
+    VERSION_SNAPSHOT = 3, /* by comparing it with the previous one listed; those between expired */
+    VERSION_REVERT = 4    /* as for a restore; since feature level 2 */
 };
 
-#define READ_POINT_VERSION_FIELDS(F)                                                \
-    F(UINT(version_t), version)                                                     \
-    F(UINT(uint64_t), time_us)          /* completion time */                       \
-    F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */    \
-    F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */ \
-    F(ADDED(RANGE(enum version_kind, 0, VERSION_SNAPSHOT)), kind)                   \
-    F(ADDED(BOOL), revives_column) /* it restores a dropped one, which changes every row */
+#define READ_POINT_VERSION_FIELDS(F)                                                         \
+    F(UINT(version_t), version)                                                              \
+    F(UINT(uint64_t), time_us)          /* completion time */                                \
+    F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */             \
+    F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */          \
+    F(ADDED(RANGE(enum version_kind, 0, VERSION_REVERT)), kind)                              \
+    F(ADDED(BOOL), revives_column)  /* it restores a dropped one, which changes every row */ \
+    F(ADDED(UINT(version_t)), load) /* whose rows a revert of a DUPLICATE table hides or shows */
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
@@ -156,7 +159,8 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(RECORD(read_ranges)), ranges)   /* partitions outside them are omitted */             \
     F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                                  \
     /* If not 0, replicas may still be waiting for the binds of this version and later ones. */   \
-    F(ADDED(UINT(version_t)), first_unpublished)
+    F(ADDED(UINT(version_t)), first_unpublished)                                                  \
+    F(ADDED(RECORD(hidden_loads)), hidden) /* those that any version being read lacks */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -209,38 +213,48 @@ RECORD_DECLARE(read_condition, READ_CONDITION_FIELDS);
     F(ADDED(UINT(uint64_t)), rows_skipped) /* of skip_rows */
 RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
 
-#define MSG_READ_TABLET_FIELDS(F)                                                                      \
-    F(UINT(tablet_id), tablet)                                                                         \
-    F(UINT(version_t), version)                                                                        \
-    F(UINT(version_t), required_version)                                                               \
-    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */                        \
-    F(UINT(version_t), after)                                                                          \
-    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                                      \
-    F(RECORD(schema), schema)                                                                          \
-    /* Ids of the columns to return, in order. */                                                      \
-    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)                            \
-    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */                  \
-    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */                         \
-    F(BOOL, digest)                     /* return the rows' digest instead of the rows */              \
-    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */               \
-    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */               \
-    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */                        \
-    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */                  \
-    /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote   \
-     * may be left out. Which ones are depends only on that range, not on the replica or `version`. */ \
-    F(ADDED(UINT(version_t)), written_after)                                                           \
-    F(ADDED(UINT(version_t)), written_until)                                                           \
-    F(ADDED(RECORD(read_condition)), condition) /* ROWS only */                                        \
-    F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */     \
-    /* CHANGES, without a position or key range: up to this many leading rows of version after + 1     \
-     * may be left out. The reply's statistics say how many were. */                                   \
-    F(ADDED(UINT(uint64_t)), skip_rows)                                                                \
-    F(ADDED(UINT(uint64_t)), user) /* from fair_share_user(), or 0 */                                  \
-    F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */                \
-    /* With written_until, for a DUPLICATE tablet at either end of that range, from feature level 2:   \
-     * unless the range starts an era, exactly the rows up to written_after are left out. */           \
-    F(ADDED(BOOL), only_added)
+#define MSG_READ_TABLET_FIELDS(F)                                                                            \
+    F(UINT(tablet_id), tablet)                                                                               \
+    F(UINT(version_t), version)                                                                              \
+    F(UINT(version_t), required_version)                                                                     \
+    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */                              \
+    F(UINT(version_t), after)                                                                                \
+    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                                            \
+    F(RECORD(schema), schema)                                                                                \
+    /* Ids of the columns to return, in order. */                                                            \
+    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)                                  \
+    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */                        \
+    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */                               \
+    F(BOOL, digest)                     /* return the rows' digest instead of the rows */                    \
+    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */                     \
+    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */                     \
+    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */                              \
+    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */                        \
+    /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote         \
+     * may be left out. Which ones are depends only on that range, not on the replica or `version`. */       \
+    F(ADDED(UINT(version_t)), written_after)                                                                 \
+    F(ADDED(UINT(version_t)), written_until)                                                                 \
+    F(ADDED(RECORD(read_condition)), condition) /* ROWS only */                                              \
+    F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */           \
+    /* CHANGES, without a position or key range: up to this many leading rows of version after + 1           \
+     * may be left out. The reply's statistics say how many were. */                                         \
+    F(ADDED(UINT(uint64_t)), skip_rows)                                                                      \
+    F(ADDED(UINT(uint64_t)), user) /* from fair_share_user(), or 0 */                                        \
+    F(ADDED(UINT(uint64_t)), call) /* if not 0, names the request in MSG_READ_CANCEL */                      \
+    /* With written_until, for a DUPLICATE tablet at either end of that range, from feature level 2:         \
+     * unless the range starts an era, exactly the rows up to written_after are left out. */                 \
+    F(ADDED(BOOL), only_added)                                                                               \
+    /* The rest is for ROWS, from feature level 2. */                                                        \
+    F(ADDED(RECORD(hidden_loads)), hidden) /* as in the read point */                                        \
+    /* DUPLICATE: if not 0, only the rows that this version added, which must be in the era of `version`. */ \
+    F(ADDED(UINT(version_t)), only_load)                                                                     \
+    F(ADDED(BOOL), with_versions) /* add COLUMN_ID_VERSION, as CHANGES does */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
+
+static inline bool msg_read_tablet_has_versions(const struct msg_read_tablet *message)
+{
+    return message->mode == READ_TABLET_CHANGES || message->with_versions;
+}
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may
  * return none before it is done, so that it responds in time. Errors: TG_BEHIND (the

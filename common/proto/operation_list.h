@@ -60,10 +60,10 @@ OPERATION(TIMELINE, 6, step, op_timeline, .level = 1, .need = NEED_ANY,
     .parameters = {
         {"from", "SINCE", .type = OP_TIME},
         {"to", "UNTIL", OP_TIME, .fallback = UINT64_MAX},
-        /* Apache Hudi's names, including actions that never occur here. */
+        /* Apache Hudi's names, including actions that never occur here, and revert. */
         {"action", "ACTION", OP_CHOICE,
          .choices = "commit, deltacommit, rollback, clean, savepoint, restore, compaction, "
-                    "logcompaction, clustering, replacecommit, indexing, archive"},
+                    "logcompaction, clustering, replacecommit, indexing, archive, revert"},
         {"state", "STATE", OP_CHOICE, .choices = "REQUESTED, INFLIGHT, COMPLETED"},
         {"label", "LABEL", OP_TEXT, .max = 255},
         {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = 100},
@@ -101,6 +101,30 @@ OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_AL
         {"Version", "version", RESULT_NUMBER},
         {"RestoredVersion", "restored_version", RESULT_NUMBER},
         {"TransactionId", NULL, RESULT_NUMBER}})
+
+OPERATION(REVERT, 70, step, op_revert, .level = 2, .need = PRIV_LOAD | PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_revert", .writes_rows = true,
+    .sql = {.keywords = "REVERT TABLE", .operands = "{table}"},
+    .command = "revert",
+    .help = {"DB.TABLE --version N | --label LABEL [--dry-run]",
+        "undo one load and keep the later ones",
+        "Commits a new version without the effect of one load. In a UNIQUE table, keys that were\n"
+        "written again since are skipped. Reverting the new version undoes the revert."},
+    .parameters = {
+        {"version", "VERSION", VERSION_NUMBER, .min = 1, .rule = OP_ONE_OF,
+         .flag = {"N", "version to revert"}},
+        {"label", "LABEL", OP_TEXT, .min = 1, .max = LABEL_BYTES - 1, .rule = OP_ONE_OF,
+         .flag = {"LABEL", "the version that this load made"}},
+        {"dry_run", "DRY_RUN", OP_SWITCH, .flag = {NULL, "only show what would happen"}},
+        {"list", "LIST", OP_NUMBER, .max = 10000, .flag = {"N", "list up to N skipped keys"}},
+        {"offset", "OFFSET", VERSION_NUMBER, .flag = {"N", "leave out the first N of them"}},
+        WAIT_PARAMETER},
+    .columns = {
+        {"State", "state", RESULT_TEXT}, {"Version", "version", RESULT_NUMBER},
+        {"RevertedVersion", "reverted_version", RESULT_NUMBER},
+        {"Repeated", "repeated", RESULT_JSON}, {"RevertedRows", "reverted_rows", RESULT_NUMBER},
+        {"SkippedRows", "skipped_rows", RESULT_NUMBER},
+        {"SkippedKeys", "skipped_keys", RESULT_JSON}})
 
 /* ---- Retention ---- */
 

@@ -46,12 +46,18 @@ static int check_precommitted(const struct state *state, const struct table *tab
                    table->name, txn->id, narrows ? "columns" : "partitions", parent);
 }
 
-static int check_limits(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+static int check_limits(const struct state *state, const struct table *table, version_t parent, struct tg_errmsg *msg)
 {
+    const struct hidden_loads *hidden = &table->retention.hidden;
+
     if (table->retention.restore_count == RESTORES_MAX)
         return tg_fail(msg, TG_REFUSED,
                        "table %s retains too many restores (limit %d); clean it first", table->name,
                        RESTORES_MAX);
+    if (hidden->count + hidden_loads_restored(hidden, parent) > HIDDEN_LOADS_MAX)
+        return tg_fail(msg, TG_REFUSED,
+                       "table %s retains too many reverted loads (limit %d); clean it first",
+                       table->name, HIDDEN_LOADS_MAX);
     return txn_check_unpublished(state, table, msg);
 }
 
@@ -64,7 +70,7 @@ static int check_restore(const struct state *state, const struct table *table,
                        "could not restore table %s: its current version is %" PRIu64
                        ", not %" PRIu64,
                        table->name, table->committed, command->if_version);
-    int err = check_limits(state, table, msg);
+    int err = check_limits(state, table, parent, msg);
     if (err == 0 && table_schema_at(table, parent) != &table->schema)
         err = txn_check_state_growth(state, msg); /* the current schema joins the history */
     if (err == 0)
@@ -104,6 +110,7 @@ static void commit_restore(struct state *state, struct table *table, version_t p
     retention->restores = tg_must_reallocarray(retention->restores, retention->restore_count + 1,
                                                sizeof *retention->restores);
     retention->restores[retention->restore_count++] = (struct restore){table->committed, parent};
+    hidden_loads_restore(&retention->hidden, parent, table->committed);
     txn_report(txn, result);
     result->table = table->id;
     result->time_us = txn->commit_us;
@@ -121,7 +128,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
                        " restored other columns of table %s, which may not hold its rows; restore "
                        "version %" PRIu64 " instead",
                        partition->name, table->history.narrowed, table->name, last);
-    int err = check_limits(state, table, &result->msg);
+    int err = check_limits(state, table, table->committed, &result->msg);
     if (err != 0)
         return err;
     commit_restore(state, table, table->committed, result);

@@ -8,6 +8,7 @@
 #include "common/base/invariant.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/instants.h"
+#include "coordinator/apply/revert.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/users.h"
 #include "coordinator/state/horizon.h"
@@ -279,6 +280,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     forget_restores(&table->retention);
     TG_CHECK_INVARIANTS(table_retention_check(&table->retention, table->visible));
     partitions_remove_unused(state, table);
+    revert_forget(table);
     table_expire_schemas(table);
     return 0;
 }

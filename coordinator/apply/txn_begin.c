@@ -14,6 +14,7 @@
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/auto_increment.h"
 #include "coordinator/state/rebucket.h"
+#include "coordinator/state/revert.h"
 
 enum { OVERWRITTEN_NAMES_BYTES_MAX = 128 * 1024 /* of a transaction */ };
 
@@ -137,6 +138,8 @@ int txn_check_begin(const struct state *state, const struct command_begin *comma
         err = txn_check_condition_early(table, &command->intent.condition, msg);
     if (err == 0 && table != NULL && command->intent.staged != 0)
         err = rebucket_check_load(state, table, command->intent.staged, 0, msg);
+    if (err == 0 && table != NULL && command->intent.revert.version != 0)
+        err = revert_check_plan(table, &command->intent.revert, msg);
     *found_database = database;
     *found_table = table;
     return err;

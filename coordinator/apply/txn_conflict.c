@@ -167,7 +167,10 @@ static int check_table(const struct state *state, const struct txn *txn, const s
     }
     if (check_condition(state, txn, table, &earliest, msg) != 0)
         return TG_CONFLICT;
-    return table->occ ? check_concurrent_writes(state, txn, table, seen, msg) : 0;
+    /* The rows of a revert give way to concurrent writes by themselves. */
+    if (!table->occ || (txn->load_count > 0 && txn->loads[0].intent.revert.version != 0))
+        return 0;
+    return check_concurrent_writes(state, txn, table, seen, msg);
 }
 
 int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)

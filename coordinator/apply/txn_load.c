@@ -10,6 +10,7 @@
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/load_lease.h"
 #include "coordinator/apply/rebucket.h"
+#include "coordinator/apply/revert.h"
 #include "coordinator/apply/txn_begin.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
@@ -212,6 +213,10 @@ static int check_done(const struct state *state, const struct txn *txn,
         err = message->finish == LOAD_FINISH_COMMIT
                   ? rebucket_check_load(state, table, load->intent.staged, txn->id, msg)
                   : tg_fail(msg, TG_INVALID, "a rebucketing must commit at once");
+    if (err == 0 && load->intent.revert.version != 0)
+        err = message->finish == LOAD_FINISH_COMMIT
+                  ? revert_check_plan(table, &load->intent.revert, msg)
+                  : tg_fail(msg, TG_INVALID, "a revert must commit at once");
     if (err == 0 && command->batch.job != 0)
         err = message->finish == LOAD_FINISH_COMMIT
                   ? load_job_check_batch(state, &command->batch, msg)
@@ -252,6 +257,8 @@ static int record_done(struct state *state, struct txn *txn,
             load_job_add_batch(state, &command->batch);
         if (load->intent.staged != 0)
             rebucket_swap(state, table, txn);
+        if (load->intent.revert.version != 0)
+            revert_commit(table, &load->intent.revert);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }

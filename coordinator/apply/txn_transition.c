@@ -224,11 +224,13 @@ struct txn *txn_commit_restore(struct state *state, struct table *table, version
 static void record_replacement(struct table *table, const struct txn_table_ref *ref)
 {
     bool whole_table = table_last_truncation(table, table->visible) == table->visible;
+    bool undoes_revert = ref->restore && !hidden_loads_agree(&table->retention.hidden, ref->parent,
+                                                             ref->version - 1);
     table->row_estimate = 0;
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
         partition->peak_rows = MAX(partition->peak_rows, partition->row_estimate);
-        if (ref->restore && (partition->emptied > ref->parent ||
+        if (ref->restore && (undoes_revert || partition->emptied > ref->parent ||
                              partition_is_dropped_at(partition, table->visible - 1)))
             partition->row_estimate = partition->peak_rows;
         if (whole_table || partition_is_dropped_at(partition, table->visible) ||

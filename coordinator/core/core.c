@@ -105,6 +105,7 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->consensus = env->consensus;
     dispatch->clock = env->clock;
     dispatch->archive = env->archive;
+    dispatch->network = env->network;
     dispatch->members = members_calls_open(env->consensus, env->network, env->clock,
                                            core->options.self, &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);

@@ -15,6 +15,7 @@
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/health/health.h"
 #include "coordinator/health/peer_status.h"
+#include "coordinator/link/network.h"
 #include "coordinator/ops/query_waits.h"
 #include "coordinator/ops/query_workers.h"
 
@@ -30,6 +31,7 @@ struct query_context {
     const struct health *health;
     struct clock *clock;
     struct archive_store *archive;
+    struct network *network;       /* if NULL, reverts fail */
     struct query_waits *waits;     /* if NULL, a change responds once it is in the log */
     struct query_workers *workers; /* if NULL, their work is done on the calling thread */
     struct query_growth *growth;   /* may be NULL */

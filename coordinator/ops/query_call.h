@@ -50,6 +50,11 @@ struct query_call {
         struct load_job job;
         struct buf response;
     } draft;
+    struct {
+        version_t target;
+        bool is_repeated; /* an earlier request began it */
+        bool is_recount;  /* the participant was asked about the committed revert */
+    } revert;
     struct msg_node_admin node_admin;
     struct msg_declare_lost_reply lost; /* owned */
     uint32_t lost_proposed;

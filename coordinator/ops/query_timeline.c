@@ -208,6 +208,8 @@ static void print_instant(const struct state *state, const struct instant *insta
                     instant_find_table(instant, view.table), out);
     if (instant->action == INSTANT_RESTORE)
         json_member_uint(out, "restored_version", instant->tables[0].parent);
+    if (instant->action == INSTANT_REVERT)
+        json_member_uint(out, "reverted_version", instant->tables[0].parent);
     print_str_or_null(out, "label", instant->label);
     print_str_or_null(out, "user", instant->user);
     if (instant->txn != 0) {

@@ -73,10 +73,18 @@ void clean_plan_record(const struct clean_view *view, const struct table *table,
         else if (retention_keeps(issued, pin->version))
             retention_add(record, pin->version);
     }
-    /* Last and newest first, because keeping a version can lower the horizon. */
-    for (uint32_t i = table->retention.restore_count; i-- > 0;)
-        if (table->retention.restores[i].version > record->horizon)
-            retention_add(record, table->retention.restores[i].parent);
+    /* Last and until nothing changes, because keeping a version can lower the horizon. */
+    for (version_t before = UINT64_MAX; record->horizon < before;) {
+        const struct table_retention *retention = &table->retention;
+
+        before = record->horizon;
+        for (uint32_t i = retention->revert_count; i-- > 0;)
+            if (revert_excludes_horizon(&retention->reverts[i], record->horizon))
+                keep_stored_onward(record, issued, retention->reverts[i].read);
+        for (uint32_t i = retention->restore_count; i-- > 0;)
+            if (retention->restores[i].version > record->horizon)
+                retention_add(record, retention->restores[i].parent);
+    }
 }
 
 /* ---- Steps ---- */

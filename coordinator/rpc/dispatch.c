@@ -124,6 +124,7 @@ static struct query_context context_of(const struct dispatch *dispatch)
                                   .health = dispatch->health,
                                   .clock = dispatch->clock,
                                   .archive = dispatch->archive,
+                                  .network = dispatch->network,
                                   .waits = dispatch->waits,
                                   .workers = dispatch->workers,
                                   .growth = dispatch->growth,

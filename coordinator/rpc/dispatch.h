@@ -45,6 +45,7 @@ struct dispatch {
     struct health *health;
     struct clock *clock;
     struct archive_store *archive;
+    struct network *network;
     struct query_waits *waits;
     struct query_workers *workers; /* this and the next may be NULL; see struct query_context */
     struct query_growth *growth;

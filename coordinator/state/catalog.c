@@ -457,6 +457,7 @@ version_t table_add_version(struct table *table, bool truncate)
         table->truncations = tg_must_reallocarray(
             table->truncations, table->truncation_count + (size_t)1, sizeof *table->truncations);
         table->truncations[table->truncation_count++] = table->committed;
+        hidden_loads_restore(&table->retention.hidden, 0, table->committed);
     }
     return table->committed;
 }

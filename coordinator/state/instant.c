@@ -114,6 +114,17 @@ static void describe_restore(const struct table *table, const struct instant_tab
     }
 }
 
+static void describe_revert(const struct revert_intent *plan, struct instant *instant)
+{
+    instant->action = INSTANT_REVERT;
+    instant->tables[0].parent = plan->version;
+    instant->tables[0].rows = 0;
+    for (uint32_t i = 0; i < plan->partition_count; i++)
+        instant->tables[0].rows += plan->partitions[i].rows;
+    if (instant->reason[0] == '\0')
+        snprintf(instant->reason, sizeof instant->reason, "of version %" PRIu64, plan->version);
+}
+
 void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant)
 {
     *instant = (struct instant){.action = load_action(catalog, txn),
@@ -148,6 +159,8 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
         at = add_published(catalog, txn, at, instant);
     if (txn->state == TXN_PREPARE && txn->load_count > 0 && txn->loads[0].intent.staged != 0)
         instant->action = INSTANT_CLUSTERING;
+    if (txn->load_count > 0 && txn->loads[0].intent.revert.version != 0)
+        describe_revert(&txn->loads[0].intent.revert, instant);
     if (txn->state == TXN_ABORTED)
         instant->action = INSTANT_ROLLBACK;
     if (txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED) {
@@ -179,7 +192,8 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_CLUSTERING] = "clustering",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
-                                                          [INSTANT_COMMIT] = "commit"};
+                                                          [INSTANT_COMMIT] = "commit",
+                                                          [INSTANT_REVERT] = "revert"};
 
     return names[action];
 }

@@ -22,6 +22,7 @@ enum instant_action {
     INSTANT_INDEXING,
     INSTANT_RESTORE,
     INSTANT_CLUSTERING,
+    INSTANT_REVERT, /* since feature level 2; Hudi has none */
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
@@ -46,7 +47,7 @@ RECORD_DECLARE(instant_stats, INSTANT_STATS_FIELDS);
     F(ADDED(UINT(uint64_t)), input_bytes)                                                       \
     F(ADDED(UINT(uint32_t)), rowsets)                                                           \
     F(ADDED(UINT(uint32_t)), partitions) /* changed, listed or not; 0 if it is unpartitioned */ \
-    F(ADDED(UINT(version_t)), parent)    /* the version that a restore returned to */
+    F(ADDED(UINT(version_t)), parent)    /* that a restore returned to or a revert undid */
 RECORD_DECLARE(instant_table, INSTANT_TABLE_FIELDS);
 
 /* Stored: append only. */

@@ -224,6 +224,20 @@ static struct read_point_version *find_version(struct msg_read_point_reply *repl
     return &reply->versions[reply->version_count - 1 - (reply->version - version)];
 }
 
+static void mark_reverts(const struct table_retention *retention,
+                         struct msg_read_point_reply *reply)
+{
+    for (uint32_t i = retention->revert_count;
+         i-- > 0 && retention->reverts[i].version > reply->after;) {
+        struct read_point_version *entry = find_version(reply, retention->reverts[i].version);
+
+        if (entry != NULL) {
+            entry->kind = VERSION_REVERT;
+            entry->load = retention->reverts[i].load;
+        }
+    }
+}
+
 /* Flags the version if the feed includes it. */
 static bool mark_replacement(struct msg_read_point_reply *reply, version_t version)
 {
@@ -359,6 +373,11 @@ static int fill_table(const struct table *table, const struct msg_read_point *me
         return TG_NOMEM;
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
+    if (reply->version_count > 0)
+        mark_reverts(&table->retention, reply);
+    hidden_loads_copy(&table->retention.hidden,
+                      message->with_changes ? reply->after : reply->version, reply->version,
+                      &reply->hidden);
     reply->partitions = partition_map_like(&table->partitions);
     table_map_columns(table, &reply->schema, reply->distribution, reply->distribution_count);
     table_map_columns(table, &reply->schema, reply->partitions.columns,

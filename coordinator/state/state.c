@@ -60,6 +60,7 @@ static uint64_t unfinished_bytes(const struct txn_list *list)
         for (const struct txn_load *load = txn->loads;
              load != NULL && load < txn->loads + txn->load_count; load++)
             bytes += sizeof *load + load->tablet_count * sizeof *load->tablets +
+                     load->intent.revert.partition_count * sizeof(struct revert_partition) +
                      malloc_usable_size(load->intent.partitions); /* without reading it */
     }
     return bytes;

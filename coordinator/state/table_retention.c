@@ -20,6 +20,13 @@ const char *table_retention_check(const struct table_retention *retention, versi
         REQUIRE(restore->parent < restore->version, "a restore does not follow its parent");
         REQUIRE(i == 0 || restore[-1].version < restore->version, "the restores are out of order");
     }
+    for (uint32_t i = 0; i < retention->revert_count; i++) {
+        const struct revert *revert = &retention->reverts[i];
+        REQUIRE(revert->load <= revert->target && revert->target <= revert->read &&
+                    revert->read < revert->version,
+                "a revert does not follow its target");
+        REQUIRE(i == 0 || revert[-1].version < revert->version, "the reverts are out of order");
+    }
     REQUIRE(table_retention_allows(retention, &retention->issued),
             "the retention record lets replicas delete a version that is needed");
     return NULL;
@@ -27,6 +34,7 @@ const char *table_retention_check(const struct table_retention *retention, versi
 
 RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
 RECORD_DEFINE(restore, RESTORE_FIELDS, );
+RECORD_DEFINE(revert, REVERT_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
 RECORD_DEFINE(rebucket, REBUCKET_FIELDS, );
 RECORD_DEFINE(table_action, TABLE_ACTION_FIELDS, );
@@ -73,6 +81,14 @@ const struct restore *restore_find(const struct table_retention *retention, vers
                    sizeof *retention->restores, compare_restore);
 }
 
+const struct revert *revert_find(const struct table_retention *retention, version_t version)
+{
+    for (uint32_t i = retention->revert_count; i-- > 0;)
+        if (retention->reverts[i].version == version)
+            return &retention->reverts[i];
+    return NULL;
+}
+
 struct hold *hold_find(const struct table_retention *retention, const char *name)
 {
     for (uint32_t i = 0; i < retention->hold_count; i++)
@@ -115,6 +131,9 @@ bool table_retention_allows(const struct table_retention *retention, const struc
         if (retention->restores[i].version > record->horizon &&
             !retention_keeps(record, retention->restores[i].parent))
             return false;
+    for (uint32_t i = 0; i < retention->revert_count; i++)
+        if (revert_excludes_horizon(&retention->reverts[i], record->horizon))
+            return false;
     return record->horizon <= retention->horizon;
 }
 
@@ -124,5 +143,7 @@ size_t table_retention_bytes(const struct table_retention *retention)
            retention->savepoint_count * sizeof *retention->savepoints +
            retention->hold_count * sizeof *retention->holds +
            retention->restore_count * sizeof *retention->restores +
+           retention->revert_count * sizeof *retention->reverts +
+           retention->hidden.count * sizeof *retention->hidden.list +
            retention->action_count * sizeof *retention->actions;
 }

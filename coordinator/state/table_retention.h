@@ -8,6 +8,7 @@
 #ifndef TG_COORDINATOR_STATE_TABLE_RETENTION_H
 #define TG_COORDINATOR_STATE_TABLE_RETENTION_H
 
+#include "common/catalog/hidden_loads.h"
 #include "common/catalog/retention.h"
 
 enum {
@@ -16,6 +17,7 @@ enum {
     SAVEPOINTS_MAX = 512, /* this and the following are per table */
     HOLDS_MAX = 512,
     RESTORES_MAX = 4096,
+    REVERTS_MAX = 4096,
     ACTIONS_PER_KIND_MAX = 32
 };
 
@@ -42,6 +44,14 @@ RECORD_DECLARE(hold, HOLD_FIELDS);
     F(UINT(version_t), version) \
     F(UINT(version_t), parent)
 RECORD_DECLARE(restore, RESTORE_FIELDS);
+
+/* `version` undoes `target`. */
+#define REVERT_FIELDS(F)                                                                      \
+    F(UINT(version_t), version)                                                               \
+    F(UINT(version_t), target)                                                                \
+    F(UINT(version_t), load) /* DUPLICATE: whose rows it hides or shows again; otherwise 0 */ \
+    F(UINT(version_t), read) /* UNIQUE: its rows depend on the tombstones above this version */
+RECORD_DECLARE(revert, REVERT_FIELDS);
 
 enum action_kind {
     ACTION_COMPACT,
@@ -84,19 +94,22 @@ RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
 RECORD_DECLARE(table_action, TABLE_ACTION_FIELDS);
 
 /* The lists are owned, and in order of creation. */
-#define TABLE_RETENTION_FIELDS(F)                                                              \
-    F(UINT(uint64_t), seconds) /* the table properties */                                      \
-    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                \
-    F(UINT(version_t), horizon)                                                                \
-    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */               \
-    F(RECORD(retention), issued)                                                               \
-    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                    \
-    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                        \
-    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)  \
-    /* The restores above issued.horizon, and the version of the last one before them or 0. */ \
-    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                     \
-    F(ADDED(UINT(version_t)), expired_restore)                                                 \
-    F(ADDED(UINT(uint64_t)), clustering_loads) /* the table property */
+#define TABLE_RETENTION_FIELDS(F)                                                                            \
+    F(UINT(uint64_t), seconds) /* the table properties */                                                    \
+    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                              \
+    F(UINT(version_t), horizon)                                                                              \
+    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */                             \
+    F(RECORD(retention), issued)                                                                             \
+    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                                  \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                                      \
+    F(LIST(RECORD(table_action), action_count, (ACTION_KINDS)*ACTIONS_PER_KIND_MAX), actions)                \
+    /* The restores above issued.horizon. */                                                                 \
+    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                                   \
+    /* The last restore, or revert with rows, up to it; or 0. A replica must bind that to adopt `issued`. */ \
+    F(ADDED(UINT(version_t)), expired_restore)                                                               \
+    F(ADDED(UINT(uint64_t)), clustering_loads)                         /* the table property */              \
+    F(ADDED(LIST(RECORD(revert), revert_count, REVERTS_MAX)), reverts) /* above issued.horizon */            \
+    F(ADDED(RECORD(hidden_loads)), hidden)
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
 /* See base/invariant.h. `visible` is the table's latest version. A snapshot that violates this is refused, so
@@ -110,6 +123,7 @@ const struct savepoint *savepoint_of_version(const struct table_retention *reten
 /* Considers only savepoints below the horizon. */
 const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
 const struct restore *restore_find(const struct table_retention *retention, version_t version);
+const struct revert *revert_find(const struct table_retention *retention, version_t version);
 struct hold *hold_find(const struct table_retention *retention, const char *name);
 struct table_action *table_action_find(const struct table_retention *retention, uint64_t id);
 uint32_t table_action_count(const struct table_retention *retention, enum action_kind kind);
@@ -121,7 +135,13 @@ static inline bool table_action_covers(const struct table_action *action, partit
 
 /* The lowest of `horizon` and the versions of all holds. */
 version_t holds_limit(const struct table_retention *retention, version_t horizon);
-/* Whether the record keeps every version that is still readable, and the parents that it must. */
+/* Whether a retention record with this horizon would let replicas drop tombstones that the revert's rows
+ * depend on, before they have applied those (rule 27). */
+static inline bool revert_excludes_horizon(const struct revert *revert, version_t horizon)
+{
+    return revert->load == 0 && revert->read < horizon && horizon < revert->version;
+}
+/* Whether the record keeps every version that is still readable, and what restores and reverts need. */
 bool table_retention_allows(const struct table_retention *retention,
                             const struct retention *record);
 /* Memory of the lists. */

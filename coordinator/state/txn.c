@@ -113,7 +113,8 @@ bool txn_can_be_bound(const struct txn *txn, const struct catalog *catalog, tabl
 bool txn_only_adds_rows(const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->load_count; i++) {
-        if (txn->loads[i].intent.overwrite || txn->loads[i].intent.staged != 0)
+        const struct load_intent *intent = &txn->loads[i].intent;
+        if (intent->overwrite || intent->staged != 0 || intent->revert.version != 0)
             return false;
     }
     return txn->load_count > 0;

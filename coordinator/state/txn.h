@@ -116,7 +116,7 @@ bool txn_is_published(const struct txn *txn, const struct catalog *catalog);
 /* True if a committed transaction is not published and each of its rowsets in the tablet has a sealed
  * copy. */
 bool txn_can_be_bound(const struct txn *txn, const struct catalog *catalog, tablet_id tablet);
-/* True if an unfinished transaction has loads, and none overwrites or rebuckets. */
+/* True if an unfinished transaction has loads, and none overwrites, rebuckets or reverts. */
 bool txn_only_adds_rows(const struct txn *txn);
 /* How much of a table the loads of an unfinished transaction replace. */
 enum overwrite { OVERWRITE_NONE, OVERWRITE_PARTITIONS, OVERWRITE_TABLE };

@@ -882,6 +882,45 @@ paths:
                   - {properties: {data: {$ref: '#/components/schemas/Dropped'}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/{table}/_revert:
+    post:
+      operationId: revert
+      tags: [Timeline]
+      summary: Commit a version without the effect of one load
+      x-requires: [ALTER_PRIV, LOAD_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - name: version
+          in: query
+          description: The version to revert
+          schema: {type: integer, format: int64}
+          example: 1
+        - name: label
+          in: query
+          description: Instead, the label of the load that made it
+          schema: {type: string}
+        - {name: dry_run, in: query, description: Only counts, schema: {type: boolean}}
+        - name: list
+          in: query
+          description: Returns up to so many skipped keys, which needs SELECT_PRIV
+          schema: {type: integer, format: int64}
+        - name: offset
+          in: query
+          description: Leaves out so many of them
+          schema: {type: integer, format: int64}
+        - $ref: '#/components/parameters/wait_for_job'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Revert'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/{table}/_restore:
     post:
       operationId: restore
@@ -1886,6 +1925,7 @@ components:
           - replacecommit
           - rollback
           - restore
+          - revert
           - savepoint
           - compaction
           - logcompaction
@@ -2110,6 +2150,7 @@ components:
             - replacecommit
             - rollback
             - restore
+            - revert
             - savepoint
             - compaction
             - logcompaction
@@ -2135,6 +2176,7 @@ components:
           items: {$ref: '#/components/schemas/TableChange'}
           description: In the timeline of a database
         restored_version: {type: integer, format: int64}
+        reverted_version: {type: integer, format: int64}
         label: {type: [string, 'null']}
         user: {type: [string, 'null']}
         transaction_state: {$ref: '#/components/schemas/TransactionState'}
@@ -2244,6 +2286,16 @@ components:
         expires_in: {type: integer, format: int64, description: Seconds}
     Recovered: {type: object, properties: {recovered: {type: string}}}
     Purged: {type: object, properties: {purged: {type: string}}}
+    Revert:
+      type: object
+      properties:
+        state: {type: string, enum: [DRY_RUN, INFLIGHT, COMPLETED]}
+        version: {type: integer, format: int64}
+        reverted_version: {type: integer, format: int64}
+        repeated: {type: boolean}
+        reverted_rows: {type: integer, format: int64}
+        skipped_rows: {type: integer, format: int64}
+        skipped_keys: {type: array, items: {type: object, additionalProperties: true}}
     Tables:
       type: object
       properties:

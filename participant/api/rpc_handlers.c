@@ -305,8 +305,11 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     case MSG_SQL_OPEN:
     case MSG_SQL_FETCH:
     case MSG_SQL_CLOSE:
+    case MSG_REVERT:
         if (atomic_load(&handlers->stopping))
             rpc_request_fail(request, TG_UNREACHABLE, "node is shutting down");
+        else if (rpc_request_type(request) == MSG_REVERT)
+            sql_service_revert(handlers->sql, request);
         else
             sql_service_handle(handlers->sql, request);
         break;

@@ -272,6 +272,29 @@ static int take_versions(struct compaction *work, struct version_view rowsets, u
     return inputs->list.err != 0 || spans->err != 0 ? TG_NOMEM : 0;
 }
 
+/* Whether a version above `flushed` may have rows that depend on expired tombstones (rule 27). */
+static bool awaits_revert(const struct compaction *work, version_t flushed)
+{
+    const struct tablet_state *state = &work->state;
+    const version_t horizon = state->manifest->retention.horizon;
+
+    if (horizon == 0)
+        return false;
+    if (work->lacks_tail || changelog_tail_is_packed(state))
+        return true;
+    const struct version_view tail = rowsets_between(state, flushed, UINT64_MAX);
+    bool found = false;
+    for (uint32_t i = 0; i < tail.count && !found; i++) {
+        struct rowset_reader reader;
+
+        found = rowset_reader_open_version(state->store, state->tablet, tail.rowsets[i].version,
+                                           tail.rowsets[i].rowset, &reader) != 0 ||
+                (reader.meta->unless_after != 0 && reader.meta->unless_after < horizon);
+        rowset_reader_close(&reader);
+    }
+    return found;
+}
+
 static int add_previous_images(struct compaction *work, struct inputs *inputs)
 {
     struct buf previous = BUF_INIT;
@@ -335,6 +358,7 @@ static int build_flush(struct compaction *work, uint32_t rowsets_max, bool recla
 
     build.part_failed = &part_failed;
     build.reclaims = reclaims;
+    build.keeps_tombstones = edit->keyed && edit->run.base && awaits_revert(work, edit->flushed);
     if (!inputs.cost.lookups && build.rows <= (uint64_t)build.input_count * BATCH_ROWSET_ROWS)
         build.batch = work->batch;
     if (err == 0)
@@ -373,6 +397,7 @@ static int flush_expired(struct compaction *work)
 void compaction_prepare_flush(struct compaction *work)
 {
     work->prepared = tg_must_calloc(1, sizeof *work->prepared);
+    work->lacks_tail = changelog_tail_is_packed(&work->state);
     work->err = changelog_load_tail(&work->state, work->state.visible, FLUSH_ROWSETS_MAX);
     if (work->err == 0)
         work->err = compaction_tail_has(&work->state, UINT64_MAX)
@@ -467,6 +492,8 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
                 .base = runs->base},
         .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
+    const bool keeps_tombstones = work->state.manifest->keyed && runs->base &&
+                                  awaits_revert(work, work->state.manifest->flushed);
     int err = 0;
 
     if (runs->bulk)
@@ -480,6 +507,7 @@ static int merge_runs(struct compaction *work, struct merge_plan plan)
     }
     struct run_build build = describe_build(work, &inputs, group.top);
     build.reclaims = plan.cleans;
+    build.keeps_tombstones = keeps_tombstones;
     build.filtered = runs->parent != 0;
     build.garbage_bytes = plan.garbage_bytes;
     build.copies_blocks = plan.tiered;

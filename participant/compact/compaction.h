@@ -27,6 +27,7 @@ struct compaction {
     uint32_t feature_level;    /* that the cluster has reached, or a lower one */
     struct flush_batch *batch; /* for flushes of small rowsets; may be NULL */
     struct tablet_state state;
+    bool lacks_tail;        /* state.map may end before the tail does */
     struct flush *prepared; /* private */
     /* Results. */
     int err; /* of compaction_commit_flushes */

@@ -125,7 +125,7 @@ static void plan_cleaning(struct builder *b)
     run->expired_columns = garbage_count_columns(retention);
     /* Any other run's tombstones may hide images in the runs before it. With a sequence column,
      * they also hide rows that are yet to be loaded. */
-    bool purges = run->base && !b->schema.has_sequence;
+    bool purges = run->base && !b->schema.has_sequence && !b->build->keeps_tombstones;
     run->purged = purges ? retention->horizon : 0;
     b->cleans = !b->build->splits && (retention->horizon > run->first || run->purged > 0);
     b->hash = (struct history_hash){

@@ -25,6 +25,7 @@ struct run_build {
     const struct retention *retention;
     /* The last version that will read the run, or UINT64_MAX. Later images are dropped. */
     version_t top;
+    bool keeps_tombstones; /* even expired ones */
     bool splits; /* DUPLICATE: takes exactly the rows of the run's versions, expired or not */
     /* If not NULL, small parts may be appended to it instead of written (run_store_defer). */
     struct buf *deferred;

@@ -490,7 +490,8 @@ static struct msg_txn_begin make_begin(const struct load *load)
     copy_text(message.table, sizeof message.table, load->request.table);
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
-    message.all_partitions = load->state == EXTENDING || options->partitions != NULL;
+    message.all_partitions = load->state == EXTENDING || options->partitions != NULL ||
+                             options->intent.revert.version != 0;
     if (load->state == EXTENDING) {
         message.planned_table = load->pipeline.plan.table;
         message.create = *load->fetch->create;

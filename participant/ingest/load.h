@@ -123,8 +123,9 @@ struct load_result {
     uint64_t commit_ms; /* committing and publishing; 0 with two-phase commit */
 };
 
-/* Takes complete rows: one vector for each stored column. An error ends the load. */
-typedef int load_add_rows(void *load, const struct vector *columns, uint32_t rows);
+/* Takes complete rows of one partition: one vector for each stored column. An error ends the load. */
+typedef int load_add_rows(void *load, partition_id partition, const struct vector *columns,
+                          uint32_t rows);
 
 /* Everything that a request points to must stay valid until done is called. */
 struct load_request {
@@ -140,8 +141,8 @@ struct load_request {
     table_id expected_table;
     uint32_t expected_schema;
 
-    /* Optional; called on the worker instead of reading `source`. Supplies stored rows for the plan's only
-     * partition. They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */
+    /* Optional; called on the worker instead of reading `source`. Supplies stored rows.
+     * They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */
     int (*copy)(void *data, const struct schema *schema, load_add_rows *add, void *load,
                 struct tg_errmsg *msg);
     /* Optional; called once on the loop. Asks the caller to buffer the input and then call

@@ -490,15 +490,25 @@ static int write_rows(struct load_pipeline *pipeline)
     return err == 0 ? seal(pipeline) : err;
 }
 
-static int add_copied(void *data, const struct vector *columns, uint32_t rows)
+static int add_copied(void *data, partition_id id, const struct vector *columns, uint32_t rows)
 {
     struct load_pipeline *pipeline = data;
     const struct row_batch batch = {.columns = (struct vector *)columns,
                                     .column_count = schema_stored_count(&pipeline->plan.schema),
                                     .rows = rows,
                                     .count = rows};
-    int err = tablet_router_add(&pipeline->router, &batch, NULL, memory_share(pipeline));
+    const struct partition_map *map = &pipeline->plan.partitions;
+    const struct partition *partition = partition_by_id(map, id);
 
+    if (partition == NULL)
+        return tg_fail(&pipeline->msg, TG_CONFLICT, "a partition was dropped during the load");
+    uint32_t *indexes = memory_alloc(rows * sizeof *indexes);
+    if (indexes == NULL)
+        return TG_NOMEM;
+    for (uint32_t i = 0; i < rows; i++)
+        indexes[i] = (uint32_t)(partition - map->list);
+    int err = tablet_router_add(&pipeline->router, &batch, indexes, memory_share(pipeline));
+    memory_free(indexes);
     if (err == 0)
         err = adapt_to_memory(pipeline);
     return err != 0 ? err : check_worker(pipeline, &pipeline->msg);
@@ -509,8 +519,9 @@ static int copy_rows(struct load_pipeline *pipeline)
     for (uint32_t i = 0; i < pipeline->plan.schema.column_count; i++)
         pipeline->plan.schema.columns[i].rule = RULE_REPLACE;
     pipeline->msg.text[0] = 0;
-    int err = pipeline->plan.partitions.count == 1 ? open_output(pipeline) : TG_INVALID;
+    int err = open_output(pipeline);
 
+    pipeline->router.unless_after = pipeline->options->intent.revert.read;
     if (err == 0)
         err = replicator_follow_plan(pipeline->replicator);
     if (err == 0)

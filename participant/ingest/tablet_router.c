@@ -88,7 +88,11 @@ static int open_writer(const struct tablet_router *r, tablet_id tablet,
     writer->meta.txn = r->plan->txn;
     writer->meta.schema_id = r->plan->schema.id;
     writer->meta.load_no = r->plan->load_no;
-    return err;
+    writer->meta.unless_after = r->unless_after;
+    /* Rules make reads and flushes look up the previous image of each key. */
+    if (r->unless_after != 0 && writer->meta.rules.len == 0)
+        buf_append_u8(&writer->meta.rules, RULE_REPLACE);
+    return err != 0 ? err : writer->meta.rules.err;
 }
 
 static int open_output(struct tablet_router *r, uint32_t bucket)

@@ -44,11 +44,12 @@ struct tablet_router {
     const struct msg_txn_begin_reply *plan; /* borrowed */
     tablet_router_emit *emit;
     void *ctx;
+    version_t unless_after; /* for the rowsets' metadata; set it before the first row */
     size_t memory;       /* bytes in the tablets' memtables */
     size_t memory_limit; /* of the last batch */
     uint64_t rows;       /* added so far */
-    uint32_t
-        outputs_max; /* the caller may lower it; more tablets must share a block, or fail with TG_LIMIT */
+    /* The caller may lower it; more tablets must share a block, or fail with TG_LIMIT. */
+    uint32_t outputs_max;
     uint32_t bucket_count;
     struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
     uint32_t *touched;              /* buckets with an output, in order of their first row */

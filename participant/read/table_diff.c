@@ -187,6 +187,9 @@ static void choose_tablets(struct merge *m)
     const struct table_read *read = &m->diff->read;
     const struct partition *partition = read->point->partitions.list;
     bool has_changelog = m->diff->before > 0 && m->diff->before >= read->point->changes_after;
+    /* A revert of a DUPLICATE table changes rows without writing any. */
+    bool is_logged = has_changelog && read->only_load == 0 &&
+                     hidden_loads_agree(&read->point->hidden, m->diff->before, m->diff->after);
 
     for (uint32_t i = 0; i < read->tablet_count; i++) {
         uint32_t tablet = read->tablets[i];
@@ -195,7 +198,7 @@ static void choose_tablets(struct merge *m)
             partition++;
         bool before = add_tablet(&m->before, partition, tablet);
         bool after = add_tablet(&m->after, partition, tablet);
-        m->only_written[tablet] = has_changelog && !m->diff->all_differ && before && after;
+        m->only_written[tablet] = is_logged && !m->diff->all_differ && before && after;
     }
 }
 

@@ -287,6 +287,7 @@ static int write_difference(struct table_feed *f, const char *action, bool only_
             diff.read.from = from;
     }
     f->action = action;
+    diff.read.only_load = f->version->load;
     if (err == 0)
         err = feed_page_may_block(f->page);
     if (err == 0 && diff.read.tablet_count > 0)
@@ -334,6 +335,8 @@ int table_feed_write_version(struct table_feed *f, uint32_t index)
 
     if (v->kind == VERSION_NO_ROWS)
         return check_token(f, TOKEN_NONE);
+    if (v->kind == VERSION_REVERT)
+        return write_difference(f, "revert", false);
     if (v->kind != VERSION_LOAD)
         return write_difference(f, v->kind == VERSION_RESTORE ? "restore" : "snapshot", false);
     int err = find_written(f);

@@ -152,18 +152,21 @@ static bool must_stop(const struct reader *r)
     return r->read->stop != NULL && atomic_load(r->read->stop);
 }
 
+static bool has_versions(const struct reader *r)
+{
+    return r->read->mode == READ_TABLET_CHANGES || r->read->with_versions;
+}
+
 static int refill(struct reader *r, struct input *input, uint32_t max, struct tg_errmsg *msg)
 {
-    bool changes = r->read->mode == READ_TABLET_CHANGES;
-
     input->row = 0;
     if (must_stop(r))
         return tg_fail(msg, TG_CANCELED, "read was canceled");
     /* A merge starts all of its inputs, but those of different partitions mostly take turns. */
     bool may_wait = !input->source.begun && r->input_count > OPEN_INPUTS_MAX;
-    int err =
-        tablet_source_next(&input->source, max, input->vectors,
-                           changes ? &input->vectors[r->columns.count] : NULL, &input->rows, msg);
+    int err = tablet_source_next(&input->source, max, input->vectors,
+                                 has_versions(r) ? &input->vectors[r->columns.count] : NULL,
+                                 &input->rows, msg);
     r->open_count -= input->open;
     input->open = !input->source.done && !may_wait && r->open_count < OPEN_INPUTS_MAX;
     r->open_count += input->open;
@@ -174,13 +177,11 @@ static int refill(struct reader *r, struct input *input, uint32_t max, struct tg
 
 static int emit(struct reader *r, const struct vector *vectors, uint32_t rows)
 {
-    bool changes = r->read->mode == READ_TABLET_CHANGES;
-
     if (must_stop(r))
         return TG_CANCELED;
     TG_CHECK(rows > 0 && rows <= r->left);
     r->left -= rows;
-    return r->rows(r->data, vectors, changes ? &vectors[r->columns.count] : NULL, rows);
+    return r->rows(r->data, vectors, has_versions(r) ? &vectors[r->columns.count] : NULL, rows);
 }
 
 static int run_unordered(struct reader *r, struct tg_errmsg *msg)
@@ -350,7 +351,7 @@ static int copy_column(struct vector *out, uint32_t column, const struct pick *p
 
 static int copy_picks(struct reader *r, const struct pick *picks, uint32_t count)
 {
-    uint32_t columns = r->columns.count + (r->read->mode == READ_TABLET_CHANGES);
+    uint32_t columns = r->columns.count + has_versions(r);
     int err = 0;
 
     for (uint32_t c = 0; c < columns && count > 0 && err == 0; c++)

@@ -60,6 +60,7 @@ struct table_read {
     bool include_deleted;
     bool all_tombstones; /* also those of expired versions, which a sequence column keeps */
     bool in_key_order;   /* merge the tablets instead of concatenating them */
+    bool with_versions;  /* READ_TABLET_ROWS: also the version that wrote each row */
     uint32_t tablet_count;
     const uint32_t *tablets;                /* ascending indexes into the point's; NULL = all */
     struct slice from, to;                  /* encoded keys: [from, to) */
@@ -72,13 +73,14 @@ struct table_read {
     /* Optional, per tablet of the point: whether this range applies. See MSG_READ_TABLET. */
     const bool *only_written;
     version_t written_after, written_until;
+    version_t only_load; /* see MSG_READ_TABLET */
     /* READ_TABLET_CHANGES: up to this many leading rows of the first version may be left out unread.
      * Needs zeroed stats, whose rows_skipped says how many were by the time of the first batch. */
     uint64_t skip_rows;
 };
 
-/* Receives a batch, valid during the call. versions is set only for READ_TABLET_CHANGES, whose rows
- * arrive in version order. A nonzero return ends the read with that error. */
+/* Receives a batch, valid during the call. versions is set only by with_versions and for
+ * READ_TABLET_CHANGES, whose rows arrive in version order. A nonzero return ends the read with that error. */
 typedef int table_reader_rows(void *data, const struct vector *columns,
                               const struct vector *versions, uint32_t rows);
 
@@ -98,7 +100,7 @@ int table_cursor_open(const struct table_reader_context *context, const struct t
 /* Accepts NULL. */
 void table_cursor_close(struct table_cursor *cursor);
 /* Returns up to `max` rows, which are valid until the next call; *rows is 0 at the end. `max` also
- * limits the read-ahead in each tablet. Fails as table_reader_run does. */
+ * limits the read-ahead in each tablet. If the columns include the key, any versions follow them. Fails as table_reader_run does. */
 int table_cursor_next(struct table_cursor *cursor, uint32_t max, const struct vector **columns,
                       uint32_t *rows, struct tg_errmsg *msg);
 

@@ -171,16 +171,16 @@ static int encode_rows(struct tablet_scan *cursor, const struct msg_read_tablet 
                        uint32_t *ids, uint32_t *rows, uint64_t *digest, struct buf *payload,
                        struct tg_errmsg *msg)
 {
-    bool changes = message->mode == READ_TABLET_CHANGES;
+    bool versions = msg_read_tablet_has_versions(message);
     uint32_t count = message->column_count;
     const struct vector *columns[COLUMNS_MAX + 3];
-    int err = tablet_scan_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
+    int err = tablet_scan_next(cursor, max, vectors, versions ? &vectors[count] : NULL, rows, msg);
 
     if (err != 0 || *rows == 0)
         return err;
     for (uint32_t i = 0; i < count; i++)
         ids[i] = message->columns[i];
-    if (changes)
+    if (versions)
         ids[count++] = COLUMN_ID_VERSION;
     for (uint32_t i = 0; i < count; i++)
         columns[i] = &vectors[i];

@@ -66,7 +66,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     version_t until = read->point->version;
     if (read->only_written != NULL && read->only_written[tablet - read->point->tablets]) {
         after = message->written_after = read->written_after;
-        until = message->written_until = read->written_until;
+        message->written_until = read->written_until;
+        until = MAX(until, read->written_until);
     }
     message->only_added = message->written_until != 0 && read->point->feature_level >= 2 &&
                           read->point->schema.key_model == KEY_DUPLICATE;
@@ -85,6 +86,11 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->columns = (uint32_t *)columns;
     message->include_deleted = read->include_deleted;
     message->in_key_order = read->in_key_order;
+    message->with_versions = read->with_versions;
+    if (read->mode == READ_TABLET_ROWS) {
+        message->hidden = read->point->hidden;
+        message->only_load = read->only_load;
+    }
     if (read->condition != NULL)
         message->condition = *read->condition;
     buf_append(&message->from, read->from.data, read->from.len);

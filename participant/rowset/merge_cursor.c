@@ -595,8 +595,13 @@ static bool has_image_key(const struct merge_cursor *c, uint32_t run)
 static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg)
 {
     struct run_cursor *r = &c->runs[run];
-    int err = run_cursor_fill(r, c->decoder, msg);
+    const version_t unless_after = r->reader->meta->unless_after;
 
+    if (unless_after != 0 && c->image.exists && c->image_version > unless_after) {
+        r->row++;
+        return 0;
+    }
+    int err = run_cursor_fill(r, c->decoder, msg);
     if (err != 0)
         return err;
     struct slice rules = r->rules;

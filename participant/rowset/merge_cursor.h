@@ -14,6 +14,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/catalog/hidden_loads.h"
 #include "common/catalog/schema.h"
 #include "common/types/vector.h"
 #include "participant/rowset/block_filter.h"
@@ -45,23 +46,24 @@ struct merge_input {
 struct merge_options {
     const struct schema *schema; /* must outlive the cursor */
     uint32_t column_count;
-    const uint32_t *columns; /* ids of the stored columns to return */
-    bool merge;              /* in key order */
-    bool newest_wins;        /* when merging, return only the newest row of each key */
-    bool include_deleted;    /* with newest_wins, also return rows with the delete sign... */
-    version_t deleted_after; /* ...if their version is above this one */
-    struct slice from, to;   /* encoded key range [from, to); empty: unbounded; copied */
-    version_t version;       /* parts return only the images visible at this version; 0: all */
-    version_t version_after; /* below `version`: and only those written above this one */
-    struct vector *ordinals; /* if not NULL, each row's ordinal is appended as BIGINT */
-    bool *part_failed;       /* if not NULL, set when an error comes from a run part */
+    const uint32_t *columns;    /* ids of the stored columns to return */
+    bool merge;                 /* in key order */
+    bool newest_wins;           /* when merging, return only the newest row of each key */
+    bool include_deleted;       /* with newest_wins, also return rows with the delete sign... */
+    version_t deleted_after;    /* ...if their version is above this one */
+    struct slice from, to;      /* encoded key range [from, to); empty: unbounded; copied */
+    version_t version;          /* parts return only the images visible at this version; 0: all */
+    version_t version_after;    /* below `version`: and only those written above this one */
+    struct version_list hidden; /* with `version`: and not those that these wrote; borrowed */
+    struct vector *ordinals;    /* if not NULL, each row's ordinal is appended as BIGINT */
+    bool *part_failed;          /* if not NULL, set when an error comes from a run part */
     /* When merging: `from` is a complete key and the only one in the range, and the inputs are ordered
      * by the versions of their visible rows. */
     bool single_key;
     /* When merging without newest_wins: so many inputs at the end, oldest first, are not returned.
      * They hold the images that precede the other inputs. */
     uint32_t previous_count;
-    uint64_t *ignored; /* if not NULL, counts the rows that apply_row ignores */
+    uint64_t *ignored; /* if not NULL, counts the rows that take no effect */
     /* When merging: if not NULL, only the keys that this merge has are returned, and blocks without
      * one are mostly not read. It is borrowed, and must not be used in any other way. */
     struct merge_cursor *only_keys;

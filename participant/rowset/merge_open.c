@@ -109,6 +109,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     c->plan.columns = c->columns;
     c->plan.version = c->options.version;
     c->plan.version_after = c->options.version_after;
+    c->plan.hidden = c->options.hidden;
     c->plan.has_ordinals = schema->key_model == KEY_DUPLICATE;
     c->plan.part_failed = c->options.part_failed;
     c->plan.filter = c->options.filter;

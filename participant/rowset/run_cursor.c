@@ -542,6 +542,19 @@ static uint32_t select_visible(const struct run_cursor *run, uint32_t *restrict 
     return count;
 }
 
+static uint32_t remove_hidden(const struct run_cursor *run, uint32_t *rows, uint32_t count)
+{
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const version_t version = run_cursor_hidden(run, RUN_VERSIONS, rows[i]);
+
+        rows[kept] = rows[i];
+        kept += !version_list_overlaps(run->plan->hidden, version, version);
+    }
+    return kept;
+}
+
 /* Whether the block's directory shows that run->version sees none of its images. */
 static bool is_invisible(const struct run_cursor *run)
 {
@@ -566,7 +579,8 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
     union type_value oldest, newest;
 
     if (!history && block_column_range(&run->bytes, versions, &oldest, &newest) &&
-        (version_t)oldest.i64 > run->plan->version_after && (version_t)newest.i64 <= version)
+        (version_t)oldest.i64 > run->plan->version_after && (version_t)newest.i64 <= version &&
+        !version_list_overlaps(run->plan->hidden, (version_t)oldest.i64, (version_t)newest.i64))
         return 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
     int err = 0;
@@ -574,6 +588,8 @@ static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
     if (rows == NULL)
         return TG_NOMEM;
     uint32_t count = select_visible(run, rows);
+    if (run->plan->hidden.count > 0)
+        count = remove_hidden(run, rows, count);
     run->row = count > 0 ? rows[0] : run->rows;
     run->rows = count > 0 ? rows[count - 1] + 1 : run->rows;
     if (count < run->rows - run->row) {

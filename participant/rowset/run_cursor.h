@@ -9,6 +9,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/catalog/hidden_loads.h"
 #include "common/types/ids.h"
 #include "common/types/vector.h"
 #include "participant/block/rowset_block.h"
@@ -38,6 +39,7 @@ struct run_plan {
     struct slice to;             /* encoded key, exclusive; empty = to the end */
     version_t version;           /* parts return only the images visible at this version; 0: all */
     version_t version_after;     /* with `version`: and only those written above this one */
+    struct version_list hidden;  /* with `version`: and not those that these versions wrote */
     struct block_filter *filter; /* may be NULL */
     bool has_ordinals;           /* parts have an ordinal column */
     /* When resuming, parts skip the rows below this key that precede (version, ordinal). */

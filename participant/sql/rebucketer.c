@@ -40,7 +40,7 @@ static int on_rows(void *data, const struct vector *columns, const struct vector
     struct copy *copy = data;
 
     (void)versions;
-    return copy->add(copy->load, columns, rows);
+    return copy->add(copy->load, copy->order.staged, columns, rows);
 }
 
 /* Key order gives the new tablets segments that do not overlap, and keeps the order of equal keys. */

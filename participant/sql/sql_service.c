@@ -9,6 +9,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/metrics.h"
 #include "common/select/result_encoder.h"
+#include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
 #include "participant/sql/sql_write.h"
 
@@ -18,6 +19,7 @@ struct sql_service {
     struct sql_resources node;
     struct thread_pool *pool;
     struct rpc_cursor *cursors; /* the open ones */
+    struct revert_call *reverts;
 };
 
 struct rpc_cursor {
@@ -241,6 +243,11 @@ void sql_service_handle(struct sql_service *service, struct rpc_request *request
     }
 }
 
+void sql_service_revert(struct sql_service *service, struct rpc_request *request)
+{
+    revert_call_start(&service->reverts, service->pool, &service->node, request);
+}
+
 /* ---- Lifecycle ---- */
 
 struct sql_service *sql_service_open(const struct sql_resources *node, unsigned threads)
@@ -261,6 +268,7 @@ void sql_service_stop(struct sql_service *service)
         next = c->next;
         close_cursor(c);
     }
+    revert_calls_cancel(&service->reverts);
 }
 
 void sql_service_join(struct sql_service *service)

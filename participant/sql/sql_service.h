@@ -12,6 +12,8 @@ struct sql_service;
 struct sql_service *sql_service_open(const struct sql_resources *node, unsigned threads);
 /* Loop only. */
 void sql_service_handle(struct sql_service *service, struct rpc_request *request);
+/* Serves MSG_REVERT. Loop only. */
+void sql_service_revert(struct sql_service *service, struct rpc_request *request);
 /* Cancels all statements; no request may follow. Loop only. */
 void sql_service_stop(struct sql_service *service);
 /* Waits for the workers. Call after sql_service_stop() and the shutdown of the leader client, from

@@ -114,8 +114,9 @@ static void scan_table(void *data, const struct dml_scan *scan)
 /* ---- Pinning ---- */
 
 struct pin {
-    struct sql_table *table;
-    struct read_request request;
+    struct sql_work *work;
+    const struct read_request *request;
+    struct read_snapshot *snapshot;
     struct completion done;
 };
 
@@ -125,20 +126,30 @@ static void on_pinned(void *data, int err, const char *message, struct buf *rest
 
     (void)rest;
     if (err != 0)
-        dml_fail(&pin->table->work->ctx, err, "%s", message);
+        dml_fail(&pin->work->ctx, err, "%s", message);
     completion_signal(&pin->done, err);
 }
 
 static void start_pin(struct loop_call *call)
 {
     struct pin *pin = call->data;
-    struct sql_work *work = pin->table->work;
+    struct sql_work *work = pin->work;
 
-    read_pin_snapshot(work->node->reads, &pin->request,
+    read_pin_snapshot(work->node->reads, pin->request,
                       &(struct read_sink){.user = fair_share_user(work->ctx.session->user),
                                           .stop = &work->stop,
                                           .data = pin},
-                      &pin->table->snapshot, on_pinned);
+                      pin->snapshot, on_pinned);
+}
+
+bool sql_work_pin(struct sql_work *work, const struct read_request *request,
+                  struct read_snapshot *snapshot)
+{
+    struct pin pin = {work, request, snapshot, COMPLETION_INIT};
+
+    if (dml_check(&work->ctx, 0))
+        run_on_loop(work, start_pin, &pin, &pin.done);
+    return work->ctx.err == 0;
 }
 
 /* With `where`, the table may lack the partitions in which no row matches. */
@@ -146,19 +157,18 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
                        const struct sql_node *where, struct sql_table *table,
                        struct dml_table *description)
 {
-    struct pin pin = {table, {.kind = READ_SCAN, .bound = name->bound}, COMPLETION_INIT};
+    struct read_request request = {.kind = READ_SCAN, .bound = name->bound};
     const struct schema *schema = &table->snapshot.point.schema;
     const struct sql_session *session = work->ctx.session;
 
     *table = (struct sql_table){.work = work};
-    memcpy(pin.request.db, name->db, sizeof pin.request.db);
-    memcpy(pin.request.table, name->table, sizeof pin.request.table);
-    pin.request.where.root = where;
-    pin.request.now_us = work->ctx.env.now_us;
+    memcpy(request.db, name->db, sizeof request.db);
+    memcpy(request.table, name->table, sizeof request.table);
+    request.where.root = where;
+    request.now_us = work->ctx.env.now_us;
     if (session->time_zone[0] != '\0')
-        pin.request.zone = work->ctx.zone; /* borrowed */
-    if (dml_check(&work->ctx, 0))
-        run_on_loop(work, start_pin, &pin, &pin.done);
+        request.zone = work->ctx.zone; /* borrowed */
+    sql_work_pin(work, &request, &table->snapshot);
     /* The time was converted before the table was known, in the zone that the coordinator had. */
     if (work->ctx.err == 0 && name->bound.at == READ_TIME && session->time_zone[0] == '\0' &&
         strcmp(session->cluster_zone, table->snapshot.point.zones.cluster) != 0)
@@ -295,9 +305,25 @@ int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *
 struct blocking_load {
     struct sql_work *work;
     const struct load_request *request;
+    struct load_request caller; /* its callbacks and their data */
     struct load_result *result;
     struct completion done;
 };
+
+static int copy_rows(void *data, const struct schema *schema, load_add_rows *add, void *to,
+                     struct tg_errmsg *msg)
+{
+    const struct blocking_load *load = data;
+
+    return load->caller.copy(load->caller.data, schema, add, to, msg);
+}
+
+static void interrupt_copy(void *data)
+{
+    const struct blocking_load *load = data;
+
+    atomic_store(&load->work->stop, true);
+}
 
 static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
                      size_t *n, struct tg_errmsg *msg)
@@ -334,11 +360,15 @@ static void start_load(struct loop_call *call)
 bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
                    struct load_result *result)
 {
-    struct blocking_load load = {work, &request, result, COMPLETION_INIT};
+    struct blocking_load load = {work, &request, request, result, COMPLETION_INIT};
     struct load_source source = {.read = read_body, .ctx = &body};
 
     request.source = &source;
     request.size_hint = body.len;
+    if (request.copy != NULL) {
+        request.copy = copy_rows;
+        request.interrupt = interrupt_copy;
+    }
     request.done = on_loaded;
     request.data = &load;
     run_on_loop(work, start_load, &load, &load.done);

@@ -34,6 +34,10 @@ void sql_work_cancel(struct sql_work *work);
 /* dml_parse(), and a check of the user's privileges on every table of the statement. */
 bool sql_work_parse(struct sql_work *work, struct slice text, struct dml_statement *statement);
 
+/* read_pin_snapshot(). Close the snapshot even on failure. */
+bool sql_work_pin(struct sql_work *work, const struct read_request *request,
+                  struct read_snapshot *snapshot);
+
 /* One version of a table. It must not move, and may be closed while all zero. */
 struct sql_table {
     struct sql_work *work;
@@ -59,7 +63,8 @@ void sql_table_close(struct sql_table *table);
 int sql_work_ask_leader(const struct sql_work *work, uint16_t type, struct buf *header,
                         record_type *reply_type, void *reply, struct tg_errmsg *msg);
 
-/* Runs a load of `body`. The request needs no source or callbacks. Returns false if it never began. */
+/* Runs a load of `body`, or of what request.copy supplies, which must heed work->stop. The request needs no
+ * source or other callbacks. Returns false if it never began. */
 bool sql_work_load(struct sql_work *work, struct load_request request, struct slice body,
                    struct load_result *result);
 

@@ -37,6 +37,7 @@ struct tablet_cursor {
     version_t assigned;           /* the changes up to it are in this phase or an earlier one */
     bool more_changes;            /* after the current phase */
     version_t added_after;        /* if not 0, the merge leaves out the rows up to this version */
+    struct buf hidden;            /* version_t: the loads that the request's version lacks */
 };
 
 static void add_input(struct buf *inputs, version_t version, rowset_id rowset)
@@ -66,6 +67,11 @@ static void add_span(struct buf *inputs, struct version_view view, const struct 
     add_rowsets(inputs, version_view_between(view, span->after, span->last));
 }
 
+static bool may_have(const struct run *run, version_t version)
+{
+    return (run->base || run->first <= version) && version <= run->last;
+}
+
 /* Adds the runs, and the view's bulk versions to `bulk`. No run of a keyed tablet crosses a bulk
  * version, so its inputs end up in version order. */
 static void add_flushed(struct tablet_cursor *c, version_t version, version_t era,
@@ -87,6 +93,8 @@ static void add_flushed(struct tablet_cursor *c, version_t version, version_t er
 
         while (span < manifest->span_count && manifest->spans[span].last < run->first)
             add_span(bulk, view, &manifest->spans[span++]);
+        if (c->request.only_load != 0 && !may_have(run, c->request.only_load))
+            continue;
         /* At most one of the two parts has a visible image of a key. */
         add_input(&c->merged, parent, run->newest.id);
         if (version < run->last)
@@ -339,6 +347,33 @@ bool tablet_cursor_is_single_key(const struct msg_read_tablet *r)
            row_key_is_complete(&r->schema, slice_of(r->from.data, r->from.len));
 }
 
+static struct version_list hidden_of(const struct tablet_cursor *c)
+{
+    return (struct version_list){(const void *)c->hidden.data, c->hidden.len / sizeof(version_t)};
+}
+
+/* Removes the rowsets of the loads that the request leaves out. The merge removes their rows from parts. */
+static void select_loads(const struct tablet_cursor *c, struct buf *inputs)
+{
+    const version_t only = c->request.only_load;
+    struct merge_input *list = (void *)inputs->data;
+    size_t count = 0;
+
+    if (only == 0 && c->hidden.len == 0)
+        return;
+    for (size_t i = 0; i < inputs->len / sizeof *list; i++) {
+        const version_t version = list[i].version;
+
+        /* A part with a version is from an earlier era. */
+        if (is_run_part(list[i].rowset)
+                ? only == 0 || version == 0
+                : (only == 0 || version == only) &&
+                      !version_list_overlaps(hidden_of(c), version, version))
+            list[count++] = list[i];
+    }
+    inputs->len = count * sizeof *list;
+}
+
 static int open_phase(struct tablet_cursor *c, bool merge, struct slice position,
                       struct tg_errmsg *msg)
 {
@@ -354,8 +389,9 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .deleted_after = r->after,
         .from = slice_of(r->from.data, r->from.len),
         .to = slice_of(r->to.data, r->to.len),
-        .version = r->version,
-        .version_after = c->added_after,
+        .version = r->only_load != 0 ? r->only_load : r->version,
+        .version_after = r->only_load != 0 ? r->only_load - 1 : c->added_after,
+        .hidden = hidden_of(c),
         .part_failed = &c->part_failed,
         .only_keys = c->written,
         .single_key = tablet_cursor_is_single_key(r),
@@ -499,8 +535,11 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
     int err = c->request.written_until != 0 ? choose_written(c, msg) : choose_inputs(c, msg);
     if (err != 0)
         return err;
-    if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0)
+    if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0 ||
+        c->hidden.err != 0)
         return TG_NOMEM;
+    select_loads(c, &c->sequential);
+    select_loads(c, &c->merged);
     if (c->from_runs.next.version != 0 &&
         c->from_runs.next.version == merge_position_version(position))
         position = slice_of(NULL, 0);
@@ -563,6 +602,8 @@ int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
         .store = store, .tablets = tablets, .request = *request, .filter = filter, .raw = raw};
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
+    if (request->mode == READ_TABLET_ROWS)
+        hidden_loads_at(&request->hidden, request->version, &c->hidden);
     int err = take_state(c);
     if (request->mode == READ_TABLET_ROWS && request->version > c->state.manifest->flushed &&
         !c->state.tail_read)
@@ -589,6 +630,7 @@ void tablet_cursor_close(struct tablet_cursor *c)
     memory_charge_set(&c->map_charge, 0);
     buf_close(&c->sequential);
     buf_close(&c->merged);
+    buf_close(&c->hidden);
     buf_close(&c->request.position);
     free(c);
 }

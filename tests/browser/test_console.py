@@ -103,6 +103,33 @@ def refresh_until(page, what, condition=None):
     tide.wait_until(what, refreshed, every=0.3)
 
 
+def undo_all(page):
+    click(page, "Undo…", "button")
+    click(page, "Undo all later versions too…", "button")
+
+
+def test_revert_one_load(c, console):
+    c.create_table("u", "k INT, v INT", "UNIQUE")
+    for label, body in (("good", "1\t1\n2\t1\n"), ("bad", "1\t2\n2\t2\n"), ("later", "2\t3\n")):
+        c.load_ok("u", body, {"label": f"{label}-load"})
+    page = console(c, "#/tables")
+    for name in ("d.u", "bad-load"):
+        click(page, name)
+    click(page, "Undo…", "button")
+    sees(page, "This skips 1 row that later versions wrote.")
+    command = [word for word in page.inner_text("dialog pre").split() if word not in ("-W", "\\")]
+    assert '{"_version":3,"k":2}' in tide.run(*command)
+    click(page, "Revert version 2", "button")
+    sees(page, "Reverts version")
+    sees(page, "2 → 1")
+    assert c.scan("u") == [["1", "1"], ["2", "3"]]
+    page.go_back()
+    sees(page, "1 → 2")
+    click(page, "Undo…", "button")
+    sees(page, "Version 4 has already reverted it.")
+    expect(page.get_by_role("button", name="Revert version 2")).to_be_disabled()
+
+
 def test_undo_the_bad_load_of_the_playground(cluster, console):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
@@ -122,7 +149,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     sees(page, "5.05 → 505.00")
     if path := os.environ.get("CONSOLE_SCREENSHOT"):
         page.screenshot(path=path, full_page=True)
-    click(page, "Undo…", "button")
+    undo_all(page)
     sees(page, "This also undoes 1 later version.")
     command = page.inner_text("dialog pre").split()
 
@@ -130,7 +157,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     click(page, "Restore version 5", "button")
     expect(page.get_by_role("dialog").get_by_role("alert")).to_contain_text("version is 8, not 7")
     click(page, "Cancel", "button")
-    click(page, "Undo…", "button")
+    undo_all(page)
     sees(page, "This also undoes 2 later versions.")
     click(page, "Restore version 5", "button")
     sees(page, "505.00 → 5.05")
@@ -309,7 +336,7 @@ def test_a_limited_user_over_tls(cluster, console):
     c.sql("GRANT SELECT_PRIV ON d.t TO ann")
     page.reload()
     sees(page, "private")
-    click(page, "Undo…", "button")
+    undo_all(page)
     click(page, "Restore version 0", "button")
     expect(page.get_by_role("alert")).to_contain_text("_PRIV")
     page.goto("/ui#/overview")

@@ -96,11 +96,13 @@ static const char *const grammar[][2] = {
     {"terms", "k|$column;|k{63 ,k}|k{818 +k}|concat(k, '$text;')|concat(k, '{4080 x}')"},
     {"method", "|USING MINMAX|USING RECORD|USING BLOOM_FILTER COMMENT '$text;'"},
 
-    {"history", "RESTORE TABLE $table; VERSION $digits;|RESTORE TABLE $table; VERSION 1 FORCE|"
-                "CREATE SAVEPOINT `{64 s}` ON $table;|DROP SAVEPOINT s ON $table;|"
-                "RESTORE TABLE $table; SAVEPOINT s|CLEAN TABLE $table; KEEP $number; NOWAIT|"
-                "CREATE HOLD `{64 h}` ON $table; VERSION $digits; TTL $number;|"
-                "CLUSTER TABLE $table; BUCKETS $number; NOWAIT|TRUNCATE TABLE $table;"},
+    {"history",
+     "RESTORE TABLE $table; VERSION $digits;|RESTORE TABLE $table; VERSION 1 FORCE|"
+     "CREATE SAVEPOINT `{64 s}` ON $table;|DROP SAVEPOINT s ON $table;|"
+     "REVERT TABLE $table; VERSION $digits;|REVERT TABLE $table; LABEL 'l' LIST $number;|"
+     "RESTORE TABLE $table; SAVEPOINT s|CLEAN TABLE $table; KEEP $number; NOWAIT|"
+     "CREATE HOLD `{64 h}` ON $table; VERSION $digits; TTL $number;|"
+     "CLUSTER TABLE $table; BUCKETS $number; NOWAIT|TRUNCATE TABLE $table;"},
 
     {"job", "CREATE ROUTINE LOAD `{128 j}` ON $table; $input; PROPERTIES ($limit;) FROM KAFKA "
             "('kafka_broker_list'='h:1', 'kafka_topic'='t'$kafka;) COMMENT '$text;'|"

@@ -97,7 +97,7 @@ ROUTES = {
     "ALTER": "_compact _clean _cluster _savepoint _recover_partition _purge_partition",
     "DROP": "_recover _purge",
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
-    "LOAD ALTER": "_restore",
+    "LOAD ALTER": "_restore _revert",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
     "_labels _load_stats _recycle_bin",
 }
@@ -130,6 +130,7 @@ STATEMENTS = {
     "QUERY_CLUSTERING": ("ALTER", "CLUSTER TABLE t NOWAIT"),
     "QUERY_CLEAN": ("ALTER", "CLEAN TABLE t DRY_RUN"),
     "QUERY_RESTORE": ("LOAD ALTER", "RESTORE TABLE t TO VERSION 1"),
+    "QUERY_REVERT": ("LOAD ALTER", "REVERT TABLE t VERSION 1"),
     "DDL_ALTER_TABLE": ("ALTER", "ALTER TABLE t SET ('retention_versions' = '5')"),
     "DDL_ALTER_COLUMNS": ("ALTER", "ALTER TABLE t ADD COLUMN v INT"),
     "DDL_RENAME_TABLE": ("ALTER CREATE", "ALTER TABLE t RENAME t"),

@@ -26,7 +26,7 @@ MODELS = {
     "duplicate": ("c BIGINT, w INT) DUPLICATE", ""),
     "aggregate": ("c BIGINT SUM, w INT MAX) AGGREGATE", ""),
     "unique": (
-        'c BIGINT, w INT DEFAULT "0") UNIQUE',
+        'c BIGINT, w INT NOT NULL DEFAULT "0") UNIQUE',
         ', "enable_unique_key_merge_on_write" = "true", "function_column.sequence_col" = "w"',
     ),
 }
@@ -291,6 +291,7 @@ class Model:
         self.table = table
         self.kind = kind
         self.versions = [[]]  # sorted rows (i, s, c, w)
+        self.images = [{}]  # unique: (i, s) -> (version, c or None if deleted, w)
         self.loads = {}  # label -> (what, rows)
         self.sent, self.acked, self.applied = Counter(), Counter(), Counter()
         columns, properties = MODELS[kind]
@@ -316,6 +317,7 @@ class Model:
         weights["bulk load"] = 3 * (len(self.versions[-1]) < 2 * BULK_ROWS)
         weights["partial update"] = 3 * (self.kind == "unique")
         weights["drop"] = 1
+        weights["revert"] = 3 * (self.kind != "aggregate" and len(self.versions) > 1)
         weights["maintain"] = 3  # without a competing load, a rebucketing succeeds
         what = self.random.choices(list(weights), list(weights.values()))[0]
         if what == "maintain":
@@ -328,8 +330,16 @@ class Model:
             target = self.random.choice(range(len(self.versions))[-7:])
             route = f"_restore?version={target}"
             self.send(f"restore {target}", self.features.route, "POST", self.table, route)
+        elif what == "revert":
+            self.revert(self.random.choice(range(1, len(self.versions))[-3:]))
         else:
             self.write(what)
+
+    def revert(self, target):
+        """A repeated request is acknowledged again, without taking effect."""
+        self.sent[f"revert {target}"] = 1
+        if "version" in self.features.route("POST", self.table, f"_revert?version={target}"):
+            self.acked[f"revert {target}"] = 1
 
     def send(self, name, request, *args):
         self.sent[name] += 1
@@ -363,38 +373,63 @@ class Model:
         if response.get("Status") not in ("Success", "Publish Timeout"):
             raise Failed(str(response))
 
-    def merge(self, old, what, rows):
+    def merge(self, old, rows):
         if self.kind == "duplicate":
             return sorted(old + rows)
         merged = {row[:2]: row for row in old}
         for i, s, c, w in rows:
             _, _, old_c, old_w = merged.get((i, s), (i, s, 0, 0))
-            if self.kind == "aggregate":
-                merged[i, s] = (i, s, old_c + c, max(old_w, w))
-            elif what == "partial update":
-                merged[i, s] = (i, s, c, old_w)
-            elif w >= old_w:
-                merged[i, s] = (i, s, c, w)
+            merged[i, s] = (i, s, old_c + c, max(old_w, w))
         return sorted(merged.values())
 
+    def merge_images(self, old, what, rows):
+        images, version = dict(old), len(self.versions)
+        for i, s, c, w in rows:
+            old_w = images.get((i, s), (0, 0, 0))[2]
+            if what == "partial update" or w >= old_w:
+                images[i, s] = (version, c, old_w if what == "partial update" else w)
+        return images
+
+    def without(self, target):
+        """Returns the rows and the images after a revert."""
+        version, rows = len(self.versions), Counter(self.versions[-1])
+        if self.kind == "duplicate":  # this also brings back what a revert removed
+            rows.subtract(self.versions[target])
+            rows.update(self.versions[target - 1])
+        images = {
+            key: (version, *self.images[target - 1].get(key, (0, None, -(2**31)))[1:])
+            for key, image in self.images[-1].items()
+            if image[0] == target
+        }
+        return sorted(rows.elements()), {**self.images[-1], **images}
+
     def apply(self, instant):
-        name, rows = instant["label"], self.versions[-1]
+        """Returns the rows and the images of the next version."""
+        name, rows, images = instant["label"], self.versions[-1], self.images[-1]
         if name.startswith(ROW_PRESERVING):
             if name.startswith("rebucket"):
                 self.features.counts[f"{self.kind} rebucketing copies"] += 1
-            return rows
+            return rows, images
         if instant["action"] == "restore":
             what, target = "restore", instant["restored_version"]
-            name, rows = f"restore {target}", self.versions[target]
+            name, rows, images = f"restore {target}", self.versions[target], self.images[target]
+        elif instant["action"] == "revert":
+            what, target = "revert", instant["reverted_version"]
+            name, (rows, images) = f"revert {target}", self.without(target)
         elif name.startswith("truncate"):
-            what, name, rows = "truncate", "truncate", []
+            what, name, rows, images = "truncate", "truncate", [], {}
         else:
             what, loaded = self.loads[name]
-            rows = self.merge([] if what == "overwrite" else rows, what, loaded)
+            if self.kind == "unique":
+                images = self.merge_images({} if what == "overwrite" else images, what, loaded)
+            else:
+                rows = self.merge([] if what == "overwrite" else rows, loaded)
+        if self.kind == "unique":
+            rows = sorted((*key, c, w) for key, (_, c, w) in images.items() if c is not None)
         self.applied[name] += 1
         assert self.applied[name] <= self.sent[name], f"failed or applied twice: {instant}"
         self.features.counts[f"{self.kind} {what}"] += 1
-        return rows
+        return rows, images
 
     def check(self, node=None):
         """Compares the newest version with the model. Returns whether it has every acknowledged
@@ -403,7 +438,9 @@ class Model:
         rows, version = rows_of(response), int(response.headers["x-tidegate-version"])
         assert version >= len(self.versions) - 1, f"{self.table} went back to version {version}"
         while len(self.versions) <= version:
-            self.versions.append(self.apply(self.features.instant(self.table, len(self.versions))))
+            expected, images = self.apply(self.features.instant(self.table, len(self.versions)))
+            self.versions.append(expected)
+            self.images.append(images)
         expect(f"{self.kind} table {self.table} version {version}", rows, self.versions[version])
         self.features.counts["model scans"] += 1
         return not self.acked - self.applied

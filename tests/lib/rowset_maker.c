@@ -122,13 +122,14 @@ struct digest rowset_maker_write(struct store *store, const struct schema *schem
                                  uint32_t block_rows)
 {
     return rowset_maker_write_txn(store, schema, tablet, rowset, rowset, rows, segments,
-                                  segment_count, block_rows);
+                                  segment_count, block_rows, 0);
 }
 
 struct digest rowset_maker_write_txn(struct store *store, const struct schema *schema,
                                      uint64_t tablet, txn_id txn, uint64_t rowset,
                                      const struct made_row *rows, const uint32_t *segments,
-                                     uint32_t segment_count, uint32_t block_rows)
+                                     uint32_t segment_count, uint32_t block_rows,
+                                     version_t unless_after)
 {
     struct making m = {.schema = schema, .column_count = schema_stored_count(schema)};
 
@@ -151,7 +152,9 @@ struct digest rowset_maker_write_txn(struct store *store, const struct schema *s
     m.meta.key_count = schema->key_count;
     m.meta.merge_on_write = schema->merge_on_write;
     m.meta.has_sequence = schema->has_sequence;
-    for (uint32_t i = 0; schema_has_rules(schema) && i < schema->column_count; i++)
+    m.meta.unless_after = unless_after;
+    for (uint32_t i = 0;
+         (unless_after != 0 || schema_has_rules(schema)) && i < schema->column_count; i++)
         buf_append_u8(&m.meta.rules, schema->columns[i].rule);
     for (uint32_t s = 0; s < segment_count; s++) {
         fill(&m, rows, segments[s]);

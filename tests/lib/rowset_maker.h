@@ -31,11 +31,12 @@ struct digest rowset_maker_write(struct store *store, const struct schema *schem
                                  uint64_t rowset, const struct made_row *rows,
                                  const uint32_t *segments, uint32_t segment_count,
                                  uint32_t block_rows);
-/* The same, for a transaction whose id differs from the rowset's. */
+/* The same, for a transaction whose id differs from the rowset's. `unless_after` is as in rowset_meta. */
 struct digest rowset_maker_write_txn(struct store *store, const struct schema *schema,
                                      uint64_t tablet, txn_id txn, uint64_t rowset,
                                      const struct made_row *rows, const uint32_t *segments,
-                                     uint32_t segment_count, uint32_t block_rows);
+                                     uint32_t segment_count, uint32_t block_rows,
+                                     version_t unless_after);
 /* Appends key k to an INT, BIGINT or VARCHAR vector. */
 void rowset_maker_append_key(struct vector *vector, int32_t k);
 

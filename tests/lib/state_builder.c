@@ -187,6 +187,7 @@ int state_builder_table(struct state_builder *builder, const struct state_builde
     SET(create->db, table->db);
     SET(create->table, table->table);
     schema_init(&create->schema);
+    create->schema.key_model = table->unique ? KEY_UNIQUE : KEY_DUPLICATE;
     struct schema_column key = {.type = {.kind = TYPE_INT}, .nullable = true, .is_key = true};
     SET(key.name, "k");
     struct schema_column value = {.type = {.kind = TYPE_VARCHAR, .length = 20}, .nullable = true};

@@ -54,6 +54,7 @@ struct state_builder_table {
     uint8_t replication;
     bool write_all;
     bool occ;
+    bool unique; /* instead of DUPLICATE */
     /* If not NULL, the table is partitioned by LIST(k). Partition i is named by the i-th letter, holds
      * the value i and has partition_buckets[i] buckets, or `buckets` if that is 0. */
     const char *partitions;

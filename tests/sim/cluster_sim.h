@@ -86,6 +86,8 @@ struct cluster_sim_result {
     uint64_t run_reads, history_reads; /* requests within the version range of a run */
     uint64_t flushes, merges, corrupt_runs, run_discards;
     uint64_t expired_versions, savepoints, holds, restores;
+    uint64_t reverts;
+    uint64_t overtaken_reverts; /* with rows, and after loads that they did not see */
     uint64_t recovered_tables, recovered_partitions, purged_tables; /* the last also by expiry */
     uint64_t rebucketings, partial_updates;                         /* that became visible */
     uint64_t differences, ttl_reads;                                /* of a tablet */

@@ -220,6 +220,21 @@ static void note_copy(struct sim_check *check, const struct check_load *load, ve
         MAX(check->net->rebucket_at_us, check->net->world.now_us + SIM_REBUCKET_PAUSE_US);
 }
 
+static void note_revert(struct sim_check *check, const struct check_load *load, version_t number)
+{
+    struct check_table *model = sim_check_table(check, load->table);
+    const version_t target = load->intent.revert.version;
+    const version_t first = model->versions[target - 1].toggles;
+
+    model->versions[number - 1].reverts = target;
+    if (model->key_model == KEY_DUPLICATE)
+        model->versions[number - 1].toggles = first != 0 ? first : target;
+    sim_check_revert(check, load->table, number);
+    check->net->result->reverts++;
+    check->net->result->overtaken_reverts +=
+        load->row_count > 0 && load->intent.revert.read + 1 < number;
+}
+
 static void record_loads(struct sim_check *check, const struct txn *txn, table_id table,
                          struct check_version *version)
 {
@@ -235,6 +250,8 @@ static void record_loads(struct sim_check *check, const struct txn *txn, table_i
         record_intent(check, load, txn_table_version(txn, table));
         if (load->intent.staged != 0)
             note_copy(check, load, txn_table_version(txn, table));
+        if (load->intent.revert.version != 0)
+            note_revert(check, load, txn_table_version(txn, table));
         check->net->result->partial_updates += load->row_count > 0 && load->rows[0].omitted != 0;
     }
     for (uint32_t i = 0; i < txn->load_count; i++)
@@ -571,6 +588,8 @@ void sim_check_versions(struct sim_check *check, const struct msg_read_point_rep
         if (reported->version != reply->after + i + 1 || reported->time_us != expected->time_us ||
             reported->replace != expected->truncate ||
             (reported->kind == VERSION_RESTORE) != expected->restore ||
+            (reported->kind == VERSION_REVERT) != (expected->reverts != 0) ||
+            reported->load != expected->toggles ||
             (reported->kind == VERSION_NO_ROWS) != expected->copy)
             sim_net_fail(check->net, "changes of table %lu: version %lu does not match the log",
                          (unsigned long)reply->table, (unsigned long)reported->version);

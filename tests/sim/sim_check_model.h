@@ -25,6 +25,8 @@ struct check_version {
     bool truncate; /* the whole table */
     bool restore;  /* of `parent`; `emptied` are the tablets that it was published to */
     version_t parent;
+    version_t reverts; /* the version that it undoes, or 0 */
+    version_t toggles; /* DUPLICATE: the version whose rows that hides or shows again */
 };
 
 struct check_table {

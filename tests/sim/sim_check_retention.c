@@ -101,6 +101,9 @@ static bool keeps_too_much(const struct check_table *model)
     struct retention needed = {.horizon = model->readable.horizon, .kept = kept};
     for (uint32_t i = 0; i < model->readable.kept_count; i++)
         retention_add(&needed, model->readable.kept[i]);
+    for (version_t v = model->count; v > needed.horizon; v--)
+        if (model->key_model == KEY_UNIQUE && model->versions[v - 1].reverts != 0)
+            retention_add_onward(&needed, model->versions[v - 1].loads[0]->intent.revert.read);
     for (version_t v = needed.horizon; v < model->count; v++)
         if (model->versions[v].restore)
             retention_add(&needed, model->versions[v].parent);

@@ -49,6 +49,7 @@ static void append_version(const struct check_table *model, const struct sim_que
                 continue;
             struct sim_row row = *at;
             row.version = number;
+            row.unless_after = load->intent.revert.read;
             row.has_extra &= load->extra.id == extra;
             row.extra = extra == 0      ? 0
                         : row.has_extra ? sim_sign_extend((uint64_t)row.extra, width)
@@ -61,6 +62,8 @@ static void append_version(const struct check_table *model, const struct sim_que
 static struct sim_row combine(const struct check_table *model, struct sim_row old,
                               struct sim_row row)
 {
+    if (row.unless_after != 0)
+        return old.version > row.unless_after ? old : row;
     bool updates = row.omitted != 0 && !old.deleted && !row.deleted;
     if (row.omitted == SIM_ID && (updates || model->has_sequence))
         row.id = old.id;
@@ -113,6 +116,18 @@ static bool is_undone(const struct check_table *model, uint64_t tablet, version_
     return at < v;
 }
 
+/* Whether version `at` of a DUPLICATE table excludes version `v` because of reverts. */
+static bool is_reverted(const struct check_table *model, version_t v, version_t at)
+{
+    bool reverted = false;
+    while (at > v && !model->versions[at - 1].truncate) {
+        const struct check_version *version = &model->versions[at - 1];
+        reverted ^= version->toggles == v;
+        at = version->restore ? version->parent : at - 1;
+    }
+    return at == v && reverted;
+}
+
 /* Whether the query reads this version's rows as they are stored. */
 static bool is_sequential(const struct check_table *model, const struct sim_query *query,
                           version_t version)
@@ -138,6 +153,8 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
             buf_clear(&log);
             buf_clear(out);
         }
+        if (!query->changes && is_reverted(model, v, query->version))
+            continue;
         if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
             append_version(model, query, v, is_sequential(model, query, v) ? out : &log);
     }
@@ -353,4 +370,65 @@ void sim_check_copy(struct sim_check *check, const struct check_load *copy, vers
                      version, count_of(&expected), source, count_of(&got));
     buf_close(&expected);
     buf_close(&got);
+}
+
+/* ---- reverts ---- */
+
+/* The key's row or tombstone, or a row with key -1. */
+static struct sim_row image_of(const struct check_table *model, struct sim_query query,
+                               version_t at)
+{
+    struct buf rows = BUF_INIT;
+
+    query.version = at;
+    if (at > 0)
+        expect_rows(model, &query, 0, &rows);
+    const struct sim_row row = *row_at(&rows, 0);
+    buf_close(&rows);
+    return row;
+}
+
+/* A key that never existed becomes a tombstone to which no row loses. */
+static bool has_returned(const struct sim_query *query, struct sim_row row, struct sim_row earlier,
+                         bool has_sequence)
+{
+    if (earlier.key >= 0 && (has_sequence || !earlier.deleted))
+        return is_same(query, &row, &earlier);
+    return row.deleted && (!has_sequence || (int64_t)row.id == INT64_MIN);
+}
+
+void sim_check_revert(struct sim_check *check, table_id table, version_t version)
+{
+    const struct check_table *model = sim_check_table(check, table);
+    const version_t target = model->versions[version - 1].reverts;
+    uint64_t lost = 0; /* it may have been read before the declaration */
+
+    for (version_t v = 1; v < version; v++) {
+        const struct check_version *other = &model->versions[v - 1];
+        lost |= model->lost[v - 1];
+        if (other->reverts == target || model->key_model == KEY_AGGREGATE ||
+            (v >= target && (other->restore || other->truncate)))
+            sim_net_fail(check->net, "version %lu reverts version %lu despite version %lu", version,
+                         target, v);
+    }
+    for (uint32_t i = 0; i < model->tablet_count && model->key_model == KEY_UNIQUE; i++) {
+        const uint64_t tablets =
+            model->versions[target - 1].written | model->versions[version - 1].written;
+        for (int32_t key = 0; key < SIM_KEYS && ((tablets & ~lost) >> i & 1) != 0; key++) {
+            const struct sim_query query = {.tablet = model->tablets[i],
+                                            .columns_of = version,
+                                            .include_deleted = true,
+                                            .with_filler = true,
+                                            .from = key,
+                                            .to = key + 1};
+            const struct sim_row before = image_of(model, query, version - 1);
+            const struct sim_row after = image_of(model, query, version);
+            if (before.version == target
+                    ? !has_returned(&query, after, image_of(model, query, target - 1),
+                                    model->has_sequence)
+                    : after.version != before.version)
+                sim_net_fail(check->net, "version %lu reverts key %d of version %lu wrongly",
+                             version, key, target);
+        }
+    }
 }

@@ -37,6 +37,8 @@ void sim_check_difference(struct sim_check *check, const struct sim_difference *
 
 struct check_load;
 
+/* Checks that a revert was allowed, and that its rows change exactly the keys that its target wrote last. */
+void sim_check_revert(struct sim_check *check, table_id table, version_t version);
 /* Checks that a rebucketing has copied exactly the rows of the tablets that its version replaces. */
 void sim_check_copy(struct sim_check *check, const struct check_load *copy, version_t version);
 

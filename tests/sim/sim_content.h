@@ -50,10 +50,11 @@ struct sim_row {
     int64_t extra;
     version_t version; /* read back only by the change feed */
     /* Only in the model. */
-    uint64_t tablet;  /* its bit */
-    bool has_extra;   /* its load set that column */
-    uint32_t omitted; /* by its load */
-    bool superseded;  /* by a later row of its load, so that it need not be stored */
+    uint64_t tablet;        /* its bit */
+    version_t unless_after; /* of a revert's row */
+    bool has_extra;         /* its load set that column */
+    uint32_t omitted;       /* by its load */
+    bool superseded;        /* by a later row of its load, so that it need not be stored */
 };
 
 /* The rows of one load, in the order of its input. */

@@ -68,7 +68,7 @@ bool __real_load_body_try(struct load_pipeline *pipeline, struct slice body);
 int __wrap_load_body_run(struct load_pipeline *pipeline);
 bool __wrap_load_body_try(struct load_pipeline *pipeline, struct slice body);
 
-/* Stands between a rebucketing's read and its load. */
+/* Stands between the read of a rebucketing or revert and its load. */
 struct copy {
     const struct load_request *request;
     const struct schema *schema;
@@ -77,7 +77,8 @@ struct copy {
     struct buf rows; /* struct sim_row */
 };
 
-static int add_copied(void *data, const struct vector *columns, uint32_t count)
+static int add_copied(void *data, partition_id partition, const struct vector *columns,
+                      uint32_t count)
 {
     struct copy *copy = data;
     struct vector vectors[SIM_COLUMNS] = {0};
@@ -91,7 +92,7 @@ static int add_copied(void *data, const struct vector *columns, uint32_t count)
         buf_append(&copy->rows, &row, sizeof row);
     }
     memory_account_enter(account);
-    return copy->add(copy->load, columns, count);
+    return copy->add(copy->load, partition, columns, count);
 }
 
 static int read_copied(void *data, const struct schema *schema, load_add_rows *add, void *load,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The input of a simulated load: generated rows as CSV, in one body or in several files.
  *
- * Every load of a user's table must read a sim_input, unless it is the copy of a rebucketing.
+ * Every load of a user's table must read a sim_input, unless it is a rebucketing or a revert.
  * The linker routes the calls of load_body_run() and
  * load_body_try() through this file (--wrap), which is how the checker learns the plan that a load used. */
 #ifndef TG_TESTS_SIM_SIM_INPUT_H

@@ -102,6 +102,11 @@ static inline bool sim_net_purges(const struct sim_net *net)
     return net->options->seed % 19 % 2 == 0;
 }
 
+static inline bool sim_net_reverts(const struct sim_net *net)
+{
+    return net->options->seed % 29 % 3 == 2;
+}
+
 static inline bool sim_net_ever_rebuckets(const struct sim_net *net)
 {
     return net->options->seed % 11 % 3 == 1;

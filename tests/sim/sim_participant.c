@@ -163,6 +163,13 @@ static void open_services(struct sim_participant *participant)
     core->handlers.reads =
         read_service_open(core->env.loop, core->coordinators, &participant->rebucketer.reader,
                           &core->pins, (unsigned)participant->options.scans_max);
+    core->handlers.sql =
+        sql_service_open(&(struct sql_resources){.loop = core->env.loop,
+                                                 .reads = core->handlers.reads,
+                                                 .reader = participant->rebucketer.reader,
+                                                 .loads = &core->loads,
+                                                 .leader = core->coordinators},
+                         2);
     sim_jobs_sources(participant->net, sources);
     core->handlers.tasks =
         task_service_open(&core->loads, sources, (unsigned)participant->options.job_tasks_max);

@@ -350,7 +350,8 @@ static int32_t first_live_key(const struct read *read)
                                     us);
 }
 
-static void make_request(struct tablet_read *part, const struct schema *schema)
+static void make_request(struct tablet_read *part, const struct schema *schema,
+                         const struct hidden_loads *hidden)
 {
     const struct sim_query *query = &part->query;
     struct msg_read_tablet *message = &part->message;
@@ -374,6 +375,7 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
     message->condition.where = make_condition(part, schema);
     if (part->read != NULL && !query->changes)
         TG_CHECK(index_list_add_all(&message->condition.indexes, &part->read->point.indexes) == 0);
+    hidden_loads_copy(hidden, query->version, query->version, &message->hidden);
     if (query->from > 0)
         encode_key(query->from, &message->from);
     if (query->to == query->from + 1) { /* a get */
@@ -386,8 +388,8 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
 
 /* Completes the query with random options and runs it. Final reads cover all keys in one page. */
 static void tablet_read_start(struct sim_readers *readers, struct read *read,
-                              const struct schema *schema, const struct read_point_tablet *tablet,
-                              struct sim_query query)
+                              const struct schema *schema, const struct hidden_loads *hidden,
+                              const struct read_point_tablet *tablet, struct sim_query query)
 {
     struct sim_world *world = &readers->net->world;
     struct tablet_read *part = malloc(sizeof *part);
@@ -412,7 +414,7 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
         part->pages = (unsigned)sim_world_below(world, PAGES_MAX + 1);
     else
         readers->in_flight++;
-    make_request(part, schema);
+    make_request(part, schema, hidden);
     maybe_stall(readers->net, tablet_read_send, part);
 }
 
@@ -494,7 +496,8 @@ static void read_tablets(void *data)
                               .changes = read->kind == READ_FOLLOW,
                               .after = read->point.after};
     for (uint32_t i = 0; i < read->point.tablet_count; i++)
-        tablet_read_start(read->readers, read, &read->point.schema, &read->point.tablets[i], query);
+        tablet_read_start(read->readers, read, &read->point.schema, &read->point.hidden,
+                          &read->point.tablets[i], query);
 }
 
 /* ---- reused and shared points, from the participant's resolver ---- */
@@ -899,7 +902,7 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
              0);
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if ((replica.replicas[0] = tablet->replicas[i].node) != 0)
-            tablet_read_start(readers, NULL, &schema, &replica, query);
+            tablet_read_start(readers, NULL, &schema, &table->retention.hidden, &replica, query);
     schema_close(&schema);
 }
 

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Savepoints, holds, restores and requested jobs. */
+/* Savepoints, holds, restores, reverts and requested jobs. */
 #include "tests/sim/sim_retention.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/state/rebucket.h"
 #include "tests/sim/sim_setup.h"
@@ -125,6 +126,18 @@ static void request_restore(struct sim_retention *retention, unsigned number)
                           &parameters, ignore_response, NULL);
 }
 
+static void request_revert(struct sim_retention *retention, unsigned number)
+{
+    const struct table *table = sim_check_find_table(retention->check, number);
+    struct buf parameters = BUF_INIT;
+    if (table == NULL || table->visible == 0)
+        return;
+    buf_printf(&parameters, "wait_ms=500&version=%lu",
+               table->visible - sim_world_below(&retention->net->world, MIN(table->visible, 3)));
+    sim_setup_table_query(retention->net, retention->coordinators, QUERY_REVERT, number,
+                          &parameters, ignore_response, NULL);
+}
+
 /* The table keeps at most SIM_BUCKETS tablets. Half of those that it can ever have are used here. */
 void sim_retention_rebucket(struct sim_retention *retention)
 {
@@ -174,6 +187,8 @@ static void on_timer(void *data)
         request_job(retention, number, QUERY_CLUSTERING);
     else
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);
+    for (int i = 0; sim_net_reverts(retention->net) && i < 4; i++)
+        request_revert(retention, sim_net_pick_table(retention->net));
     if (sim_world_chance(world, 300))
         change_index(retention, number);
     if (sim_world_chance(world, 200))

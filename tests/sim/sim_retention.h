@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A simulated operator who sets savepoints and holds, and requests restores, cleans and compactions. */
+/* A simulated operator who sets savepoints and holds, and requests restores, reverts, cleans and compactions. */
 #ifndef TG_TESTS_SIM_SIM_RETENTION_H
 #define TG_TESTS_SIM_SIM_RETENTION_H
 

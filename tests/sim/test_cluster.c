@@ -59,6 +59,7 @@ static void test_with_faults(void **state)
         sum.reads += result.reads;
         sum.refused_reads += result.refused_reads;
         sum.merges += result.merges;
+        sum.reverts += result.reverts;
         sum.restores += result.restores;
         sum.recovered_tables += result.recovered_tables;
         sum.rebucketings += result.rebucketings;
@@ -94,6 +95,7 @@ static void test_with_faults(void **state)
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0 && sum.archive_table_reads > 0);
     assert_true(sum.restores > 0 && sum.rebucketings > 0 && sum.recovered_tables > 0);
+    assert_true(sum.reverts > 0);
     assert_true(sum.partial_updates > 0 && sum.differences > 0 && sum.ttl_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.run_change_reads > 0);

@@ -23,6 +23,7 @@ function instantFacts(instant) {
     Completed: instant.completed_us && exactTime(instant.completed_us),
     Written: instant.bytes > 0 && `${plural(instant.rows, "row")}, ${bytes(instant.bytes)}`,
     "Restores version": instant.restored_version,
+    "Reverts version": instant.reverted_version,
     Partitions: names && names.join(", ") + (others > 0 ? ` and ${count(others)} more` : ""),
     Version: !txn && instant.version,
     Rewritten: statistics?.bytes_written > 0 && bytes(statistics.bytes_written),
@@ -32,7 +33,7 @@ function instantFacts(instant) {
 }
 
 /** The restore is conditional, so it undoes only the versions that the dialog named. */
-function confirmUndo(view, { db, table }, version) {
+function confirmRestore(view, { db, table }, version) {
   const target = version - 1;
   const command =
     `tidegate restore -D ${shellWord(db)} -t ${shellWord(table)} --version ${target} \\\n` +
@@ -59,13 +60,61 @@ function confirmUndo(view, { db, table }, version) {
     const selected = result.state === "COMPLETED" ? result.version : null;
     location.hash = tableHref({ db, table }, { version: selected });
   }
-  const title = `Undo version ${version}?`;
+  const title = `Undo version ${version} and all later ones?`;
   confirmAction({
     title,
     body: view.panel(consequences),
     verb: `Restore version ${target}`,
     action,
     ready: latest,
+  });
+}
+
+/** Shows the outcome of a dry run. If the version cannot be reverted, that is the reason. */
+function confirmRevert(view, { db, table }, version) {
+  const revert = (params) =>
+    view.api.call([db, table, "_revert"], { version, ...params }, { method: "POST" });
+  const plan = revert({ dry_run: true });
+
+  async function consequences() {
+    const { version: made, reverted_rows, skipped_rows } = await plan;
+    if (made) return notice("warn", `Version ${made} has already reverted it.`);
+    const command =
+      `tidegate revert -D ${shellWord(db)} -t ${shellWord(table)} --version ${version} \\\n` +
+      `    --dry-run --list 100 --url ${shellWord(location.origin)} ` +
+      `-u ${shellWord(view.session.user)} -W`;
+    return [
+      h(
+        "p",
+        `${fullName({ db, table })} gets a new version that undoes the change of `,
+        `${plural(reverted_rows, "row")}. Later loads stay. Undoing the new version reverses this.`,
+      ),
+      skipped_rows > 0 && [
+        notice("warn", `This skips ${plural(skipped_rows, "row")} that later versions wrote.`),
+        h("p.muted", "To list them:"),
+        h("pre", command),
+      ],
+    ];
+  }
+  async function action() {
+    const result = await revert({});
+    const selected = result.state === "COMPLETED" ? result.version : null;
+    location.hash = tableHref({ db, table }, { version: selected });
+  }
+  function restoreInstead(event) {
+    event.target.closest("dialog").close();
+    confirmRestore(view, { db, table }, version);
+  }
+  const refusal = (error) => notice("bad", error.message);
+  confirmAction({
+    title: `Undo version ${version}?`,
+    body: [
+      view.panel(() => consequences().catch(refusal)),
+      h("p", h("button", { onclick: restoreInstead }, "Undo all later versions too…")),
+    ],
+    verb: `Revert version ${version}`,
+    action,
+    ready: plan.then(({ version: made }) => made && Promise.reject(new Error("it is reverted"))),
   });
 }
 
@@ -96,7 +145,9 @@ export function instantCard(view, table, instant) {
   const version = versionOf(instant);
   const body = [
     instantFacts(instant),
-    instant.action !== "restore" && instant.reason && notice("bad", message(instant.reason)),
+    !["restore", "revert"].includes(instant.action) &&
+      instant.reason &&
+      notice("bad", message(instant.reason)),
     instant.lost && notice("bad", "Rows of this version were declared lost."),
     instant.txn &&
       h(
@@ -106,6 +157,6 @@ export function instantCard(view, table, instant) {
     version && versionData(view, table, version),
   ];
   if (!version) return card(instant.action[0].toUpperCase() + instant.action.slice(1), body);
-  const undo = h("button", { onclick: () => confirmUndo(view, table, version) }, "Undo…");
+  const undo = h("button", { onclick: () => confirmRevert(view, table, version) }, "Undo…");
   return card(`Version ${version}`, body, undo);
 }

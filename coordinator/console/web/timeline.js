@@ -11,6 +11,7 @@ const TONES = {
   commit: "info",
   replacecommit: "warn",
   restore: "good",
+  revert: "good",
   rollback: "bad",
   savepoint: "plain",
   compaction: "plain",

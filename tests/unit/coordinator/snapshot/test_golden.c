@@ -582,6 +582,26 @@ static void run_load_lease(struct state_builder *b)
     assert_int_equal(b->state.load_leases.count, 1);
 }
 
+/* Leaves a hidden load, and a revert of the revert that has only begun. */
+static void run_revert(struct state_builder *b)
+{
+    const struct state_builder_table definition = {
+        .db = "d", .table = "reverted", .buckets = 1, .replication = 1};
+    assert_int_equal(state_builder_table(b, &definition), 0);
+    state_builder_load(b, "d", "reverted", "bad");
+    const struct table *table = state_builder_find(b, "d", "reverted");
+    struct revert_partition written = {table->partitions.list[0].id, 10};
+    b->intent.revert = (struct revert_intent){
+        .version = 1, .read = 1, .partition_count = 1, .partitions = &written};
+    assert_int_equal(state_builder_begin(b, 1, "d", "reverted", "revert.1", false), 0);
+    assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 0, 1), 0);
+    assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, b->last.txn, 1), 0);
+    b->intent.revert.version = b->intent.revert.read = 2;
+    assert_int_equal(state_builder_begin(b, 1, "d", "reverted", "revert.2", false), 0);
+    b->intent = (struct load_intent){0};
+    assert_int_equal(table->retention.hidden.count, 1);
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -606,6 +626,7 @@ static void test_golden_level_2(void **unused)
     run_recycle_bin(&b);
     run_unpublished_versions(&b);
     run_load_lease(&b);
+    run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");

@@ -347,6 +347,19 @@ static void test_shared_rowset_metadata(void **state)
     assert_int_equal(decode_changed(&fresh, 4, 8), TG_CORRUPT);
     assert_int_equal(decode_changed(&fresh, 2, 1), TG_CORRUPT);
     rowset_meta_close(&back);
+
+    /* A revert's rowset ends with the version that it read, and must have rules. */
+    view.unless_after = 77;
+    for (size_t rules = 0; rules < 2; rules++) {
+        view.rules = (struct buf){.data = (uint8_t[]){RULE_REPLACE}, .len = rules};
+        buf_clear(&fresh);
+        rowset_meta_encode(&view, &fresh);
+        assert_int_equal(fresh.data[fresh.len - 1], 77);
+        assert_int_equal(record_decode(rowset_meta_record, buf_slice(&fresh), &back),
+                         rules > 0 ? 0 : TG_CORRUPT);
+    }
+    assert_int_equal(back.unless_after, 77);
+    rowset_meta_close(&back);
     rowset_meta_close(&whole);
     buf_close(&fresh);
 }

@@ -39,6 +39,7 @@ struct row {
     version_t version;
     bool deleted, bulk;
     uint8_t rule;
+    version_t unless_after;
 };
 
 struct replica {
@@ -59,8 +60,11 @@ static struct world {
     bool trims;                 /* see use_trim_marks */
     struct memory_budget memory;
     version_t kept[8];
-    version_t truncated[1000]; /* by version: the latest TRUNCATE or restore up to it */
-    version_t parent[1000];    /* by version: the one that it restores, or 0 */
+    version_t truncated[1000];    /* by version: the latest TRUNCATE or restore up to it */
+    version_t parent[1000];       /* by version: the one that it restores, or 0 */
+    version_t toggled[1000];      /* by version: the load that it hides or shows again, or 0 */
+    version_t unless_after[1000]; /* by version: that of its rowsets */
+    struct hidden_loads hidden;
     rowset_id rowset;
     uint8_t rule;        /* of the value column in the next load */
     uint32_t load_count; /* of the next version */
@@ -122,6 +126,7 @@ static inline int close_world(void **state)
         test_dir_remove(&world.replicas[i].dir);
     }
     schema_close(&world.schema);
+    record_close(hidden_loads_record, &world.hidden);
     return 0;
 }
 
@@ -155,8 +160,13 @@ static inline uint32_t value_of(uint32_t index)
 static inline void add_row(int32_t k, bool deleted)
 {
     assert_true(world.row_count < ROWS_MAX);
-    world.rows[world.row_count] =
-        (struct row){k, world.row_count, world.version + 1, deleted, false, world.rule};
+    world.rows[world.row_count] = (struct row){k,
+                                               world.row_count,
+                                               world.version + 1,
+                                               deleted,
+                                               false,
+                                               world.rule,
+                                               world.unless_after[world.version + 1]};
     world.row_count++;
 }
 
@@ -180,9 +190,9 @@ static inline void stage(uint32_t count, uint32_t split)
     world.schema.columns[1].rule = world.rule;
     for (int i = 0; i < REPLICAS; i++)
         if (!world.replicas[i].down)
-            load->digest = rowset_maker_write_txn(world.replicas[i].options.store, &world.schema,
-                                                  TABLET, world.loads[0].rowset, load->rowset, made,
-                                                  segments, 2, block_rows);
+            load->digest = rowset_maker_write_txn(
+                world.replicas[i].options.store, &world.schema, TABLET, world.loads[0].rowset,
+                load->rowset, made, segments, 2, block_rows, world.unless_after[world.version + 1]);
     world.schema.columns[1].rule = table_rule;
     free(made);
     free(values);
@@ -193,6 +203,8 @@ static inline void publish(bool replace, bool visible)
 {
     world.version++;
     world.truncated[world.version] = replace ? world.version : world.truncated[world.version - 1];
+    if (replace)
+        hidden_loads_restore(&world.hidden, world.parent[world.version], world.version);
     for (int i = 0; i < REPLICAS && (replace || world.load_count > 0); i++) {
         const struct compactor_options *o = &world.replicas[i].options;
         struct publish_bind bind =
@@ -315,7 +327,12 @@ static inline int adopt(struct replica *r, const struct retention *retention)
                                .kept = kept,
                                .expired_columns = retention->expired_columns};
 
+    for (version_t v = world.version; v > issued.horizon; v--)
+        if (world.unless_after[v] != 0 && world.unless_after[v] < issued.horizon)
+            issued.horizon = world.unless_after[v];
     for (version_t v = 0; v <= world.version; v++) {
+        if (world.unless_after[v] != 0 && v <= issued.horizon)
+            required = v;
         if (retention_keeps(retention, v))
             retention_add(&issued, v);
         if (world.parent[v] != 0 && v > issued.horizon)
@@ -469,7 +486,8 @@ static inline struct row next_image(struct row image, struct row row)
     bool lower = value_of(row.index) < value_of(image.index);
     bool live = !image.deleted && !row.deleted;
 
-    if (row.rule == RULE_SEQUENCE && lower)
+    if ((row.rule == RULE_SEQUENCE && lower) ||
+        (row.unless_after != 0 && image.version > row.unless_after))
         return image;
     if (row.rule == RULE_KEEP_SEQUENCE ||
         (live && (row.rule == RULE_KEEP || (row.rule == RULE_MAX && lower))))
@@ -484,17 +502,30 @@ static inline bool sees(version_t reader, version_t written)
     return written <= reader;
 }
 
+static inline bool is_reverted(version_t reader, version_t load)
+{
+    bool reverted = false;
+
+    for (version_t v = load; world.hidden.count > 0 && v <= reader; v++)
+        reverted ^= world.toggled[v] == load && sees(reader, v);
+    return reverted;
+}
+
 static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, int32_t to,
                                      struct row *rows)
 {
     bool changes = read->mode == READ_TABLET_CHANGES;
     bool added = read->only_added && world.truncated[read->written_until] <= read->written_after;
     uint32_t count = 0, kept = 0;
+    bool reverted = false;
 
     for (uint32_t i = 0; i < world.row_count; i++) {
         struct row row = world.rows[i];
 
-        if (added && row.version <= read->written_after)
+        if (!changes && (i == 0 || row.version != world.rows[i - 1].version))
+            reverted = is_reverted(read->version, row.version);
+        if (reverted || (added && row.version <= read->written_after) ||
+            (read->only_load != 0 && row.version != read->only_load))
             continue;
         row.bulk = row.bulk && !read->in_key_order && row.version > world.clustered;
         if ((changes ? row.version > read->after : sees(read->version, row.version)) &&
@@ -539,6 +570,7 @@ static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t
 
     read.tablet = TABLET;
     read.clustered = world.clustered;
+    read.hidden = world.hidden;
     read.schema = world.schema;
     read.columns = ids;
     read.column_count = 2;

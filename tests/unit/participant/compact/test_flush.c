@@ -32,7 +32,7 @@ static void load_mebibyte(void)
     world.loads[0].rowset = ++world.rowset;
     world.loads[world.load_count++].digest =
         rowset_maker_write_txn(local->store, &world.schema, TABLET, world.rowset, world.rowset,
-                               rows, (const uint32_t[]){ROWS}, 1, ROWS);
+                               rows, (const uint32_t[]){ROWS}, 1, ROWS, 0);
     publish(false, true);
 }
 

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "participant/read/feed.h"
+#include "participant/read/revert_scan.h"
 #include "participant/read/row_tally.h"
 #include "participant/read/table_diff.h"
 #include "tests/lib/read_node.h"
@@ -20,6 +21,7 @@ struct fixture {
     struct read_node nodes[2];
     struct read_table table;
     struct buf text;
+    struct hidden_loads hidden; /* of the read points */
 };
 
 /* Version 1 has the even keys. */
@@ -79,6 +81,7 @@ static const char *diff_since(struct fixture *f, version_t before)
 
     buf_clear(&f->text);
     read_table_point(&f->table, diff.after, before, &point);
+    hidden_loads_copy(&f->hidden, before, diff.after, &point.hidden);
     int err = table_diff_run(&f->nodes[0].context, &diff, print_change, &f->text, NULL);
     msg_read_point_reply_close(&point);
     return err != 0 ? tg_err_name(err) : buf_cstr(&f->text);
@@ -127,6 +130,55 @@ static void test_truncate_deletes_unwritten_keys(void **state)
     read_table_truncate(&f.table);
     read_table_load(&f.table, few + 1, 3, 2, BOTH);
     assert_string_equal(diff_since(&f, 3), "-2b+3990d");
+    close_table(&f);
+}
+
+static void test_reverted_load_differs(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    open_table(&f, false);
+    read_table_load(&f.table, few, 2, 2, BOTH);
+    read_table_load(&f.table, few + 2, 1, 2, BOTH);
+    f.hidden = (struct hidden_loads){.count = 1, .list = &(struct hidden_load){2, 3, 0}};
+    assert_string_equal(diff_since(&f, 2), "-2b-4a+7c");
+    assert_string_equal(diff_since(&f, 1), "+7c");
+    close_table(&f);
+}
+
+static int print_images(void *data, partition_id partition, const struct vector *columns,
+                        uint32_t rows)
+{
+    (void)partition;
+    for (uint32_t row = 0; row < rows; row++)
+        print_row(data, columns[2].fixed[row] != 0 ? '-' : '+', (struct diff_row){columns, row});
+    return 0;
+}
+
+/* The local replica lacks version 3, and no replica can read the block in the middle of the table. */
+static void test_revert_reads_only_its_keys_and_sees_later_writes(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+    struct msg_revert_reply reply = {0};
+
+    (void)state;
+    open_table(&f, true);
+    assert_true(read_node_corrupt(&f.nodes[0], "needle-Qz7") > 0);
+    assert_true(read_node_corrupt(&f.nodes[1], "needle-Qz7") > 0);
+    read_table_load(&f.table, few, 4, 2, BOTH);
+    read_table_load(&f.table, few, 1, 2, 2);
+    read_table_point(&f.table, 3, 1, &point);
+    const struct revert_scan scan = {&f.nodes[0].context, &point,
+                                     &(struct msg_revert){.version = 2, .limit = 5}, NULL};
+    assert_int_equal(revert_scan_count(&scan, &reply, NULL), 0);
+    assert_true(reply.reverted == 3 && reply.skipped == 1);
+    assert_string_equal(buf_cstr(&reply.keys), "{\"_version\":3,\"k\":2}");
+    assert_int_equal(revert_scan_images(&scan, print_images, &f.text, NULL), 0);
+    assert_string_equal(buf_cstr(&f.text), "+4a-7+3990a");
+    msg_revert_reply_close(&reply);
+    msg_read_point_reply_close(&point);
     close_table(&f);
 }
 
@@ -200,6 +252,8 @@ int main(void)
         cmocka_unit_test(test_small_load_reads_only_its_blocks),
         cmocka_unit_test(test_lagging_replica_serves_neither_side),
         cmocka_unit_test(test_truncate_deletes_unwritten_keys),
+        cmocka_unit_test(test_reverted_load_differs),
+        cmocka_unit_test(test_revert_reads_only_its_keys_and_sees_later_writes),
         cmocka_unit_test(test_database_page_ends_with_a_transaction),
         cmocka_unit_test(test_tally_is_exact_in_little_memory),
     };

@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* MSG_REVERT: the leader has a participant revert a version, or count what that changes. See "Revert" in
+ * docs/internals/maintenance.md. It needs feature level 2. */
+#ifndef TG_COMMON_PROTO_MSG_REVERT_H
+#define TG_COMMON_PROTO_MSG_REVERT_H
+
+#include "common/catalog/load_intent.h"
+#include "common/proto/message.h"
+
+enum { REVERT_KEYS_MAX = 10000, REVERT_KEYS_BYTES_MAX = 1024 * 1024 };
+
+#define MSG_REVERT_FIELDS(F)                                                                      \
+    F(CHARS(NAME_BYTES), db)                                                                      \
+    F(CHARS(NAME_BYTES), table)                                                                   \
+    F(UINT(table_id), id)                                                                         \
+    F(CHARS(NAME_BYTES), user)                                                                    \
+    F(RANGE(version_t, 1, INT64_MAX), version)                                                    \
+    F(UINT(version_t), load)     /* DUPLICATE: the version that added the rows in question */     \
+    F(CHARS(LABEL_BYTES), label) /* of the transaction to commit; "" only to count */             \
+    F(UINT(version_t), at)       /* count as a revert on top of this version; 0 for the latest */ \
+    F(UINT(uint64_t), offset)    /* list `limit` skipped keys, after so many */                   \
+    F(RANGE(uint32_t, 0, REVERT_KEYS_MAX), limit)                                                 \
+    /* The response comes within this time. A revert then continues, and a count stops. */        \
+    F(UINT(uint64_t), wait_ms)
+MESSAGE_DECLARE(msg_revert, MSG_REVERT_FIELDS);
+
+/* The rest is zero unless `done` is set. */
+#define MSG_REVERT_REPLY_FIELDS(F)                                             \
+    F(BOOL, done)                                                              \
+    F(RECORD(revert_intent), plan) /* without partitions if nothing changes */ \
+    F(UINT(uint64_t), reverted)    /* rows or keys, as of plan.read */         \
+    F(UINT(uint64_t), skipped)                                                 \
+    F(BUF(2 * REVERT_KEYS_BYTES_MAX), keys) /* JSON objects, separated by commas */
+MESSAGE_DECLARE(msg_revert_reply, MSG_REVERT_REPLY_FIELDS);
+
+#endif

@@ -1,0 +1,226 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* _revert (docs/guide/revert.md). A participant does the work. The leader keeps nothing about it: the label
+ * of the transaction follows from the version, so a repeated request finds the revert running or committed.
+ *
+ * Loads may commit between the participant's read and its commit. The keys are then counted again. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/proto/msg_revert.h"
+#include "coordinator/ops/query_call.h"
+#include "coordinator/state/revert.h"
+
+enum { REPLY_MARGIN_MS = 3000 };
+
+static bool is_dry_run(const struct query_call *call)
+{
+    return query_arg(call, "dry_run")->number != 0;
+}
+
+static void format_label(const struct query_call *call, char label[LABEL_BYTES])
+{
+    /* The labels of clients cannot contain a dot. */
+    snprintf(label, LABEL_BYTES, "revert.%" PRIu64 ".%" PRIu64, call->draft.table,
+             call->revert.target);
+}
+
+static int find_table(const struct query_call *call, const struct table **table,
+                      struct tg_errmsg *msg)
+{
+    *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
+    if (*table == NULL || !table_is_live(*table))
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
+    return 0;
+}
+
+/* `counts` may be NULL. */
+static void respond(struct query_call *call, const struct table *table,
+                    const struct msg_revert_reply *counts)
+{
+    const struct revert *revert = revert_of_target(table, call->revert.target);
+    const bool is_visible = revert != NULL && revert->version <= table->visible;
+    struct result out = {0};
+
+    query_begin_result(call, &out);
+    result_text(&out, is_visible                           ? "COMPLETED"
+                      : revert == NULL && is_dry_run(call) ? "DRY_RUN"
+                                                           : "INFLIGHT");
+    result_uint_if(&out, revert != NULL, revert != NULL ? revert->version : 0);
+    result_uint(&out, call->revert.target);
+    result_text(&out, call->revert.is_repeated ? "true" : "false");
+    result_uint_if(&out, counts != NULL, counts != NULL ? counts->reverted : 0);
+    result_uint_if(&out, counts != NULL, counts != NULL ? counts->skipped : 0);
+    if (counts != NULL && query_arg(call, "list")->number > 0) {
+        struct buf keys = BUF_INIT;
+
+        buf_append_u8(&keys, '[');
+        buf_append(&keys, counts->keys.data, counts->keys.len);
+        buf_append_u8(&keys, ']');
+        result_take(&out, &keys);
+    } else {
+        result_null(&out);
+    }
+    query_respond_result(call, &out);
+}
+
+/* The same one each time, so that it recognizes a repetition before the transaction has begun. */
+static const struct participant_info *choose_participant(const struct query_call *call)
+{
+    const struct participants *all = &query_state(call)->participants;
+    const uint64_t now_ms = query_now_ms(call);
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        const struct participant_info *participant =
+            &all->list[(call->revert.target + i) % all->count];
+
+        if (health_is_reachable(call->context.health, participant->node, now_ms))
+            return participant;
+    }
+    return NULL;
+}
+
+/* Asks for a revert, or for the counts of a dry run or of the revert that the table has. */
+static int ask(struct query_call *call, const struct table *table, rpc_done *done,
+               struct tg_errmsg *msg)
+{
+    const struct revert *revert = revert_of_target(table, call->revert.target);
+    const struct participant_info *participant = choose_participant(call);
+    const uint64_t wait_ms = is_dry_run(call) ? OP_WAIT_MS_MAX : query_arg(call, "wait_ms")->number;
+    struct msg_revert message = {.id = table->id,
+                                 .version = call->revert.target,
+                                 .load = revert_load(table, call->revert.target),
+                                 .at = revert != NULL ? revert->version - 1 : 0,
+                                 .offset = query_arg(call, "offset")->number,
+                                 .limit = (uint32_t)query_arg(call, "list")->number,
+                                 .wait_ms =
+                                     wait_ms - MIN(wait_ms, query_now_ms(call) - call->started_ms)};
+    struct buf header = BUF_INIT;
+
+    if (participant == NULL || call->context.network == NULL)
+        return tg_fail(msg, TG_QUORUM, "could not revert table %s: no participant is alive",
+                       table->name);
+    memcpy(message.db, call->db, sizeof message.db);
+    memcpy(message.table, table->name, sizeof message.table);
+    memcpy(message.user, call->user, sizeof message.user);
+    if (revert == NULL && !is_dry_run(call))
+        format_label(call, message.label);
+    call->revert.is_recount = revert != NULL;
+    msg_revert_encode(&message, &header);
+    call->context.network->call(
+        call->context.network,
+        (struct network_node){NETWORK_PARTICIPANT, participant->node, participant->rpc}, MSG_REVERT,
+        &header, message.wait_ms + REPLY_MARGIN_MS, done, call);
+    return 0;
+}
+
+static void on_reply(void *data, const struct rpc_reply *response);
+
+/* `err` and `msg` are the participant's. */
+static int finish(struct query_call *call, const struct table *table, int err,
+                  const struct msg_revert_reply *reply, struct tg_errmsg *msg)
+{
+    const struct revert *revert = revert_of_target(table, call->revert.target);
+    const bool has_counts = err == 0 && reply->done;
+
+    if (revert != NULL) { /* it has committed, so nothing may fail the request any more */
+        const bool is_exact = has_counts && (revert->load != 0 || call->revert.is_recount ||
+                                             reply->plan.read + 1 == revert->version);
+
+        if (is_exact || call->revert.is_recount || ask(call, table, on_reply, msg) != 0)
+            respond(call, table, is_exact ? reply : NULL);
+        return 0;
+    }
+    if (err != 0)
+        return err;
+    if (!has_counts && is_dry_run(call))
+        return tg_fail(msg, TG_LIMIT,
+                       "could not count the rows of version %" PRIu64
+                       " of table %s within %d s; the revert itself has no such limit",
+                       call->revert.target, table->name, OP_WAIT_MS_MAX / 1000);
+    if (is_dry_run(call) && (err = revert_check_plan(table, &reply->plan, msg)) != 0)
+        return err;
+    respond(call, table, is_dry_run(call) ? reply : NULL);
+    return 0;
+}
+
+static void on_reply(void *data, const struct rpc_reply *response)
+{
+    struct query_call *call = data;
+    struct msg_revert_reply reply = {0};
+    const struct table *table;
+    struct tg_errmsg msg;
+
+    if (response->err == TG_CANCELED) { /* the state may be closed */
+        query_fail(call, response->err, response->message);
+        return;
+    }
+    int err =
+        response->err != 0 ? response->err : msg_revert_reply_decode(response->header, &reply);
+    tg_fail(&msg, err, "%s", response->message);
+    err =
+        find_table(call, &table, &msg) != 0 ? TG_NOT_FOUND : finish(call, table, err, &reply, &msg);
+    if (err != 0)
+        query_fail(call, err, msg.text);
+    msg_revert_reply_close(&reply);
+}
+
+static int start(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct table *table;
+    char label[LABEL_BYTES];
+    int err = find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    const struct revert *revert = revert_of_target(table, call->revert.target);
+    if ((err = revert != NULL ? revert_check_in_effect(table, revert, msg)
+                              : revert_check_target(table, call->revert.target, msg)) != 0)
+        return err;
+    format_label(call, label);
+    const struct txn *txn = txn_table_find_label(&query_state(call)->txns, table->db, label);
+    const bool is_running = txn != NULL && txn->state == TXN_PREPARE && !is_dry_run(call);
+
+    call->revert.is_repeated = revert != NULL || is_running;
+    if (!is_running)
+        return ask(call, table, on_reply, msg);
+    respond(call, table, NULL);
+    return 0;
+}
+
+static void on_label(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct query_call *call = data;
+    struct tg_errmsg msg;
+
+    call->revert.target = err == 0 && txn != NULL ? txn_table_version(txn, call->draft.table) : 0;
+    if (err != 0)
+        tg_fail(&msg, err, "%s", error);
+    else if (call->revert.target == 0)
+        err = tg_fail(&msg, TG_NOT_FOUND, "no load with label '%s' has committed to table %s",
+                      call->label, call->table);
+    else
+        err = start(call, &msg);
+    if (err != 0)
+        query_fail(call, err, msg.text);
+}
+
+int op_revert(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct table *table;
+    int err = catalog_check_user_db(call->db, msg);
+
+    if (err == 0 && query_arg(call, "list")->number > 0)
+        err = query_authorize(call, PRIV_SELECT, call->db, call->table, msg);
+    if (err != 0 || (err = query_find_table(call, &table, msg)) != 0)
+        return err;
+    call->draft.table = table->id;
+    call->revert.target = query_arg(call, "version")->number;
+    if (call->revert.target != 0)
+        return start(call, msg);
+    snprintf(call->label, sizeof call->label, "%.*s", LABEL_BYTES - 1,
+             query_arg(call, "label")->text);
+    query_search_label(call, on_label);
+    return 0;
+}

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "coordinator/state/revert.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "coordinator/state/horizon.h"
+#include "coordinator/state/read_point.h"
+
+/* The other half is left to restores, which hide loads again. */
+enum { HIDDEN_BY_REVERTS_MAX = HIDDEN_LOADS_MAX / 2 };
+
+const struct revert *revert_of_target(const struct table *table, version_t target)
+{
+    for (uint32_t i = 0; i < table->retention.revert_count; i++)
+        if (table->retention.reverts[i].target == target)
+            return &table->retention.reverts[i];
+    return NULL;
+}
+
+version_t revert_load(const struct table *table, version_t target)
+{
+    const struct revert *revert = revert_find(&table->retention, target);
+
+    return table->schema.key_model != KEY_DUPLICATE ? 0 : revert != NULL ? revert->load : target;
+}
+
+static int fail_replaced(version_t target, version_t by, const char *how, const char *partition,
+                         struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_CONFLICT,
+                   "version %" PRIu64 " %s %s%s%s%s; restore version %" PRIu64
+                   " instead, which also undoes all later versions",
+                   by, how, partition != NULL ? "partition '" : "the table",
+                   partition != NULL ? partition : "", partition != NULL ? "'" : "",
+                   by > target ? " afterwards" : "", target - 1);
+}
+
+static version_t last_restore(const struct table_retention *retention)
+{
+    const uint32_t count = retention->restore_count;
+
+    return count > 0 ? retention->restores[count - 1].version : 0;
+}
+
+static int check_table(const struct table *table, version_t target, struct tg_errmsg *msg)
+{
+    const version_t truncated = table_last_truncation(table, table->committed);
+    const version_t restored = last_restore(&table->retention);
+
+    if (table->schema.key_model == KEY_AGGREGATE)
+        return tg_fail(msg, TG_REFUSED,
+                       "an AGGREGATE table combines the values of its loads; load the same rows "
+                       "with the header 'negative: true' to undo sums, or restore an earlier "
+                       "version");
+    if (MAX(truncated, restored) >= target)
+        return fail_replaced(target, MAX(truncated, restored),
+                             restored > truncated ? "restored" : "truncated or overwrote", NULL,
+                             msg);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+
+        if (partition_is_dropped_by(partition, target) ||
+            partition_is_truncated_by(partition, target))
+            return fail_replaced(target, target, "replaced or dropped", partition->name, msg);
+    }
+    return 0;
+}
+
+static int fail_expired(version_t target, version_t earliest, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_EXPIRED,
+                   "that needs version %" PRIu64
+                   " and all later changes, but the earliest version is %" PRIu64,
+                   target - 1, earliest);
+}
+
+static int wrap(const struct table *table, version_t target, int err, struct tg_errmsg *msg)
+{
+    return err == 0 ? 0
+                    : tg_wrap(msg, err, "could not revert version %" PRIu64 " of table %s", target,
+                              table->name);
+}
+
+int revert_check_target(const struct table *table, version_t target, struct tg_errmsg *msg)
+{
+    if (target > table->visible)
+        return horizon_check(table, target, true, msg);
+    const version_t earliest = table_changes_after(table);
+
+    return wrap(table, target,
+                target <= earliest ? fail_expired(target, earliest, msg)
+                                   : check_table(table, target, msg),
+                msg);
+}
+
+int revert_check_in_effect(const struct table *table, const struct revert *revert,
+                           struct tg_errmsg *msg)
+{
+    const struct table_retention *retention = &table->retention;
+    version_t last = revert->version;
+    bool is_undone = false;
+
+    if (last_restore(retention) > revert->version)
+        return wrap(table, revert->target,
+                    fail_replaced(revert->target, last_restore(retention), "restored", NULL, msg),
+                    msg);
+    for (uint32_t i = 0; i < retention->revert_count; i++) {
+        if (retention->reverts[i].target != last)
+            continue;
+        last = retention->reverts[i].version;
+        is_undone = !is_undone;
+    }
+    if (!is_undone)
+        return 0;
+    return tg_fail(msg, TG_CONFLICT,
+                   "version %" PRIu64 " of table %s was reverted, and version %" PRIu64
+                   " undid that; to revert it again, revert version %" PRIu64,
+                   revert->target, table->name, last, last);
+}
+
+/* `emptied` has the truncations that have left the list, and the list those that are not visible yet. */
+static int check_partition(const struct table *table, const struct partition *partition,
+                           version_t target, struct tg_errmsg *msg)
+{
+    if (partition == NULL)
+        return tg_fail(msg, TG_CONFLICT, "a partition that it wrote was dropped afterwards");
+    const uint32_t count = partition->truncation_count;
+    const version_t emptied =
+        MAX(partition->emptied, count > 0 ? partition->truncations[count - 1] : 0);
+    const char *name = table->partitions.kind != PARTITION_NONE ? partition->name : NULL;
+
+    if (partition->dropped != 0)
+        return fail_replaced(target, partition->dropped,
+                             name != NULL ? "dropped or rebucketed" : "rebucketed", name, msg);
+    return emptied >= target ? fail_replaced(target, emptied, "truncated or overwrote", name, msg)
+                             : 0;
+}
+
+static int check_room(const struct table *table, version_t target, struct tg_errmsg *msg)
+{
+    const struct table_retention *retention = &table->retention;
+    const version_t load = revert_load(table, target);
+
+    if (retention->revert_count == REVERTS_MAX)
+        return tg_fail(msg, TG_REFUSED, "it retains too many reverts (limit %d); clean it first",
+                       REVERTS_MAX);
+    if (load != 0 && retention->hidden.count >= HIDDEN_BY_REVERTS_MAX &&
+        !hidden_loads_has(&retention->hidden, load, table->committed))
+        return tg_fail(msg, TG_REFUSED,
+                       "it still stores too many reverted loads (limit %d); rewrite it with "
+                       "`tidegate recluster --buckets`, and then clean it",
+                       HIDDEN_BY_REVERTS_MAX);
+    return 0;
+}
+
+static int check_plan(const struct table *table, const struct revert_intent *plan,
+                      struct tg_errmsg *msg)
+{
+    const version_t target = plan->version;
+    const struct revert *earlier = revert_of_target(table, target);
+
+    if (target > plan->read || plan->read > table->visible)
+        return tg_fail(msg, TG_INVALID, "it was planned at version %" PRIu64, plan->read);
+    /* The participant's pin keeps these versions, unless it has lost its lease. */
+    if (target <= table->retention.issued.horizon)
+        return fail_expired(target, table->retention.horizon, msg);
+    if (earlier != NULL)
+        return tg_fail(msg, TG_CONFLICT, "version %" PRIu64 " has already reverted it",
+                       earlier->version);
+    int err = check_table(table, target, msg);
+    if (err == 0 && plan->partition_count == 0)
+        err = tg_fail(msg, TG_REFUSED,
+                      "it changed no rows; to undo a schema change, restore version %" PRIu64,
+                      target - 1);
+    for (uint32_t i = 0; i < plan->partition_count && err == 0; i++)
+        err = check_partition(table, partition_by_id(&table->partitions, plan->partitions[i].id),
+                              target, msg);
+    return err != 0 ? err : check_room(table, target, msg);
+}
+
+int revert_check_plan(const struct table *table, const struct revert_intent *plan,
+                      struct tg_errmsg *msg)
+{
+    return wrap(table, plan->version, check_plan(table, plan, msg), msg);
+}

@@ -1,0 +1,332 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Every image has the version that wrote it. So three reads of a UNIQUE tablet tell all: at version N, which
+ * keys N wrote; at the latest version, which of them were written again; and at N - 1, what the others were.
+ * The replicas leave out most keys that N did not load, and the reads are joined by key. */
+#include "participant/read/revert_scan.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/endian.h"
+#include "participant/block/rowset_block.h"
+#include "participant/read/result_writer.h"
+
+enum { BATCH_BYTES = 4 * 1024 * 1024 };
+
+/* A read of one tablet. */
+struct side {
+    struct msg_read_point_reply point; /* a shallow copy, with this side's version */
+    struct table_read read;
+    struct table_cursor *cursor;
+    const struct vector *columns; /* followed by the versions */
+    uint32_t row, rows;           /* equal only at the end */
+};
+
+struct walk {
+    const struct revert_scan *scan;
+    const struct schema *schema;
+    struct tg_errmsg *msg;
+    uint32_t ids[READ_TABLET_COLUMNS_MAX]; /* of the stored columns, which start with the key */
+    bool *only_written;
+    partition_id partition;
+    uint32_t tablet;
+    struct side written, latest, earlier;
+
+    /* Counting. */
+    struct msg_revert_reply *reply;
+    struct result_writer keys;
+
+    /* Delivering images. */
+    revert_scan_rows *deliver;
+    void *data;
+    struct vector *batch;
+    size_t batch_bytes;
+};
+
+/* ---- Reading ---- */
+
+static int next_batch(const struct walk *w, struct side *s)
+{
+    s->row = 0;
+    return table_cursor_next(s->cursor, BLOCK_ROWS, &s->columns, &s->rows, w->msg);
+}
+
+static int advance(const struct walk *w, struct side *s)
+{
+    return ++s->row == s->rows ? next_batch(w, s) : 0;
+}
+
+static int side_open(struct walk *w, struct side *s, version_t version, uint32_t column_count)
+{
+    const version_t target = w->scan->request->version;
+
+    s->point = *w->scan->point;
+    s->point.version = version;
+    /* With a sequence column, a tombstone of any age still hides rows that arrive late. */
+    s->read = (struct table_read){.point = &s->point,
+                                  .column_count = column_count,
+                                  .columns = w->ids,
+                                  .include_deleted = true,
+                                  .all_tombstones = w->schema->has_sequence,
+                                  .in_key_order = true,
+                                  .with_versions = true,
+                                  .tablet_count = 1,
+                                  .tablets = &w->tablet,
+                                  .stop = w->scan->stop,
+                                  .only_written = w->only_written,
+                                  .written_after = target - 1,
+                                  .written_until = target};
+    const int err = table_cursor_open(w->scan->reader, &s->read, &s->cursor);
+    return err != 0 ? err : next_batch(w, s);
+}
+
+static void side_close(struct side *s)
+{
+    table_cursor_close(s->cursor);
+    s->cursor = NULL;
+}
+
+static version_t version_of(const struct side *s)
+{
+    return load_u64le(vector_fixed(&s->columns[s->read.column_count], s->row));
+}
+
+/* Moves a side, which is opened on first use, up to the key of w->written. Returns 1 if it has the key, 0 if
+ * not, or an error. */
+static int find_key(struct walk *w, struct side *s, version_t version, uint32_t column_count)
+{
+    int err = s->cursor == NULL ? side_open(w, s, version, column_count) : 0;
+
+    while (err == 0 && s->row < s->rows) {
+        int order = 0;
+
+        for (uint32_t i = 0; i < w->schema->key_count && order == 0; i++)
+            order = vector_compare(&s->columns[i], s->row, &w->written.columns[i], w->written.row);
+        if (order >= 0)
+            return order == 0;
+        err = advance(w, s);
+    }
+    return err;
+}
+
+/* ---- Images ---- */
+
+static int flush_batch(struct walk *w)
+{
+    const uint32_t rows = w->batch[0].rows;
+    const int err = rows > 0 ? w->deliver(w->data, w->partition, w->batch, rows) : 0;
+
+    for (uint32_t i = 0; i < schema_stored_count(w->schema); i++)
+        vector_clear(&w->batch[i]);
+    w->batch_bytes = 0;
+    return err;
+}
+
+/* As a sequence value, this makes no later row lose. */
+static int append_lowest(struct vector *out)
+{
+    union type_value value = {.i128 = 0};
+
+    if (out->type.kind == TYPE_DATE)
+        value.i32 = (int32_t)type_pack_date(0, 1, 1);
+    else if (out->type.kind == TYPE_DATETIME)
+        value.i64 = type_pack_datetime(type_pack_date(0, 1, 1), 0);
+    else
+        ((uint8_t *)&value)[out->width - 1] = 0x80;
+    return vector_append_fixed(out, &value);
+}
+
+/* Appends a stored column of the tombstone for the key of w->written. */
+static int append_deleted(const struct walk *w, uint32_t index, struct vector *out)
+{
+    if (index == w->schema->column_count)
+        return vector_append_fixed(out, &(int8_t){1});
+    const struct schema_column *column = &w->schema->columns[index];
+
+    if (index >= w->schema->key_count && column->nullable)
+        return vector_append_null(out);
+    return column->rule == RULE_SEQUENCE
+               ? append_lowest(out)
+               : vector_append_row(out, &w->written.columns[index], w->written.row);
+}
+
+static int add_image(struct walk *w)
+{
+    const uint32_t stored = schema_stored_count(w->schema);
+    const int existed = find_key(w, &w->earlier, w->scan->request->version - 1, stored);
+    int err = existed < 0 ? existed : 0;
+
+    for (uint32_t i = 0; i < stored && err == 0; i++) {
+        struct vector *out = &w->batch[i];
+        const size_t before = out->bytes_len;
+
+        err = existed ? vector_append_row(out, &w->earlier.columns[i], w->earlier.row)
+                      : append_deleted(w, i, out);
+        w->batch_bytes += out->width + out->bytes_len - before;
+    }
+    return err == 0 && (w->batch[0].rows == BLOCK_ROWS || w->batch_bytes >= BATCH_BYTES)
+               ? flush_batch(w)
+               : err;
+}
+
+/* ---- Counts ---- */
+
+static void count_rows(struct walk *w, uint64_t rows)
+{
+    struct revert_intent *plan = &w->reply->plan;
+
+    if (plan->partition_count == 0 ||
+        plan->partitions[plan->partition_count - 1].id != w->partition)
+        plan->partitions[plan->partition_count++].id = w->partition;
+    plan->partitions[plan->partition_count - 1].rows += rows;
+    w->reply->reverted += rows;
+}
+
+static int count_skipped(struct walk *w)
+{
+    const struct msg_revert *request = w->scan->request;
+    struct buf *keys = &w->reply->keys;
+    const uint64_t index = w->reply->skipped++;
+    char prefix[48];
+
+    count_rows(w, 0);
+    if (index < request->offset || index - request->offset >= request->limit ||
+        keys->len >= REVERT_KEYS_BYTES_MAX)
+        return 0;
+    if (keys->len > 0)
+        buf_append_u8(keys, ',');
+    snprintf(prefix, sizeof prefix, "\"_version\":%" PRIu64 ",", version_of(&w->latest));
+    result_writer_row(&w->keys, w->latest.columns, w->latest.row,
+                      &(struct result_prefix){prefix, ""}, keys);
+    keys->len -= keys->err == 0; /* the newline */
+    return keys->err;
+}
+
+/* ---- Tablets ---- */
+
+static int visit_key(struct walk *w)
+{
+    const int found = find_key(w, &w->latest, w->scan->point->version, w->schema->key_count);
+
+    if (found < 0)
+        return found;
+    /* The key is missing only if its partition was emptied, and then the leader refuses the revert. */
+    const bool is_current = found && version_of(&w->latest) == w->scan->request->version;
+    if (w->reply == NULL)
+        return is_current ? add_image(w) : 0;
+    if (found && !is_current)
+        return count_skipped(w);
+    count_rows(w, is_current);
+    return 0;
+}
+
+static int visit_keys(struct walk *w)
+{
+    const version_t target = w->scan->request->version;
+    int err = side_open(w, &w->written, target,
+                        w->reply != NULL ? w->schema->key_count : schema_stored_count(w->schema));
+
+    while (err == 0 && w->written.row < w->written.rows)
+        if (version_of(&w->written) != target || (err = visit_key(w)) == 0)
+            err = advance(w, &w->written);
+    side_close(&w->written);
+    side_close(&w->latest);
+    side_close(&w->earlier);
+    return err == 0 && w->reply == NULL ? flush_batch(w) : err;
+}
+
+static int on_loaded_rows(void *data, const struct vector *columns, const struct vector *versions,
+                          uint32_t rows)
+{
+    (void)columns;
+    (void)versions;
+    count_rows(data, rows);
+    return 0;
+}
+
+/* The rows of a DUPLICATE load are stored whether they are hidden or not. */
+static int visit_load(struct walk *w)
+{
+    struct msg_read_point_reply point = *w->scan->point;
+    const struct table_read read = {.point = &point,
+                                    .column_count = 1,
+                                    .columns = w->ids,
+                                    .tablet_count = 1,
+                                    .tablets = &w->tablet,
+                                    .stop = w->scan->stop,
+                                    .only_load = w->scan->request->load};
+
+    point.version = w->scan->request->version;
+    point.hidden = (struct hidden_loads){0};
+    return table_reader_run(w->scan->reader, &read, on_loaded_rows, w, w->msg);
+}
+
+static int visit_tablets(struct walk *w)
+{
+    const struct msg_read_point_reply *point = w->scan->point;
+    int err = 0;
+
+    for (uint32_t i = 0; i < schema_stored_count(w->schema); i++)
+        w->ids[i] = schema_stored_id(w->schema, i);
+    w->only_written = tg_must_malloc(point->tablet_count + 1);
+    memset(w->only_written, true, point->tablet_count);
+    for (uint32_t i = 0; i < point->partitions.count && err == 0; i++) {
+        const struct partition *partition = &point->partitions.list[i];
+
+        if (partition_is_dropped_at(partition, w->scan->request->version))
+            continue;
+        w->partition = partition->id;
+        for (uint32_t bucket = 0; bucket < partition->bucket_count && err == 0; bucket++) {
+            w->tablet = partition->first_tablet + bucket;
+            err = w->schema->key_model == KEY_DUPLICATE ? visit_load(w) : visit_keys(w);
+        }
+    }
+    free(w->only_written);
+    return err;
+}
+
+int revert_scan_count(const struct revert_scan *scan, struct msg_revert_reply *reply,
+                      struct tg_errmsg *msg)
+{
+    const struct schema *schema = &scan->point->schema;
+    struct walk w = {.scan = scan, .schema = schema, .msg = msg, .reply = reply};
+    struct result_column *keys = tg_must_calloc(schema->key_count, sizeof *keys);
+
+    for (uint32_t i = 0; i < schema->key_count; i++)
+        keys[i] = (struct result_column){schema->columns[i].name, schema->columns[i].type, NULL};
+    reply->plan =
+        (struct revert_intent){.version = scan->request->version,
+                               .read = scan->point->version,
+                               .partitions = tg_must_calloc(scan->point->partitions.count + 1,
+                                                            sizeof *reply->plan.partitions)};
+    int err = result_writer_open(&w.keys, RESULT_JSON, keys, schema->key_count);
+    if (err == 0)
+        err = visit_tablets(&w);
+    result_writer_close(&w.keys);
+    free(keys);
+    return err;
+}
+
+int revert_scan_images(const struct revert_scan *scan, revert_scan_rows *rows, void *data,
+                       struct tg_errmsg *msg)
+{
+    const struct schema *schema = &scan->point->schema;
+    const uint32_t stored = schema_stored_count(schema);
+    struct walk w = {.scan = scan,
+                     .schema = schema,
+                     .msg = msg,
+                     .deliver = rows,
+                     .data = data,
+                     .batch = tg_must_calloc(stored, sizeof *w.batch)};
+
+    TG_CHECK(schema->key_model == KEY_UNIQUE);
+    for (uint32_t i = 0; i < stored; i++)
+        vector_init(&w.batch[i], schema_stored_type(schema, i));
+    const int err = visit_tablets(&w);
+    for (uint32_t i = 0; i < stored; i++)
+        vector_close(&w.batch[i]);
+    free(w.batch);
+    return err;
+}

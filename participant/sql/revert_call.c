@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A revert pins the changes from the version before its target, counts, and then runs a load whose rows come
+ * from a second scan. It is therefore stopped, aborted and cleaned up like any other load. */
+#include "participant/sql/revert_call.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/doris_status.h"
+#include "common/base/fair_share.h"
+#include "participant/read/revert_scan.h"
+
+enum { LOAD_MS = 24 * 3600 * 1000 };
+
+struct revert_call {
+    struct sql_cursor base; /* must be first */
+    struct msg_revert message;
+    struct sql_session session;
+    /* The worker's, until it has finished. */
+    struct read_snapshot snapshot;
+    struct revert_scan scan;
+    struct msg_revert_reply reply;
+    /* The loop's. */
+    struct rpc_request *request; /* NULL after the response */
+    struct loop_timer *timer;
+    struct revert_call **list, *prev, *next;
+};
+
+/* ---- The worker ---- */
+
+static int copy_images(void *data, const struct schema *schema, load_add_rows *add, void *load,
+                       struct tg_errmsg *msg)
+{
+    const struct revert_call *c = data;
+
+    return schema->key_model == KEY_UNIQUE ? revert_scan_images(&c->scan, add, load, msg) : 0;
+}
+
+static void commit(struct revert_call *c)
+{
+    struct load_options options = {.timeout_ms = LOAD_MS, .intent.revert = c->reply.plan};
+    const struct load_request request = {.db = c->message.db,
+                                         .table = c->message.table,
+                                         .user = c->message.user,
+                                         .options = &options,
+                                         .expected_table = c->message.id,
+                                         .expected_schema = c->snapshot.point.schema.id,
+                                         .copy = copy_images,
+                                         .data = c};
+    struct load_result result = {0};
+
+    memcpy(options.label, c->message.label, sizeof options.label);
+    /* After any other status, the leader looks up the outcome. */
+    if (sql_work_load(&c->base.work, request, slice_of(NULL, 0), &result) &&
+        result.status == LOAD_FAIL)
+        dml_fail(&c->base.work.ctx, result.err != 0 ? result.err : TG_TXN_ABORTED, "%s",
+                 doris_reason(result.message));
+}
+
+static void count(struct revert_call *c)
+{
+    struct dml_context *ctx = &c->base.work.ctx;
+    struct tg_errmsg msg = {{0}};
+    struct read_memory memory =
+        read_memory_begin(c->scan.reader, fair_share_user(c->message.user), ctx->stop, true);
+    const int err = revert_scan_count(&c->scan, &c->reply, &msg);
+
+    read_memory_end(memory, err, &msg);
+    if (err != 0)
+        dml_fail(ctx, err, "could not read table %s: %s", c->message.table,
+                 msg.text[0] != 0 ? msg.text : tg_strerror(err));
+}
+
+static void run(struct sql_cursor *base)
+{
+    struct revert_call *c = (struct revert_call *)base;
+    const struct msg_revert *message = &c->message;
+    struct read_request request = {
+        .kind = READ_CHANGES,
+        .mode = FEED_NET,
+        .after = {.at = READ_VERSION, .value = message->version - 1},
+        .bound = {.at = message->at != 0 ? READ_VERSION : READ_LATEST, .value = message->at}};
+    const struct msg_read_point_reply *point = &c->snapshot.point;
+    struct dml_context *ctx = &base->work.ctx;
+
+    memcpy(request.db, message->db, sizeof request.db);
+    memcpy(request.table, message->table, sizeof request.table);
+    c->scan = (struct revert_scan){&base->work.node->reader, point, message, &base->work.stop};
+    if (sql_work_pin(&base->work, &request, &c->snapshot) && point->table != message->id)
+        dml_fail(ctx, TG_CONFLICT, "table %s was replaced meanwhile", message->table);
+    if (ctx->err == 0 && point->changes_after >= message->version)
+        dml_fail(ctx, TG_EXPIRED,
+                 "the changes of version %" PRIu64
+                 " of table %s have expired; the earliest version "
+                 "is %" PRIu64,
+                 message->version, message->table, point->changes_after);
+    if (ctx->err == 0)
+        count(c);
+    if (ctx->err == 0 && message->label[0] != '\0')
+        commit(c);
+    read_snapshot_close(&c->snapshot);
+    c->reply.done = true;
+}
+
+/* ---- The loop ---- */
+
+static void respond(struct revert_call *c, const struct msg_revert_reply *reply)
+{
+    struct buf header = BUF_INIT;
+
+    msg_revert_reply_encode(reply, &header);
+    if (header.err != 0)
+        rpc_request_fail(c->request, header.err, tg_strerror(header.err));
+    else
+        rpc_request_reply(c->request, 0, buf_slice(&header), slice_of(NULL, 0));
+    buf_close(&header);
+    c->request = NULL;
+}
+
+static void unlist(struct revert_call *c)
+{
+    DL_DELETE(*c->list, c);
+    loop_timer_close(c->timer);
+}
+
+static bool take(struct sql_cursor *base, bool is_last)
+{
+    struct revert_call *c = (struct revert_call *)base;
+    int err = base->work.ctx.err;
+
+    TG_CHECK(is_last);
+    /* The coordinator must neither start a killed revert again, nor respond with HTTP 200. */
+    if (err != 0 && (tg_err_retry_at_leader(err) || tg_err_http_status(err) == 200))
+        err = TG_LIMIT;
+    if (c->request != NULL && err != 0)
+        rpc_request_fail(c->request, err, base->work.ctx.msg.text);
+    else if (c->request != NULL)
+        respond(c, &c->reply);
+    unlist(c);
+    return true;
+}
+
+static void destroy(struct sql_cursor *base)
+{
+    struct revert_call *c = (struct revert_call *)base;
+
+    msg_revert_reply_close(&c->reply);
+    free(c);
+}
+
+static void describe(const struct sql_cursor *base, struct process_row *row)
+{
+    const struct revert_call *c = (const struct revert_call *)base;
+
+    PROCESS_ROW_SET(row->command, "Revert");
+    snprintf(row->info, sizeof row->info, "REVERT TABLE %.64s VERSION %" PRIu64, c->message.table,
+             c->message.version);
+}
+
+static void cancel(struct revert_call *c)
+{
+    if (c->request != NULL)
+        rpc_request_fail(c->request, TG_CLOSED, "the participant is shutting down");
+    unlist(c);
+    sql_cursor_cancel(&c->base);
+}
+
+static void on_timer(void *data)
+{
+    struct revert_call *c = data;
+
+    respond(c, &(struct msg_revert_reply){0});
+    if (c->message.label[0] == '\0')
+        cancel(c);
+}
+
+static bool is_running(const struct revert_call *calls, const char *label)
+{
+    for (const struct revert_call *c = calls; c != NULL && label[0] != '\0'; c = c->next)
+        if (strcmp(c->message.label, label) == 0)
+            return true;
+    return false;
+}
+
+void revert_call_start(struct revert_call **calls, struct thread_pool *pool,
+                       const struct sql_resources *node, struct rpc_request *request)
+{
+    static const struct sql_cursor_ops OPS = {run, take, destroy, describe};
+    struct revert_call *c = tg_must_calloc(1, sizeof *c);
+    int err = msg_revert_decode(rpc_request_header(request), &c->message);
+
+    c->request = request;
+    if (err == 0 && is_running(*calls, c->message.label)) {
+        respond(c, &(struct msg_revert_reply){0});
+        free(c);
+        return;
+    }
+    memcpy(c->session.db, c->message.db, sizeof c->session.db);
+    memcpy(c->session.user, c->message.user, sizeof c->session.user);
+    if (err != 0 || (err = sql_cursor_start(&c->base, &OPS, pool, node, &c->session)) != 0) {
+        rpc_request_fail(request, err, tg_strerror(err));
+        free(c);
+        return;
+    }
+    c->list = calls;
+    c->timer = loop_timer_open(node->loop, on_timer, c);
+    loop_timer_start(c->timer, c->message.wait_ms, 0);
+    DL_APPEND(*calls, c);
+}
+
+void revert_calls_cancel(struct revert_call **calls)
+{
+    while (*calls != NULL)
+        cancel(*calls);
+}

@@ -1,0 +1,318 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reverts on real processes. Layouts and retention are in unit/participant/compact."""
+
+import itertools
+import json
+import threading
+from collections import Counter
+
+import pytest
+
+import background
+import tide
+from tide import wait_until
+
+LAYOUT = "PARTITION BY RANGE(k) (FROM (0) TO (20) INTERVAL 10) DISTRIBUTED BY HASH(k) BUCKETS 2"
+MERGE_ON_WRITE = '"enable_unique_key_merge_on_write" = "true"'
+MODELS = {
+    "duplicate": ("DUPLICATE", '"replication_num" = "1"'),
+    "unique": ("UNIQUE", f'"replication_num" = "1", {MERGE_ON_WRITE}'),
+    "sequence": ("UNIQUE", '"function_column.sequence_col" = "a"'),
+}
+
+
+@pytest.fixture(scope="module")
+def c():
+    """Tables with one replica make the participants read from each other."""
+    options = ["heartbeat_ms=50", "compaction_flush_rowsets=4"]
+    with tide.Cluster(1, 2, ["clean_interval_ms=50"], options) as cluster:
+        cluster.sql("CREATE DATABASE d")
+        yield cluster
+
+
+def post(c, table, route, **kwargs):
+    return tide.request(c.address(), "POST", f"/api/d/{table}/{route}", **kwargs)
+
+
+def revert(c, table, parameters):
+    """Repeats the request until it has completed, with its counts."""
+
+    def completed():
+        response = post(c, table, f"_revert?{parameters}")
+        assert response.status == 200, response.text()
+        return (
+            "reverted_rows" in (data := response.json()["data"])
+            and data["state"] != "INFLIGHT"
+            and data
+        )
+
+    return wait_until("the revert completes", completed)
+
+
+def refusal(c, table, parameters, status):
+    """A dry run is refused in the same way."""
+    dry, real = (
+        post(c, table, f"_revert?{parameters}&dry_run={flag}") for flag in ("true", "false")
+    )
+    assert (dry.status, real.status) == (status, status), real.text()
+    assert dry.text() == real.text()
+    return real.text()
+
+
+def latest(c, table):
+    return c.status(f"/api/d/{table}/_timeline?limit=1")["version"]
+
+
+def maintain(c, table, route):
+    wait_until(route, lambda: post(c, table, route).json()["data"]["state"] == "COMPLETED")
+
+
+class Model:
+    """A state maps each key to (version, values or None, sequence value), or in a DUPLICATE table each
+    visible load to its rows."""
+
+    def __init__(self, kind):
+        self.kind = kind
+        self.states = [{}]
+        self.reverts = {}  # version -> target
+        self.loads = {}
+
+    def rows(self, version):
+        state = self.states[version]
+        if self.kind == "duplicate":
+            return sorted(row for rows in state.values() for row in rows)
+        return sorted((k, *values) for k, (_, values, _) in state.items() if values)
+
+    def load(self, rows, how):
+        version, state = len(self.states), dict(self.states[-1])
+        self.states.append(state)
+        if self.kind == "duplicate":
+            state[version] = self.loads[version] = rows
+            return
+        for k, a, b in rows:
+            _, old, sequence = state.get(k, (0, None, -100))
+            if how == "partial":
+                b = old[1] if old else 0
+            if self.kind != "sequence" or a >= sequence:
+                state[k] = (version, None if how == "delete" else (a, b), a)
+
+    def revert(self, target):
+        """Returns the new state, the number of reverted rows and the skipped keys."""
+        state = dict(self.states[-1])
+        if self.kind == "duplicate":
+            while target in self.reverts:
+                target = self.reverts[target]
+            if state.pop(target, None) is None:
+                state[target] = self.loads[target]
+            return state, len(self.loads[target]), []
+        keys = [k for k, image in self.states[target].items() if image[0] == target]
+        skipped = [{"_version": state[k][0], "k": k} for k in keys if state[k][0] != target]
+        for k in keys:
+            if state[k][0] == target:
+                state[k] = (len(self.states), *self.states[target - 1].get(k, (0, None, -100))[1:])
+        return state, len(keys) - len(skipped), skipped
+
+
+def scan(c, table, query=""):
+    return sorted(tuple(map(int, row)) for row in c.scan(table, query))
+
+
+def check_feed(c, table, model, mode):
+    """Applies it in small pages, which end within versions."""
+    rows, version, position = Counter(), 0, "after=0"
+    while position:
+        page = c.participants[0].get(f"/api/d/{table}/_changes?mode={mode}&limit=23&{position}")
+        assert page.status == 200, page.text()
+        for change in map(json.loads, page.text().splitlines()):
+            if change["_version"] != version:
+                assert sorted(rows.elements()) == model.rows(change["_version"] - 1)
+            version = change["_version"]
+            assert (change.get("_action") == "revert") == (version in model.reverts)
+            row = (change["k"], change["a"], change["b"])
+            rows[row] += -1 if change["_op"] in ("delete", "update_before") else 1
+        more = page.headers.get("x-tidegate-more") == "true"
+        position = more and f"token={page.headers['x-tidegate-token']}"
+    assert sorted(rows.elements()) == model.rows(-1)
+
+
+def check_difference(c, table, model, after, until):
+    rows = Counter(model.rows(after))
+    for line in c.read(table, f"_changes?mode=net&before=true&after={after}&until={until}"):
+        _, _, op, *row = line.split(",")
+        rows[tuple(map(int, row))] += -1 if op in ("delete", "update_before") else 1
+    assert rows == Counter(model.rows(until))
+
+
+@pytest.mark.parametrize("kind", MODELS)
+def test_random_histories(c, kind):
+    random, model, restored = tide.seeded_random(1), Model(kind), 0
+    c.sql(
+        f'CREATE TABLE d.{kind} (k INT NOT NULL, a INT NOT NULL, b INT DEFAULT "0") '
+        f"{MODELS[kind][0]} KEY(k) {LAYOUT} PROPERTIES ({MODELS[kind][1]})"
+    )
+    for step in range(tide.scale(30, 30, 300)):
+        version = len(model.states)
+        targets = [v for v in range(restored + 1, version)[-8:] if v not in model.reverts.values()]
+        if step % 20 == 15:
+            parent, restored = random.randrange(version), version
+            assert post(c, kind, f"_restore?version={parent}").status == 200
+            wait_until("it is visible", lambda: latest(c, kind) == len(model.states))
+            model.states.append(model.states[parent])
+        elif targets and random.random() < 0.4:
+            target = random.choice(targets)
+            state, count, skipped = model.revert(target)
+            if count + len(skipped) == 0:
+                assert "changed no rows" in refusal(c, kind, f"version={target}", 403)
+                continue
+            for flag, made in (("true", None), ("false", version)):
+                data = revert(c, kind, f"version={target}&list=100&dry_run={flag}")
+                assert (data.get("version"), data["reverted_rows"]) == (made, count)
+                assert sorted(data["skipped_keys"], key=str) == sorted(skipped, key=str)
+                assert data["skipped_rows"] == len(skipped)
+            model.states.append(state)
+            model.reverts[version] = target
+        else:
+            how = random.choice(
+                ["load", "load", "delete", "partial" if kind == "unique" else "load"]
+            )
+            keys = random.choices(range(20), k=random.randint(1, 8))
+            rows = [(k, random.randint(-9, 9) + step // 2, random.randrange(3)) for k in keys]
+            headers = {
+                "load": {},
+                "delete": {"merge_type": "DELETE"} if kind != "duplicate" else {},
+                "partial": {"partial_columns": "true", "columns": "k,a,unused"},
+            }[how]
+            c.load_ok(kind, "".join(f"{k}\t{a}\t{b}\n" for k, a, b in rows), headers)
+            model.load(rows, how)
+        assert scan(c, kind) == model.rows(-1)
+        if kind == "duplicate" and not restored:
+            assert c.status(f"/api/d/{kind}/_count")["size"] == len(model.rows(-1))
+    maintain(c, kind, "_compact")
+    for version in range(len(model.states)):
+        assert scan(c, kind, f"&version={version}") == model.rows(version)
+        check_difference(c, kind, model, random.randint(0, version), version)
+    check_feed(c, kind, model, "log" if kind == "duplicate" else "cdc")
+    instants = c.status(f"/api/d/{kind}/_timeline?action=revert&limit=1000")["instants"]
+    assert {i["version"]: i["reverted_version"] for i in instants} == model.reverts
+    maintain(c, kind, "_clean?keep=1")
+    assert scan(c, kind) == model.rows(-1)
+    rows = c.sql(f"SELECT count(*) FROM d.{kind} WHERE b = 1")["data"]
+    assert rows == [[sum(row[2] == 1 for row in model.rows(-1))]]
+
+
+def test_forms_and_repetition(c):
+    c.create_table("forms", "k INT, v INT", "UNIQUE")
+    c.load_ok("forms", b"1\t1\n2\t1\n")
+    c.load_ok("forms", b"1\t2\n2\t2\n3\t2\n4\t2\n", {"label": "bad"})
+    c.sql('ALTER TABLE d.forms ADD COLUMN w INT DEFAULT "7", MODIFY COLUMN v BIGINT')
+    c.load_ok("forms", b"2\t3\t3\n4\t3\t3\n")
+
+    def command(*args):
+        return tide.run("tidegate", "revert", "d.forms", *args, "--url", f"http://{c.address()}")
+
+    counts = "rows reverted: 2; skipped, because later versions wrote them: 2\n"
+    assert command("--label", "bad", "--dry-run", "--list", "5", "--offset", "1") == (
+        f'dry run: reverting version 2\n{counts}{{"_version":4,"k":4}}\n'
+    )
+    post(c, "forms", "_revert?label=bad&wait_ms=0")
+    wait_until("it completes on its own", lambda: latest(c, "forms") == 5)
+    assert scan(c, "forms") == [(1, 1, 7), (2, 3, 3), (4, 3, 3)]
+    changes = [line.split(",", 2)[2] for line in c.read("forms", "_changes?after=4")]
+    assert changes == ["upsert:revert,1,1,7", "delete:revert,3,2,7"]
+    c.load_ok("forms", b"1\t4\t4\n")
+    assert command("--version", "2") == (
+        f"COMPLETED: version 5 already reverts version 2; to undo, revert version 5\n{counts}"
+    )
+    assert c.sql("REVERT TABLE d.forms VERSION 5")["data"][0][1:6] == [7, 5, "false", 1, 1]
+    assert "to revert it again, revert version 7" in refusal(c, "forms", "label=bad", 409)
+    assert c.load("forms", b"", {"label": "bad"})["Status"] == "Label Already Exists"
+
+    c.sql("CREATE USER undoer IDENTIFIED BY 'secret'")
+    auth = tide.basic_auth("undoer", "secret")
+    for privilege, allowed in (("LOAD", ()), ("ALTER", ("0",)), ("SELECT", ("0", "1"))):
+        c.sql(f"GRANT {privilege}_PRIV ON d.forms TO undoer")
+        for keys in ("0", "1"):
+            route = f"_revert?version=6&dry_run=true&list={keys}"
+            assert (post(c, "forms", route, auth=auth).status == 200) == (keys in allowed)
+
+
+def test_refusals(c):
+    c.sql(
+        "CREATE TABLE d.sums (k INT, v INT SUM) AGGREGATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
+    c.load_ok("sums", b"1\t1\n", {"label": "sum"})
+    assert "negative: true" in refusal(c, "sums", "version=1", 403)
+    for table, key in (("logs", "DUPLICATE"), ("keyed", "UNIQUE")):
+        c.sql(f"CREATE TABLE d.{table} (k INT, v INT) {key} KEY(k) {LAYOUT}")
+        low, high = (row[1] for row in c.sql(f"SHOW PARTITIONS FROM d.{table}")["data"])
+        for body in (b"1\t1\n", b"11\t1\n", b"2\t1\n"):
+            c.load_ok(table, body)
+        c.sql(f"ALTER TABLE d.{table} DROP PARTITION {high}")
+        c.sql(f"ALTER TABLE d.{table} ADD COLUMN w INT")
+        wait_until("it is visible", lambda t=table: latest(c, t) == 5)
+        assert f"partition '{high}' afterwards" in refusal(c, table, "version=2", 409)
+        assert "restore version 3 instead" in refusal(c, table, "version=4", 409)
+        assert "changed no rows" in refusal(c, table, "version=5", 403)
+        assert "does not exist yet" in refusal(c, table, "version=6", 404)
+        assert "no load with label 'sum'" in refusal(c, table, "label=sum", 404)
+        assert revert(c, table, "version=1")["version"] == 6
+        maintain(c, table, "_cluster?buckets=1")
+        assert c.scan(table) == [["2", "1", "\\N"]]
+        assert f"rebucketed partition '{low}'" in refusal(c, table, "version=6", 409)
+        maintain(c, table, "_clean?keep=1")
+        assert "the earliest version is 7" in refusal(c, table, "version=3", 410)
+
+
+@pytest.mark.slow
+def test_under_continuous_loads(cluster):
+    """One table gets rows of its own from every load. In the other, the loads overwrite or delete the keys
+    of the bad load, one each, so any order of them and the revert has the same result."""
+    c = cluster(3, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=2)
+    c.create_table("u", "k INT, v INT", "UNIQUE", buckets=2)
+    keys, expected, stop = itertools.count(), dict.fromkeys(range(20000), 1), threading.Event()
+
+    def overwrite():
+        while not stop.is_set() and (k := next(keys)) in expected:
+            headers = {"label": f"u-{k}", "merge_type": "DELETE" if k % 2 else "APPEND"}
+            c.load_eventually("u", f"{k}\t3\n", headers, node=c.participants[0].http)
+            expected[k] = None if k % 2 else 3
+
+    for value, label in ((1, "good"), (2, "bad-u")):
+        c.load_ok("u", "".join(f"{k}\t{value}\n" for k in expected), {"label": label})
+    writers = [threading.Thread(target=overwrite, daemon=True) for _ in range(2)]
+    with background.Loads(c, "t", nodes=c.participants) as loads:
+        loads.wait_progress()
+        c.load_ok("t", b"-1\n" * 100, {"label": "bad-t"})
+        for writer in writers:
+            writer.start()
+        loads.wait_progress()
+        assert revert(c, "t", "label=bad-t")["reverted_rows"] == 100
+        data = revert(c, "u", "label=bad-u")
+        stop.set()
+        loads.wait_progress()
+    for writer in writers:
+        writer.join()
+    assert data["skipped_rows"] == data["version"] - 3 == len(expected) - data["reverted_rows"]
+    for restarted in (False, True):
+        if restarted:
+            for node in c.nodes():
+                node.kill()
+            c.start_stopped()
+            c.wait_healthy()
+        loads.verify()
+        for node in c.participants:
+            rows = {int(k): int(v) for k, v in c.scan("u", node=node.http)}
+            assert rows == {k: v for k, v in expected.items() if v}
+
+
+def test_work_follows_the_size_of_the_load(c):
+    for table, key, written in (("large", "DUPLICATE", 0), ("large_keyed", "UNIQUE", 4000)):
+        c.create_table(table, "k INT, v BIGINT", key)
+        c.load_ok(table, "".join(f"{k}\t{k * k * 7919}\n" for k in range(50000)))
+        c.load_ok(table, "".join(f"{k}\t0\n" for k in range(0, 50000, 500)))
+        assert revert(c, table, "version=2")["reverted_rows"] == 100
+        instants = c.status(f"/api/d/{table}/_timeline?action=revert")["instants"]
+        assert instants[0]["bytes"] <= written
+        assert c.sql(f"SELECT count(*), sum(v = 0) FROM d.{table}")["data"] == [[50000, 1]]
