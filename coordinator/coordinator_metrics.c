@@ -2,6 +2,7 @@
 /* Updates the coordinator's metrics before each GET /metrics. */
 #include "common/base/metrics.h"
 #include "coordinator/coordinator_parts.h"
+#include "coordinator/state/replication.h"
 
 static void set_duration(const char *name, const char *help, uint64_t us)
 {
@@ -44,8 +45,9 @@ static void count_tablets(struct coordinator *c, bool leads)
                 usable += (tablet_healthy(tablet) >> i & 1) != 0 &&
                           (all_online ||
                            health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
-            c->counting.under_replicated += usable < table->replication;
-            c->counting.without_quorum += table_is_live(table) && 2 * usable <= table->replication;
+            c->counting.under_replicated += usable < tablet_replication(tablet);
+            c->counting.without_quorum += table_is_live(table) && 2 * usable <= tablet_replication(tablet);
+            c->counting.changing += replication_is_changing(tablet);
         }
         visited += 1 + table->tablet_count;
     }
@@ -73,6 +75,9 @@ static void set_health_metrics(const struct coordinator *c, const struct state *
         "tidegate_tablets_under_replicated",
         "tablets with fewer healthy, online replicas than replication_num (leader only)",
         leads ? c->counted.under_replicated : 0);
+    metrics_set_gauge("tidegate_tablets_changing_replication",
+                      "tablets that have yet to follow a change of replication_num (leader only)",
+                      leads ? c->counted.changing : 0);
     metrics_set_gauge("tidegate_tablets_without_quorum",
                       "tablets without a majority of healthy, online replicas (leader only)",
                       leads ? c->counted.without_quorum : 0);

@@ -24,7 +24,7 @@ enum {
 };
 
 struct tablet_counts {
-    uint64_t under_replicated, without_quorum, disputed;
+    uint64_t under_replicated, without_quorum, disputed, changing;
 };
 
 struct coordinator {

@@ -112,21 +112,32 @@ static int create_staging(struct restore *r)
 
 /* ---- Tables ---- */
 
+static bool follows_cluster(const struct json_value *table)
+{
+    return json_value_get(table, "replication_grows") != NULL;
+}
+
 static uint64_t replicas_of(const struct restore *r, const struct json_value *table)
 {
     if (r->options->replication > 0)
         return r->options->replication;
-    return MIN(client_json_uint(table, "replication_num"), MAX(r->participants, 1));
+    return MIN(follows_cluster(table) ? REPLICATION_MAX
+                                      : client_json_uint(table, "replication_num"),
+               MAX(r->participants, 1));
 }
 
 static int create_table(struct restore *r, const struct json_value *table)
 {
     static const char keyword[] = "PARTITION ";
     struct json_iter partitions;
-    int err = on_table(r, "CREATE TABLE IF NOT EXISTS", table,
-                       "%s PROPERTIES (\"replication_num\" = \"%" PRIu64 "\", %s)",
-                       backup_text(table, "definition"), replicas_of(r, table),
-                       backup_text(table, "properties"));
+    char replication[64] = "";
+
+    if (r->options->replication > 0 || !follows_cluster(table))
+        snprintf(replication, sizeof replication, "\"replication_num\" = \"%" PRIu64 "\", ",
+                 replicas_of(r, table));
+    int err =
+        on_table(r, "CREATE TABLE IF NOT EXISTS", table, "%s PROPERTIES (%s%s)",
+                 backup_text(table, "definition"), replication, backup_text(table, "properties"));
 
     json_iter_init(&partitions, json_value_get(table, "partitions"));
     for (const struct json_value *p; err == 0 && json_iter_element(&partitions, &p);) {

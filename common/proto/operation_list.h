@@ -311,6 +311,30 @@ OPERATION(COMPACT, 11, step, op_compact, .level = 1, .need = PRIV_ALTER,
     .parameters = {WAIT_PARAMETER},
     .columns = ACTION_COLUMNS)
 
+#define REPLICATION_COLUMNS                                                                       \
+    {{"ReplicationNum", "replication_num", RESULT_NUMBER}, {"Mode", "mode", RESULT_TEXT},         \
+     {"Tablets", "tablets", RESULT_NUMBER},                                                       \
+     {"TabletsChanging", "tablets_changing", RESULT_NUMBER},                                      \
+     {"WaitsForTransaction", "waits_for_txn", RESULT_NUMBER}}
+
+/* Its statement is ALTER TABLE. */
+OPERATION(REPLICATION_SET, 50, step, op_set_replication, .level = 2, .need = PRIV_ALTER,
+    .method = "POST", .path = "/api/{db}/{table}/_replication",
+    .command = "replication set",
+    .help = {"set|show DB.TABLE [NUM]",
+        "change a table's number of replicas, or show the progress",
+        "Sets replication_num. Replicas are then added or removed in the background, while loads\n"
+        "continue. The change is complete when no tablet is changing."},
+    .parameters = {
+        {"num", NULL, OP_NUMBER, .min = 1, .max = REPLICATION_MAX, .rule = OP_REQUIRED}},
+    .columns = REPLICATION_COLUMNS)
+
+OPERATION(REPLICATION_SHOW, 51, step, op_show_replication, .level = 2, .need = NEED_ANY,
+    .method = "GET", .path = "/api/{db}/{table}/_replication",
+    .sql = {.keywords = "SHOW REPLICATION", .operands = "FROM {table}"},
+    .command = "replication show",
+    .columns = REPLICATION_COLUMNS)
+
 /* ---- Overviews ---- */
 
 OPERATION(NODES, 9, printer, op_nodes, .level = 1, .need = PRIV_ADMIN,

@@ -7,6 +7,7 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/replica.h"
+#include "coordinator/state/replication.h"
 #include "coordinator/state/table_schemas.h"
 
 int apply_cluster_init(struct state *state, const struct command_cluster_init *command,
@@ -65,6 +66,7 @@ int apply_raise_feature_level(struct state *state, const struct command_feature_
                            "participant %u does not support feature level %u",
                            state->participants.list[i].node, command->level);
     state->feature_level = command->level;
+    replication_follow_cluster_all(state);
     return 0;
 }
 

@@ -121,12 +121,13 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(ADDED(UINT(uint64_t)), clustering_loads)
 RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
-#define COMMAND_ALTER_TABLE_FIELDS(F)      \
-    F(CHARS(NAME_BYTES), db)               \
-    F(CHARS(NAME_BYTES), table)            \
-    F(INLINE(request_key), key)            \
-    F(RECORD(retention_change), retention) \
-    F(ADDED(RECORD(dynamic_properties)), dynamic)
+#define COMMAND_ALTER_TABLE_FIELDS(F)             \
+    F(CHARS(NAME_BYTES), db)                      \
+    F(CHARS(NAME_BYTES), table)                   \
+    F(INLINE(request_key), key)                   \
+    F(RECORD(retention_change), retention)        \
+    F(ADDED(RECORD(dynamic_properties)), dynamic) \
+    F(SINCE(2, RANGE(uint8_t, 0, REPLICATION_MAX)), replication) /* 0: unchanged */
 
 #define COMMAND_ALTER_SCHEMA_FIELDS(F)                   \
     F(CHARS(NAME_BYTES), db)                             \
@@ -153,7 +154,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(ADDED(RECORD(partition_map)), partitions)                                               \
     F(ADDED(RECORD(dynamic_properties)), dynamic)                                             \
     F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */ \
-    F(ADDED(RECORD(index_list)), indexes)
+    F(ADDED(RECORD(index_list)), indexes)                                                     \
+    F(SINCE(2, BOOL), replication_grows)
 
 /* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
  * their ids. */
@@ -392,6 +394,11 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     F(UINT(node_id), node)     \
     F(UINT(uint64_t), placement_epoch) /* refused if the table's has changed */
 
+/* Takes a tablet one step toward replication_num; see coordinator/state/replication.h. */
+#define COMMAND_REPLICATION_FIELDS(F) \
+    F(UINT(tablet_id), tablet)        \
+    F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)
+
 /* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
 /* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. */
@@ -555,6 +562,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(REPLICAS_COMPARED, 63, compared, apply_replicas_compared, 1)                             \
     BODY(lost, COMMAND_LOST_FIELDS, )                                                              \
         X(DECLARE_LOST, 62, lost, apply_declare_lost, 1)                                           \
+    BODY(replication, COMMAND_REPLICATION_FIELDS, )                                                \
+        X(TABLET_REPLICATION, 197, replication, apply_tablet_replication, 2)                       \
     BODY(move, COMMAND_MOVE_FIELDS, )                                                              \
         X(REPLICA_ADD, 52, move, apply_replica_add, 1)                                             \
         X(REPLICA_REMOVE, 53, move, apply_replica_remove, 1)

@@ -11,6 +11,7 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/archive_table.h"
+#include "coordinator/state/replication.h"
 
 int apply_create_db(struct state *state, const struct command_name *command,
                     struct apply_result *result)
@@ -143,6 +144,7 @@ static struct table *build_table(const struct database *database,
            command->distribution_count * sizeof *table->distribution);
     table->default_buckets = command->bucket_count;
     table->replication = command->replication;
+    table->replication_grows = command->replication_grows;
     table->write_all = command->write_all;
     table->occ = command->occ;
     table->retention =
@@ -164,6 +166,7 @@ static void add_table(struct state *state, struct table *table, const struct par
     catalog_add_table(&state->catalog, table);
     for (uint32_t i = 0; i < count; i++)
         partition_create(state, table, &partitions[i], placement);
+    replication_follow_cluster(state, table);
 }
 
 /* Stages the partitions of the statement, then the dynamic ones that overlap none of them. */
@@ -288,6 +291,14 @@ static int change_dynamic(const struct state *state, struct table *table,
     return err;
 }
 
+static int check_replication(const struct state *state, const struct table *table,
+                             uint8_t replication, struct tg_errmsg *msg)
+{
+    const struct placement all = {.count = participants_active(&state->participants, 0)};
+
+    return replication > table->replication ? placement_check(&all, replication, msg) : 0;
+}
+
 int apply_alter_table(struct state *state, const struct command_alter_table *command,
                       struct apply_result *result)
 {
@@ -297,10 +308,17 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
     if (err == 0)
         err = catalog_find_table(database, command->table, &table, &result->msg);
     if (err == 0)
-        err = change_dynamic(state, table, &command->dynamic, &result->msg);
+        err = check_replication(state, table, command->replication, &result->msg);
     if (err == 0)
-        change_retention(table, &command->retention);
-    return err;
+        err = change_dynamic(state, table, &command->dynamic, &result->msg);
+    if (err != 0)
+        return err;
+    change_retention(table, &command->retention);
+    if (command->replication != 0) {
+        table->replication_grows = false;
+        replication_set_target(state, table, command->replication);
+    }
+    return 0;
 }
 
 /* FORCE also drops the archive, as the last resort when it cannot be repaired or has grown too large.

@@ -5,7 +5,7 @@
  * It lags from the first version, so it counts for no quorum (rule 3) and is cloned like any other
  * lagging replica. Once it is healthy, REPLICA_REMOVE removes the old replica, provided that enough
  * others are healthy and no transaction planned under an older placement needs it (rule 17). Quorum
- * sizes follow replication_num throughout.
+ * sizes follow tablet_replication throughout.
  *
  * Load plans, load reports and publishing identify replicas by slot, so a replica never changes its
  * slot. Removing it clears the slot's bit in all unfinished transactions. A report for the removed
@@ -17,6 +17,7 @@
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/move.h"
+#include "coordinator/state/replication.h"
 
 /* ---- slots ---- */
 
@@ -53,6 +54,7 @@ static void remove_replica(struct state *state, struct tablet *tablet, unsigned 
     TG_CHECK(slot < tablet->replica_count && tablet->replicas[slot].node != 0);
     state->catalog.lagging_count -= tablet->replicas[slot].lagging;
     tablet->replicas[slot] = (struct replica){0};
+    tablet->lowered_at = 0;
     catalog_update_lagging(&state->catalog, tablet);
     while (tablet->replica_count > 1 && tablet->replicas[tablet->replica_count - 1].node == 0)
         tablet->replica_count--;
@@ -61,12 +63,12 @@ static void remove_replica(struct state *state, struct tablet *tablet, unsigned 
 
 /* ---- ADD ---- */
 
-static int find_tablet(const struct state *state, const struct command_move *command,
-                       struct tablet **tablet, struct tg_errmsg *msg)
+static int find_tablet(const struct state *state, tablet_id id, struct tablet **tablet,
+                       struct tg_errmsg *msg)
 {
-    *tablet = catalog_tablet(&state->catalog, command->tablet);
+    *tablet = catalog_tablet(&state->catalog, id);
     if (*tablet == NULL || (*tablet)->table->dropped)
-        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", command->tablet);
+        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", id);
     return 0;
 }
 
@@ -85,7 +87,7 @@ int apply_replica_add(struct state *state, const struct command_move *command,
 {
     struct tg_errmsg *msg = &result->msg;
     struct tablet *tablet;
-    int err = find_tablet(state, command, &tablet, msg);
+    int err = find_tablet(state, command->tablet, &tablet, msg);
     if (err == 0)
         err = check_epoch(tablet, command, msg);
     if (err != 0)
@@ -102,10 +104,10 @@ int apply_replica_add(struct state *state, const struct command_move *command,
     while (slot < tablet->replica_count && tablet->replicas[slot].node != 0)
         slot++;
     if (tablet_joining(tablet) != 0 || slot == REPLICAS_MAX ||
-        __builtin_popcount(tablet_all(tablet)) > tablet->table->replication)
+        __builtin_popcount(tablet_all(tablet)) > tablet_replication(tablet))
         return tg_fail(
             msg, TG_LIMIT, "tablet %" PRIu64 " already has %d replicas for replication_num %u",
-            tablet->id, __builtin_popcount(tablet_all(tablet)), tablet->table->replication);
+            tablet->id, __builtin_popcount(tablet_all(tablet)), tablet_replication(tablet));
 
     tablet->replicas[slot] = (struct replica){
         .node = command->node, .lagging = true, .joining = true, .first_missing = 1};
@@ -129,11 +131,12 @@ static int check_remove(const struct state *state, const struct tablet *tablet, 
     unsigned others = tablet_healthy(tablet) & ~(1u << slot);
     if (replica->joining)
         return 0;
-    if (__builtin_popcount(others) < tablet->table->replication)
-        return tg_fail(
-            msg, TG_REFUSED,
-            "tablet %" PRIu64 " has %d healthy replicas without participant %u, but needs %u",
-            tablet->id, __builtin_popcount(others), replica->node, tablet->table->replication);
+    if ((unsigned)__builtin_popcount(others) < move_healthy_needed(tablet, slot))
+        return tg_fail(msg, TG_REFUSED,
+                       "tablet %" PRIu64
+                       " has %d healthy replicas without participant %u, but needs %u",
+                       tablet->id, __builtin_popcount(others), replica->node,
+                       move_healthy_needed(tablet, slot));
     const struct txn *txn = move_blocker(state, tablet, slot);
     if (txn != NULL)
         return tg_fail(msg, TG_BUSY,
@@ -147,7 +150,7 @@ int apply_replica_remove(struct state *state, const struct command_move *command
                          struct apply_result *result)
 {
     struct tablet *tablet;
-    int err = find_tablet(state, command, &tablet, &result->msg);
+    int err = find_tablet(state, command->tablet, &tablet, &result->msg);
     if (err != 0)
         return err;
     int slot = tablet_slot(tablet, command->node);
@@ -162,6 +165,25 @@ int apply_replica_remove(struct state *state, const struct command_move *command
     clear_slot(state, tablet, (unsigned)slot);
     remove_replica(state, tablet, (unsigned)slot);
     txn_finish_all_complete(state);
+    return 0;
+}
+
+/* ---- TABLET_REPLICATION ---- */
+
+/* The slots stay as they are, and so does the placement epoch. */
+int apply_tablet_replication(struct state *state, const struct command_replication *command,
+                             struct apply_result *result)
+{
+    struct tablet *tablet;
+    int err = find_tablet(state, command->tablet, &tablet, &result->msg);
+    if (err == 0)
+        err = replication_check_step(state, tablet, command->replication, &result->msg);
+    if (err != 0)
+        return err;
+    bool leaves_surplus = __builtin_popcount(tablet_all(tablet)) > command->replication;
+    tablet->lowered_at = leaves_surplus ? state->next_rowset : 0;
+    replication_set_step(tablet, command->replication);
+    state->catalog.moves++;
     return 0;
 }
 
@@ -194,6 +216,7 @@ int apply_node_drain(struct state *state, const struct command_node *command,
     if (err != 0)
         return err;
     participant->draining = command->drain;
+    replication_follow_cluster_all(state);
     return 0;
 }
 
@@ -219,6 +242,7 @@ int apply_node_drop(struct state *state, const struct command_node *command,
     }
     txn_table_drop_fences(&state->txns, command->node, UINT64_MAX);
     participants_remove(&state->participants, command->node);
+    replication_follow_cluster_all(state);
     txn_finish_all_complete(state);
     return 0;
 }

@@ -8,6 +8,7 @@
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/replica.h"
+#include "coordinator/state/replication.h"
 
 static struct participant_info *find_uuid(struct participants *participants, const char *uuid)
 {
@@ -211,6 +212,7 @@ static int register_participant(struct state *state, const struct command_partic
     participant->feature_level = command->feature_level;
     participant->registered_us = result->time_us = state_take_time(state);
     txn_table_drop_fences(&state->txns, participant->node, participant->epoch);
+    replication_follow_cluster_all(state);
     result->node = participant->node;
     result->epoch = participant->epoch;
     return 0;

@@ -52,6 +52,12 @@ void placement_add(const struct state *state, const node_id *nodes, uint32_t cou
         if (is_new)
             insert_node(placement, nodes[i], participants_zone(&state->participants, participant));
     }
+    for (uint32_t i = 0; i < placement->count; i++)
+        for (uint32_t j = 0; j < i; j++)
+            placement->closeness[i][j] = placement->closeness[j][i] =
+                participants_closeness(participants_find(&state->participants, placement->nodes[i]),
+                                       participants_find(&state->participants, placement->nodes[j]),
+                                       state->feature_level >= 2);
 }
 
 int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)
@@ -73,8 +79,8 @@ static uint32_t gcd(uint32_t a, uint32_t b)
  * differ by at most one. Whenever the same set of nodes recurs it is rotated by one, so that each
  * node is equally often the first replica, which reads prefer.
  *
- * A node is skipped if another zone has fewer replicas of the tablet. `placed` counts the
- * partition's replicas by node, so that a skipped node is preferred next time. */
+ * A node is skipped if another zone, or else another host, has fewer replicas of the tablet. `placed`
+ * counts the partition's replicas by node, so that a skipped node is preferred next time. */
 static void place_replicas(uint64_t *turn, const struct placement *placement,
                            uint32_t placed[NODES_MAX], struct tablet *tablet)
 {
@@ -82,20 +88,21 @@ static void place_replicas(uint64_t *turn, const struct placement *placement,
     TG_CHECK(copies > 0 && copies <= placement->count);
     uint32_t round = placement->count / gcd(placement->count, copies); /* until a set recurs */
     uint64_t rotation = *turn / copies / round;
-    uint8_t zones[REPLICAS_MAX] = {0};
+    uint8_t crowding[NODES_MAX] = {0};
     for (uint32_t i = 0; i < copies; i++) {
         uint64_t lowest = UINT64_MAX;
         size_t best = 0;
         for (uint32_t j = 0; j < placement->count; j++) {
             size_t at = (*turn + j) % placement->count;
-            uint64_t cost = (uint64_t)count_zone(zones, i, placement->zones[at]) << 32 | placed[at];
+            uint64_t cost = (uint64_t)crowding[at] << 32 | placed[at];
             if (cost < lowest && tablet_slot(tablet, placement->nodes[at]) < 0) {
                 lowest = cost;
                 best = at;
             }
         }
         tablet->replicas[(i + rotation) % copies].node = placement->nodes[best];
-        zones[i] = placement->zones[best];
+        for (uint32_t j = 0; j < placement->count; j++)
+            crowding[j] += placement->closeness[best][j];
         placed[best]++;
     }
     *turn += copies;

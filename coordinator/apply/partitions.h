@@ -9,7 +9,8 @@
 struct placement {
     uint32_t count;
     node_id nodes[NODES_MAX];
-    uint8_t zones[NODES_MAX]; /* see participants_zone */
+    uint8_t zones[NODES_MAX];                /* see participants_zone */
+    uint8_t closeness[NODES_MAX][NODES_MAX]; /* see participants_closeness */
 };
 
 /* Adds those of the nodes that are registered, not draining and not yet listed. */

@@ -102,6 +102,8 @@ static void print_table(const struct table *table, struct json_writer *out)
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "version_us", table_version_time(table, table->visible));
     json_member_uint(out, "replication_num", table->replication);
+    if (table->replication_grows)
+        json_member_bool(out, "replication_grows", true);
     json_member_bool(out, "has_tombstones", table->schema.has_sequence);
     table_text_print_definition(table, &text);
     print_text(out, "definition", &text);

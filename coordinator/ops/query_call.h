@@ -8,8 +8,6 @@
 #include "coordinator/ops/query.h"
 #include "coordinator/parser/ddl.h"
 
-enum { QUERY_REPLICATION_DEFAULT = 3 };
-
 /* Appends a call's rows, from the current state. For a statement, it first begins the result; an
  * operation's is begun with the columns of its row. Returns 0 or an error. */
 typedef int query_lister(const struct query_call *call, struct result *out, struct tg_errmsg *msg);

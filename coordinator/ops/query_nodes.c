@@ -29,10 +29,10 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
          tablet = tablet->hh.next) {
         if (tablet->table->dropped)
             continue;
-        bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet->table->replication;
+        bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet_replication(tablet);
         counts->moving += surplus || tablet_joining(tablet) != 0;
         counts->under_replicated +=
-            __builtin_popcount(tablet_healthy(tablet)) < tablet->table->replication;
+            __builtin_popcount(tablet_healthy(tablet)) < tablet_replication(tablet);
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
             int index = participants_index(&state->participants, replica->node);

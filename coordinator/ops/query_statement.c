@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/parser/ddl_index.h"
+#include "coordinator/state/replication.h"
 
 static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
 {
@@ -40,7 +41,6 @@ static struct retention_change retention_of(const struct ddl *ddl)
 static void build_create_table(const struct query_call *call, struct command *command)
 {
     const struct ddl *ddl = &call->ddl;
-    uint32_t participants = participants_active(&query_state(call)->participants, 0);
     struct command_create_table *create = &command->create_table;
 
     create->key = call->key;
@@ -54,9 +54,8 @@ static void build_create_table(const struct query_call *call, struct command *co
     create->bucket_count = ddl->bucket_count;
     create->replication = ddl->replication;
     if (ddl->replication == 0) {
-        create->replication = QUERY_REPLICATION_DEFAULT;
-        if (participants > 0 && participants < QUERY_REPLICATION_DEFAULT)
-            create->replication = (uint8_t)participants;
+        create->replication = replication_of_cluster(query_state(call));
+        create->replication_grows = query_state(call)->feature_level >= 2;
     }
     create->write_all = ddl->write_all;
     create->occ = ddl->occ;
@@ -77,6 +76,7 @@ static void build_alter_table(const struct query_call *call, struct command *com
     memcpy(alter->db, call->db, sizeof alter->db);
     memcpy(alter->table, call->ddl.table, sizeof alter->table);
     alter->dynamic = call->ddl.dynamic;
+    alter->replication = call->ddl.replication;
     alter->retention = retention_of(&call->ddl);
 }
 
@@ -148,6 +148,8 @@ static int propose(struct query_call *call, struct command *command, struct tg_e
                        command->type == COMMAND_PARTITION_ADD || call->ddl.indexes.count > 0;
     int err = grows ? query_begin_growth(call, msg) : 0;
 
+    if (command->type == COMMAND_ALTER_TABLE && command->alter_table.replication != 0)
+        err = state_require_level(query_state(call), 2, "changing replication_num", msg);
     if (err == 0)
         query_propose(call, command, NULL);
     return err;

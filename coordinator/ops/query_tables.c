@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/_tables: the size and replica health of each table. */
+/* /api/_tables: the size and replica health of each table. _replication: the number of its replicas. */
 #include <string.h>
 
 #include "coordinator/ops/query_call.h"
+#include "coordinator/state/replication.h"
 
 static void print_replicas(const struct query_call *call, const struct table *table,
                            struct json_writer *out)
@@ -14,7 +15,7 @@ static void print_replicas(const struct query_call *call, const struct table *ta
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
-        under_replicated += __builtin_popcount(tablet_healthy(tablet)) < table->replication;
+        under_replicated += __builtin_popcount(tablet_healthy(tablet)) < tablet_replication(tablet);
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             const struct replica *replica = &tablet->replicas[slot];
 
@@ -35,6 +36,7 @@ static void print_replicas(const struct query_call *call, const struct table *ta
     json_member_uint(out, "replicas_behind", lagging);
     json_member_uint(out, "replicas_offline", offline);
     json_member_uint(out, "tablets_low", under_replicated);
+    json_member_uint(out, "tablets_changing", replication_count_changing(table));
 }
 
 static void print_table(const struct query_call *call, const struct database *db,
@@ -75,4 +77,47 @@ int op_tables(const struct query_call *call, struct json_writer *out, struct tg_
     json_member_uint(out, "tables_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
     json_writer_object_end(out);
     return query_check_size(out->out, msg);
+}
+
+/* ---- _replication ---- */
+
+static int list_replication(const struct query_call *call, struct result *out,
+                            struct tg_errmsg *msg)
+{
+    const struct table *table = NULL;
+    const struct txn *blocker = NULL;
+    int err = query_find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    for (uint32_t i = 0; i < table->tablet_count && blocker == NULL; i++)
+        blocker = replication_blocker(query_state(call), table->tablets[i]);
+    result_uint(out, table->replication);
+    result_text(out, table->replication_grows ? "default" : "fixed");
+    result_uint(out, table->tablet_count);
+    result_uint(out, replication_count_changing(table));
+    result_uint_or_null(out, blocker != NULL ? blocker->id : 0);
+    return 0;
+}
+
+int op_show_replication(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->list = list_replication;
+    query_finish(call);
+    return 0;
+}
+
+int op_set_replication(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {
+        .type = COMMAND_ALTER_TABLE,
+        .alter_table = {.key = call->key, .replication = (uint8_t)query_arg(call, "num")->number}};
+
+    (void)msg;
+    memcpy(command.alter_table.db, call->db, NAME_BYTES);
+    memcpy(command.alter_table.table, call->table, NAME_BYTES);
+    call->list = list_replication;
+    query_propose(call, &command, NULL);
+    return 0;
 }

@@ -135,13 +135,6 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
 
         if (row_ttl_parse(&ddl->change.ttl, name, value, &reason) != 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
-    } else if (ddl->kind == DDL_ALTER_TABLE) {
-        return sql_lexer_fail_at(
-            lexer, TG_UNSUPPORTED,
-            "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
-            "clustering_loads, retention_seconds, retention_versions, row_ttl.* and "
-            "dynamic_partition.*",
-            name);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
             return sql_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
@@ -157,6 +150,14 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
                                      "with N from 1 to %d",
                                      REPLICATION_MAX);
         ddl->replication = (uint8_t)(number[0] - '0');
+    } else if (ddl->kind == DDL_ALTER_TABLE) {
+        return sql_lexer_fail_at(
+            lexer, TG_UNSUPPORTED,
+            "property '%s' cannot be changed; ALTER TABLE sets bloom_filter_columns, "
+            "clustering_loads, replication_num, retention_seconds, retention_versions, row_ttl.* "
+            "and "
+            "dynamic_partition.*",
+            name);
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "write_quorum must be majority or all");

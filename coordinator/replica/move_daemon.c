@@ -16,6 +16,7 @@ struct proposal {
     tablet_id tablet;
     node_id node;
     enum move_reason reason;
+    uint8_t replication; /* if nonzero, the step sets this and names no node */
 };
 
 static void log_move(struct daemon *daemon, const void *arg, int err,
@@ -24,7 +25,11 @@ static void log_move(struct daemon *daemon, const void *arg, int err,
     const struct proposal *move = arg;
 
     (void)daemon;
-    if (err == 0 && result->err != 0)
+    if (move->replication != 0) { /* a refusal only means that the state has moved on */
+        if (err == 0 && result->err == 0)
+            log_info("moves", "replication_changed tablet=%lu replication=%u", move->tablet,
+                     move->replication);
+    } else if (err == 0 && result->err != 0)
         log_info("moves", "refused %s tablet=%lu node=%u error=%s reason=%s",
                  move->adds ? "add" : "remove", move->tablet, move->node, tg_err_name(result->err),
                  log_quote(result->msg.text));
@@ -36,12 +41,8 @@ static void log_move(struct daemon *daemon, const void *arg, int err,
 static void propose(struct move_daemon *d, const struct move_step *step)
 {
     const struct proposal move = {step->action == MOVE_ADD, step->tablet->id, step->node,
-                                  step->reason};
-    const struct command command = {
-        .type = move.adds ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE,
-        .move = {.tablet = move.tablet,
-                 .node = move.node,
-                 .placement_epoch = step->tablet->table->placement_epoch}};
+                                  step->reason, step->replication};
+    const struct command command = move_step_command(step);
 
     daemon_propose(&d->base, &command, log_move, DAEMON_ARG(move));
 }
@@ -56,11 +57,13 @@ static uint64_t participants_fingerprint(const struct participants *participants
     return fingerprint;
 }
 
-/* A step increments its table's placement epoch, which invalidates other steps for that table. */
-static bool is_first_of_table(const struct move_step *steps, uint32_t at)
+/* Adding or removing a replica increments its table's placement epoch, which invalidates the other such
+ * steps for that table. */
+static bool is_valid_in_batch(const struct move_step *steps, uint32_t at)
 {
-    for (uint32_t i = 0; i < at; i++)
-        if (steps[i].tablet->table == steps[at].tablet->table)
+    for (uint32_t i = 0; i < at && steps[at].action != MOVE_SET_REPLICATION; i++)
+        if (steps[i].action != MOVE_SET_REPLICATION &&
+            steps[i].tablet->table == steps[at].tablet->table)
             return false;
     return true;
 }
@@ -85,7 +88,7 @@ static void run(struct daemon *daemon)
     health_evict_unregistered(d->base.context->health, &state->participants);
     uint32_t count = move_plan(state, d->base.context->health, &options, now, steps);
     for (uint32_t i = 0; i < count; i++)
-        if (is_first_of_table(steps, i))
+        if (is_valid_in_batch(steps, i))
             propose(d, &steps[i]);
     /* A lagging replica may be about to complete a move. */
     bool busy = count > 0 || state->catalog.lagging_count > 0;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves replicas to new participants and away from draining or dead ones. It only proposes adding
- * and removing replicas; repair_daemon copies the data. */
+/* Moves replicas to new participants and away from draining or dead ones, and follows changes of
+ * replication_num. It only proposes the steps; repair_daemon copies the data. */
 #ifndef TG_COORDINATOR_REPLICA_MOVE_DAEMON_H
 #define TG_COORDINATOR_REPLICA_MOVE_DAEMON_H
 

@@ -2,11 +2,13 @@
 /* Plans replica moves. */
 #include "coordinator/replica/move_plan.h"
 
+#include <limits.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
-#include "coordinator/state/archive_table.h"
 #include "coordinator/state/move.h"
+#include "coordinator/state/replication.h"
 
 /* The arrays are indexed like state->participants.list. */
 struct plan {
@@ -15,8 +17,10 @@ struct plan {
     const struct move_options *options;
     uint64_t now_ms;
     uint32_t joining;
-    uint32_t into[NODES_MAX]; /* joining replicas */
-    uint8_t zone[NODES_MAX];  /* see participants_zone */
+    uint32_t into[NODES_MAX];                /* joining replicas */
+    uint8_t closeness[NODES_MAX][NODES_MAX]; /* see participants_closeness; 0 to itself */
+    uint8_t group
+        [NODES_MAX]; /* the first node that is as close to all others; see group_participants */
     bool alive[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */
     bool source[NODES_MAX];         /* may give up replicas for balance */
@@ -42,9 +46,22 @@ const char *move_reason_name(enum move_reason reason)
                                         [MOVE_SURPLUS] = "surplus",
                                         [MOVE_GAVE_UP] = "gave_up",
                                         [MOVE_UNREPAIRABLE] = "unrepairable",
-                                        [MOVE_ZONE] = "zone"};
+                                        [MOVE_SPREAD] = "spread",
+                                        [MOVE_REPLICATION] = "replication"};
 
     return names[reason];
+}
+
+struct command move_step_command(const struct move_step *step)
+{
+    const struct tablet *tablet = step->tablet;
+
+    if (step->action == MOVE_SET_REPLICATION)
+        return (struct command){.type = COMMAND_TABLET_REPLICATION,
+                                .replication = {tablet->id, step->replication}};
+    return (struct command){.type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD
+                                                             : COMMAND_REPLICA_REMOVE,
+                            .move = {tablet->id, step->node, tablet->table->placement_epoch}};
 }
 
 static int participant_index(const struct plan *p, node_id node)
@@ -65,7 +82,6 @@ static void classify_participants(struct plan *p)
         node_id node = participants->list[i].node;
         const struct health_node *seen = health_find(p->health, node);
 
-        p->zone[i] = participants_zone(participants, &participants->list[i]);
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->dead[i] =
@@ -73,6 +89,31 @@ static void classify_participants(struct plan *p)
             health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
         p->source[i] = p->alive[i] && !participants->list[i].draining;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
+    }
+}
+
+/* Two nodes are in one group if it makes no difference to the spread of a tablet which has a replica. */
+static void group_participants(struct plan *p)
+{
+    const struct participants *participants = &p->state->participants;
+    const struct participant_info *list = participants->list;
+    bool shares_host[NODES_MAX] = {0};
+
+    for (uint32_t i = 0; i < participants->count; i++)
+        for (uint32_t j = 0; j < i; j++) {
+            p->closeness[i][j] = p->closeness[j][i] =
+                participants_closeness(&list[i], &list[j], true);
+            if (participants_share_host(&list[i], &list[j]))
+                shares_host[i] = shares_host[j] = true;
+        }
+    for (uint8_t i = 0; i < participants->count; i++) {
+        uint8_t first = 0;
+
+        while (first < i && (strcmp(list[first].zone, list[i].zone) != 0 ||
+                             ((shares_host[first] || shares_host[i]) &&
+                              !participants_share_host(&list[first], &list[i]))))
+            first++;
+        p->group[i] = first;
     }
 }
 
@@ -91,19 +132,13 @@ static unsigned count_of(unsigned slots)
     return (unsigned)__builtin_popcount(slots);
 }
 
-/* ---- zones ---- */
+/* ---- zones and hosts ---- */
 
-/* The number of a tablet's replicas in each zone. */
+/* The nodes of some replicas of a tablet. */
 struct spread {
-    uint8_t in_zone[NODES_MAX];
-    uint8_t most;
+    unsigned count;
+    int nodes[REPLICAS_MAX];
 };
-
-static void spread_add(struct spread *spread, uint8_t zone)
-{
-    if (++spread->in_zone[zone] > spread->most)
-        spread->most = spread->in_zone[zone];
-}
 
 static struct spread spread_of(const struct plan *p, const struct tablet *tablet, unsigned slots)
 {
@@ -113,15 +148,40 @@ static struct spread spread_of(const struct plan *p, const struct tablet *tablet
         int index = (slots >> i & 1) != 0 ? participant_index(p, tablet->replicas[i].node) : -1;
 
         if (index >= 0)
-            spread_add(&spread, p->zone[index]);
+            spread.nodes[spread.count++] = index;
     }
     return spread;
 }
 
+/* How close the node is to the others. A good spread has the lowest sum of this over its nodes. */
+static int crowding(const struct plan *p, const struct spread *spread, int index)
+{
+    int sum = 0;
+
+    for (unsigned i = 0; i < spread->count; i++)
+        sum += p->closeness[index][spread->nodes[i]];
+    return sum;
+}
+
+/* The highest crowding among the nodes once `added`, unless it is -1, is one of them. A move ends by
+ * removing the replica that has it. */
+static int worst_crowding(const struct plan *p, const struct spread *spread, int added)
+{
+    int worst = added >= 0 ? crowding(p, spread, added) : 0;
+
+    for (unsigned i = 0; i < spread->count; i++) {
+        int index = spread->nodes[i];
+
+        worst =
+            MAX(worst, crowding(p, spread, index) + (added >= 0 ? p->closeness[index][added] : 0));
+    }
+    return worst;
+}
+
 /* ---- removing replicas ---- */
 
-/* Higher is removed first: draining nodes, dead nodes, lagging replicas, the zone with the most
- * replicas of the tablet, then the node with the most replicas. */
+/* Higher is removed first: draining nodes, dead nodes, lagging replicas, the zone and host with
+ * the most replicas of the tablet, then the node with the most replicas. */
 static uint64_t removal_priority(const struct plan *p, const struct replica *replica, int index,
                                  const struct spread *spread)
 {
@@ -131,8 +191,8 @@ static uint64_t removal_priority(const struct plan *p, const struct replica *rep
                     : replica->lagging    ? 1
                                           : 0;
 
-    return rank << 60 | (uint64_t)spread->in_zone[p->zone[index]] << 56 |
-           (uint64_t)p->has[index] << 28 | (uint64_t)p->has_total[index];
+    return rank << 60 | (uint64_t)crowding(p, spread, index) << 56 | (uint64_t)p->has[index] << 28 |
+           (uint64_t)p->has_total[index];
 }
 
 /* Returns the best slot to remove among those in the bitmask `allowed`, or -1. */
@@ -164,7 +224,7 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         unsigned others = tablet_healthy(tablet) & ~(1u << i);
 
-        if (tablet->replicas[i].node != 0 && count_of(others) >= tablet->table->replication &&
+        if (tablet->replicas[i].node != 0 && count_of(others) >= move_healthy_needed(tablet, i) &&
             move_blocker(p->state, tablet, i) == NULL)
             allowed |= 1u << i;
     }
@@ -213,18 +273,6 @@ static bool can_receive(const struct plan *p, const struct tablet *tablet, uint3
     return p->target[index] && tablet_slot(tablet, p->state->participants.list[index].node) < 0;
 }
 
-/* The lowest count among the zones that can receive a replica, or REPLICAS_MAX if none can. */
-static unsigned emptiest_zone(const struct plan *p, const struct tablet *tablet,
-                              const struct spread *spread)
-{
-    unsigned fewest = REPLICAS_MAX;
-
-    for (uint32_t i = 0; i < p->state->participants.count; i++)
-        if (spread->in_zone[p->zone[i]] < fewest && can_receive(p, tablet, i))
-            fewest = spread->in_zone[p->zone[i]];
-    return fewest;
-}
-
 /* Returns why the replica must be replaced, or 0. */
 static enum move_reason reason_to_leave(const struct plan *p, const struct replica *replica)
 {
@@ -239,8 +287,16 @@ static enum move_reason reason_to_leave(const struct plan *p, const struct repli
                : 0;
 }
 
-/* Waits for a busy node in the best zone, because a replica placed elsewhere would move again. */
-static int choose_target(const struct plan *p, const struct tablet *tablet)
+/* Lower is better. A move for the sake of the spread is judged by what it gains, a negative number. */
+static int target_cost(const struct plan *p, const struct spread *staying, int index,
+                       enum move_reason reason)
+{
+    return crowding(p, staying, index) -
+           (reason == MOVE_SPREAD ? worst_crowding(p, staying, index) : 0);
+}
+
+/* Waits for a busy node in the best place, because a replica placed elsewhere would move again. */
+static int choose_target(const struct plan *p, const struct tablet *tablet, enum move_reason reason)
 {
     unsigned staying = 0;
 
@@ -248,14 +304,18 @@ static int choose_target(const struct plan *p, const struct tablet *tablet)
         if (reason_to_leave(p, &tablet->replicas[i]) == 0)
             staying |= 1u << i;
     struct spread spread = spread_of(p, tablet, staying);
-    unsigned fewest = emptiest_zone(p, tablet, &spread);
-    int best = -1;
+    int lowest = INT_MAX, best = -1;
 
     for (uint32_t i = 0; i < p->state->participants.count; i++) {
-        if (!can_receive(p, tablet, i) || p->into[i] >= MOVES_PER_NODE ||
-            spread.in_zone[p->zone[i]] > fewest)
+        if (!can_receive(p, tablet, i))
             continue;
-        if (best < 0 || is_better_target(p, i, best))
+        int cost = target_cost(p, &spread, (int)i, reason);
+        if (cost < lowest) {
+            lowest = cost;
+            best = -1;
+        }
+        if (cost == lowest && p->into[i] < MOVES_PER_NODE &&
+            (best < 0 || is_better_target(p, i, best)))
             best = (int)i;
     }
     return best;
@@ -289,22 +349,52 @@ static bool has_source(const struct plan *p, const struct tablet *tablet)
 static bool can_spread(const struct plan *p, const struct tablet *tablet)
 {
     struct spread spread = spread_of(p, tablet, tablet_all(tablet));
+    uint64_t tried = 0; /* groups */
 
-    return spread.most > 1 && emptiest_zone(p, tablet, &spread) + 1 < spread.most;
+    if (worst_crowding(p, &spread, -1) == 0)
+        return false;
+    for (uint32_t i = 0; i < p->state->participants.count; i++) {
+        if ((tried >> p->group[i] & 1) != 0 || !can_receive(p, tablet, i))
+            continue;
+        if (target_cost(p, &spread, (int)i, MOVE_SPREAD) < 0)
+            return true;
+        tried |= UINT64_C(1) << p->group[i];
+    }
+    return false;
 }
 
-/* Returns why the tablet needs a new replica, or 0. */
-static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
+/* Returns why one of the replicas must be replaced, or 0. */
+static enum move_reason find_leaving(const struct plan *p, const struct tablet *tablet)
 {
     enum move_reason reason = 0;
-    unsigned wanted = tablet->table->db == SYSTEM_DB_ID ? archive_table_wanted_replicas(p->state)
-                                                        : tablet->table->replication;
+
+    for (unsigned i = 0; i < tablet->replica_count && reason == 0; i++)
+        reason = reason_to_leave(p, &tablet->replicas[i]);
+    return reason;
+}
+
+/* Positive if the tablet's replication is to rise, negative if it is to fall. While its replicas disagree
+ * it stays: another copy would outvote one of them, and a removal could discard the right one. */
+static int wanted_change(const struct tablet *tablet)
+{
+    return tablet->disputed ? 0 : tablet->table->replication - tablet_replication(tablet);
+}
+
+/* Returns why the tablet needs a new replica at its current replication, or 0. */
+static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
+{
+    /* See archive_table_adjust_replication. */
+    bool is_old_archive = tablet->table->db == SYSTEM_DB_ID && p->state->feature_level < 2;
+    unsigned wanted =
+        is_old_archive ? replication_of_cluster(p->state) : tablet_replication(tablet);
 
     if (count_of(tablet_all(tablet)) < wanted)
         return MOVE_MISSING;
-    for (unsigned i = 0; i < tablet->replica_count && reason == 0; i++)
-        reason = reason_to_leave(p, &tablet->replicas[i]);
-    return reason == 0 && tablet_lagging(tablet) == 0 && can_spread(p, tablet) ? MOVE_ZONE : reason;
+    enum move_reason reason = find_leaving(p, tablet);
+    return reason == 0 && wanted_change(tablet) == 0 && tablet_lagging(tablet) == 0 &&
+                   can_spread(p, tablet)
+               ? MOVE_SPREAD
+               : reason;
 }
 
 /* ---- planning one table ---- */
@@ -319,10 +409,16 @@ static void count_replicas(const struct plan *p, const struct tablet *tablet, in
     }
 }
 
-static bool is_moving(const struct tablet *tablet)
+static bool has_surplus(const struct tablet *tablet)
 {
-    return tablet->replica_count > tablet->table->replication &&
-           count_of(tablet_all(tablet)) > tablet->table->replication;
+    return tablet->replica_count > tablet_replication(tablet) &&
+           count_of(tablet_all(tablet)) > tablet_replication(tablet);
+}
+
+/* Whether a replica is to be removed. A tablet whose replication is to rise keeps all that can stay. */
+static bool is_moving(const struct plan *p, const struct tablet *tablet)
+{
+    return has_surplus(tablet) && (wanted_change(tablet) <= 0 || find_leaving(p, tablet) != 0);
 }
 
 /* Counts the table's replicas per node, anticipating the removal that ends each move. */
@@ -334,19 +430,51 @@ static void count_table(struct plan *p, const struct table *table)
     memset(p->has, 0, sizeof p->has);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         count_replicas(p, table->tablets[i], p->has);
-        any_moving |= is_moving(table->tablets[i]);
+        any_moving |= is_moving(p, table->tablets[i]);
     }
     memcpy(p->of_table, p->has, sizeof p->of_table);
     for (uint32_t i = 0; any_moving && i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
         unsigned old = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
-        int victim = is_moving(tablet) ? choose_victim(p, tablet, old) : -1;
+        int victim = is_moving(p, tablet) ? choose_victim(p, tablet, old) : -1;
 
         if (victim >= 0)
             p->of_table[participant_index(p, tablet->replicas[victim].node)]--;
     }
 }
 
+static void add_replica(struct plan *p, const struct tablet *tablet, enum move_reason reason)
+{
+    if (reason == 0 || !has_source(p, tablet))
+        return;
+    if (p->counted != tablet->table)
+        count_table(p, tablet->table);
+    int target = choose_target(p, tablet, reason);
+    if (target >= 0)
+        begin_move(p, tablet, target, reason);
+}
+
+static void change_replication(struct plan *p, const struct tablet *tablet)
+{
+    unsigned next = wanted_change(tablet) > 0 ? tablet_replication(tablet) + 1u
+                                              : tablet_replication(tablet) - 1u;
+
+    if (replication_check_step(p->state, tablet, next, NULL) == 0 &&
+        add_step(p, MOVE_SET_REPLICATION, MOVE_REPLICATION, tablet, 0))
+        p->steps[p->count - 1].replication = (uint8_t)next;
+}
+
+static bool are_all_alive(const struct plan *p, const struct tablet *tablet)
+{
+    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
+
+    for (unsigned i = 0; i < spread.count; i++)
+        if (!p->alive[spread.nodes[i]])
+            return false;
+    return true;
+}
+
+/* Ends what has begun, and replaces replicas. */
 static void plan_table(struct plan *p, const struct table *table)
 {
     for (uint32_t i = 0; i < table->tablet_count && p->count < MOVE_STEPS_MAX; i++) {
@@ -354,20 +482,32 @@ static void plan_table(struct plan *p, const struct table *table)
 
         if (tablet_joining(tablet) != 0) {
             check_joining(p, tablet);
-        } else if (is_moving(tablet)) {
+        } else if (is_moving(p, tablet)) {
             if (p->counted != table)
                 count_table(p, table);
-            end_move(p, tablet);
-        } else if (p->joining < MOVES_MAX) {
-            enum move_reason reason = find_reason(p, tablet);
-
-            if (reason != 0 && p->counted != table)
-                count_table(p, table);
-            int target = reason != 0 && has_source(p, tablet) ? choose_target(p, tablet) : -1;
-
-            if (target >= 0)
-                begin_move(p, tablet, target, reason);
+            if (has_source(p, tablet)) /* else nobody knows which of the replicas will return */
+                end_move(p, tablet);
+        } else if (has_surplus(tablet)) {
+            if (are_all_alive(p, tablet)) /* else the larger quorum could stop its loads */
+                change_replication(p, tablet);
+        } else if (p->joining < MOVES_MAX && wanted_change(tablet) >= 0) {
+            add_replica(p, tablet, find_reason(p, tablet));
         }
+    }
+}
+
+/* Begins the next step toward replication_num, with the capacity that plan_table has left. */
+static void plan_replication(struct plan *p, const struct table *table)
+{
+    for (uint32_t i = 0; i < table->tablet_count && p->count < MOVES_MAX; i++) {
+        const struct tablet *tablet = table->tablets[i];
+
+        if (wanted_change(tablet) == 0 || tablet_joining(tablet) != 0 || has_surplus(tablet))
+            continue;
+        if (wanted_change(tablet) < 0 && has_source(p, tablet))
+            change_replication(p, tablet);
+        else if (wanted_change(tablet) > 0 && p->joining < MOVES_MAX && find_reason(p, tablet) == 0)
+            add_replica(p, tablet, MOVE_REPLICATION);
     }
 }
 
@@ -377,17 +517,16 @@ struct extremes {
     int most, fewest; /* the most loaded source and the least loaded target, or -1 */
 };
 
-/* Finds the extremes of each zone. The nodes without a zone share the entry after the participants'. */
+/* Finds the extremes of each group. */
 static void find_extremes(const struct plan *p, const int32_t *counts,
-                          struct extremes zones[NODES_MAX + 1])
+                          struct extremes groups[NODES_MAX])
 {
     const struct participants *participants = &p->state->participants;
 
-    for (uint32_t i = 0; i <= NODES_MAX; i++)
-        zones[i] = (struct extremes){-1, -1};
+    for (uint32_t i = 0; i < NODES_MAX; i++)
+        groups[i] = (struct extremes){-1, -1};
     for (uint32_t i = 0; i < participants->count; i++) {
-        struct extremes *e =
-            &zones[participants->list[i].zone[0] != '\0' ? p->zone[i] : participants->count];
+        struct extremes *e = &groups[p->group[i]];
 
         if (p->source[i] && (e->most < 0 || counts[i] > counts[e->most]))
             e->most = (int)i;
@@ -405,14 +544,13 @@ static bool is_planned(const struct plan *p, const struct tablet *tablet)
     return false;
 }
 
-/* A move ends by removing a replica from the fullest zone, so `from` must be in it. The spread then
+/* A move ends by removing the most crowded replica, so that must be the one on `from`. The spread then
  * does not get worse. */
 static bool keeps_spread(const struct plan *p, const struct tablet *tablet, int from, int to)
 {
     struct spread spread = spread_of(p, tablet, tablet_all(tablet));
 
-    spread_add(&spread, p->zone[to]);
-    return spread.in_zone[p->zone[from]] == spread.most;
+    return crowding(p, &spread, from) + p->closeness[from][to] == worst_crowding(p, &spread, to);
 }
 
 /* Finds a healthy tablet that is not moving and has a replica on `from` but not on `to`. */
@@ -426,25 +564,25 @@ static const struct tablet *find_movable(const struct plan *p, const struct tabl
 
         if (tablet_slot(tablet, participants->list[from].node) >= 0 &&
             tablet_slot(tablet, participants->list[to].node) < 0 &&
-            count_of(tablet_healthy(tablet)) == table->replication && !is_moving(tablet) &&
-            tablet_lagging(tablet) == 0 && keeps_spread(p, tablet, from, to) &&
-            !is_planned(p, tablet))
+            count_of(tablet_healthy(tablet)) == table->replication &&
+            !replication_is_changing(tablet) && tablet_lagging(tablet) == 0 &&
+            keeps_spread(p, tablet, from, to) && !is_planned(p, tablet))
             return tablet;
     }
     return NULL;
 }
 
-/* Begins the move across the largest difference in `counts` that the zones allow, if one helps. */
+/* Begins the move across the largest difference in `counts` that the spread allows, if one helps. */
 static bool balance_once(struct plan *p, const struct table *table, const int32_t *counts)
 {
-    struct extremes zones[NODES_MAX + 1];
+    struct extremes groups[NODES_MAX];
     const struct tablet *tablet = NULL;
     int from = 0, to = 0, largest = 1;
 
-    find_extremes(p, counts, zones);
-    for (uint32_t i = 0; i <= p->state->participants.count; i++)
-        for (uint32_t j = 0; zones[i].most >= 0 && j <= p->state->participants.count; j++) {
-            int most = zones[i].most, fewest = zones[j].fewest;
+    find_extremes(p, counts, groups);
+    for (uint32_t i = 0; i < p->state->participants.count; i++)
+        for (uint32_t j = 0; groups[i].most >= 0 && j < p->state->participants.count; j++) {
+            int most = groups[i].most, fewest = groups[j].fewest;
 
             if (fewest < 0 || counts[most] - counts[fewest] <= largest ||
                 p->of_table[most] <= p->of_table[fewest])
@@ -505,7 +643,7 @@ static void count_cluster(struct plan *p)
             if (index >= 0)
                 p->into[index]++;
             count_replicas(p, tablet, p->has_total);
-            any_moving |= is_moving(tablet);
+            any_moving |= is_moving(p, tablet);
         }
     }
     memcpy(p->total, p->has_total, sizeof p->total);
@@ -526,15 +664,21 @@ uint32_t move_plan(const struct state *state, const struct health *health,
         .state = state, .health = health, .options = options, .now_ms = now_ms, .steps = steps};
 
     classify_participants(&p);
+    group_participants(&p);
     count_cluster(&p);
     for (const struct table *table = state->catalog.tables;
          table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {
         if (!table->dropped)
             plan_table(&p, table);
     }
+    for (const struct table *table = state->catalog.tables; table != NULL && p.count < MOVES_MAX;
+         table = table->hh.next) {
+        if (!table->dropped)
+            plan_replication(&p, table);
+    }
     bool busy = false;
     for (uint32_t i = 0; i < p.count; i++)
-        busy = busy || p.steps[i].action == MOVE_ADD;
+        busy = busy || p.steps[i].action != MOVE_REMOVE;
     if (options->balance && !busy)
         plan_balance(&p);
     return p.count;

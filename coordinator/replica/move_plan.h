@@ -4,7 +4,9 @@
  *
  *   under-replicated or unbalanced                     ADD a replica
  *   a replica's node is draining, dead or failing      ADD a replica elsewhere
- *   replicas share a zone without need                 ADD a replica in another zone
+ *   replicas share a zone or host without need         ADD a replica in another one
+ *   replication_num is higher than the tablet's        ADD a replica; once it is healthy, SET_REPLICATION
+ *   replication_num is lower than the tablet's         SET_REPLICATION, which leaves a surplus replica
  *   the new replica's node is draining or down         REMOVE the new replica
  *   the new replica is healthy                         REMOVE the surplus replica
  *
@@ -15,6 +17,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "coordinator/apply/command.h"
 #include "coordinator/health/health.h"
 #include "coordinator/state/state.h"
 
@@ -25,7 +28,7 @@ enum {
     MOVE_GIVE_UP_MS = 60000 /* abandon a move whose target is down this long */
 };
 
-enum move_action { MOVE_ADD = 1, MOVE_REMOVE = 2 };
+enum move_action { MOVE_ADD = 1, MOVE_REMOVE = 2, MOVE_SET_REPLICATION = 3 };
 enum move_reason {
     MOVE_MISSING = 1, /* the tablet is under-replicated */
     MOVE_DRAIN = 2,   /* a replica's node is being decommissioned */
@@ -34,13 +37,15 @@ enum move_reason {
     MOVE_SURPLUS = 5,      /* REMOVE: completes a move */
     MOVE_GAVE_UP = 6,      /* REMOVE: abandons a move */
     MOVE_UNREPAIRABLE = 7, /* a replica lags on a node where cloning keeps failing */
-    MOVE_ZONE = 8          /* the replicas can be spread over more zones */
+    MOVE_SPREAD = 8,       /* the replicas can be spread over more zones or hosts */
+    MOVE_REPLICATION = 9   /* replication_num has changed */
 };
 struct move_step {
     enum move_action action;
     enum move_reason reason;
     const struct tablet *tablet;
-    node_id node;
+    node_id node;        /* ADD and REMOVE */
+    uint8_t replication; /* SET_REPLICATION */
 };
 
 struct move_options {
@@ -51,6 +56,7 @@ struct move_options {
 /* Fills in up to MOVE_STEPS_MAX steps and returns their count. */
 uint32_t move_plan(const struct state *state, const struct health *health,
                    const struct move_options *options, uint64_t now_ms, struct move_step *steps);
+struct command move_step_command(const struct move_step *step);
 const char *move_reason_name(enum move_reason reason);
 
 #endif

@@ -133,7 +133,9 @@ static RECORD_DEFINE(lost_versions, LOST_VERSIONS_FIELDS, );
     F(UINT(version_t), changes_lost)                                      \
     F(CUSTOM(struct salvage *, salvage_hooks), salvage)                   \
     F(BOOL, disputed)                                                     \
-    F(COMPUTED(struct digest, chain_hooks), chain)
+    F(COMPUTED(struct digest, chain_hooks), chain)                        \
+    F(ADDED(RANGE(uint8_t, 0, REPLICATION_MAX)), own_replication)         \
+    F(ADDED(UINT(rowset_id)), lowered_at)
 static RECORD_DEFINE(tablet, TABLET_FIELDS, );
 
 /* ---- Tables and databases ---- */
@@ -239,7 +241,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(version_t)), unpublished)                                                   \
     F(ADDED(RECORD(recycled)), recycled)                                                     \
     F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
-      recycled_partitions)
+      recycled_partitions) \
+    F(ADDED(BOOL), replication_grows)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)        \

@@ -1,17 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the archive table and sets its replication. */
+/* Finds the archive table and, at feature level 1, sets its replication. */
 #include "coordinator/state/archive_table.h"
+
+#include "coordinator/state/replication.h"
 
 struct table *archive_table(const struct state *state)
 {
     const struct database *database = catalog_database_by_id(&state->catalog, SYSTEM_DB_ID);
     return database != NULL ? catalog_table(database, ARCHIVE_TABLE) : NULL;
-}
-
-uint8_t archive_table_wanted_replicas(const struct state *state)
-{
-    uint32_t active = participants_active(&state->participants, 0);
-    return (uint8_t)(active == 0 ? 1 : active < REPLICATION_MAX ? active : REPLICATION_MAX);
 }
 
 /* Healthy replicas on participants that are not draining. */
@@ -29,11 +25,11 @@ static unsigned staying_replicas(const struct state *state, const struct tablet 
 /* A tablet may have only one replica more than its table's replication, hence the single steps. */
 void archive_table_adjust_replication(struct state *state)
 {
-    struct table *table = archive_table(state);
+    struct table *table = state->feature_level < 2 ? archive_table(state) : NULL;
     if (table == NULL)
         return;
     const struct tablet *tablet = table->tablets[0];
-    uint8_t wanted = archive_table_wanted_replicas(state);
+    uint8_t wanted = replication_of_cluster(state);
     if (table->replication < wanted && staying_replicas(state, tablet) > table->replication)
         table->replication++;
     while (table->replication > wanted &&

@@ -8,10 +8,8 @@
 
 /* NULL until something is archived. */
 struct table *archive_table(const struct state *state);
-/* The number of replicas that it should have. */
-uint8_t archive_table_wanted_replicas(const struct state *state);
-/* Moves its replication toward that number; for coordinator/apply. Replication rises only once the
- * additional replica is healthy, so that writes never wait for a clone. */
+/* Feature level 1 lacks the commands of replication.h. There, this moves the archive's replication toward
+ * replication_of_cluster after each command. It rises only once the additional replica is healthy. */
 void archive_table_adjust_replication(struct state *state);
 
 #endif

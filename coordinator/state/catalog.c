@@ -668,7 +668,7 @@ uint8_t tablet_publish_targets(const struct tablet *tablet, version_t version)
 
 static uint32_t majority(const struct tablet *tablet)
 {
-    return tablet->table->replication / 2u + 1;
+    return tablet_replication(tablet) / 2u + 1;
 }
 
 uint32_t tablet_write_quorum(const struct tablet *tablet)
@@ -677,7 +677,7 @@ uint32_t tablet_write_quorum(const struct tablet *tablet)
         return majority(tablet);
     unsigned present = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
     uint32_t count = (uint32_t)__builtin_popcount(present);
-    return count < tablet->table->replication ? count : tablet->table->replication;
+    return count < tablet_replication(tablet) ? count : tablet_replication(tablet);
 }
 
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough)

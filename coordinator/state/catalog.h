@@ -67,6 +67,10 @@ struct tablet {
     uint32_t bucket;
     uint8_t replica_count;                 /* number of slots, including free ones */
     struct replica replicas[REPLICAS_MAX]; /* a replica never changes its slot */
+    uint8_t own_replication;               /* see tablet_replication; 0 if it is the table's */
+    /* Nonzero from a step down until the removal that follows it. Loads with a lower rowset id were
+     * planned for the replication before that step. */
+    rowset_id lowered_at;
     /* The committed versions that wrote this tablet (rule 1): the first one, or 0, and the recent
      * ones, ascending and owned. See tablet_forget_touches. */
     version_t first_touched;
@@ -157,7 +161,8 @@ struct table {
     uint32_t distribution_count;
     uint32_t *distribution;   /* none for RANDOM */
     uint32_t default_buckets; /* of a new partition */
-    uint8_t replication;
+    uint8_t replication;      /* replication_num, which each tablet approaches in its own time */
+    bool replication_grows;   /* it was not given, and rises with the number of participants */
     bool write_all;
     bool occ;
     bool dropped; /* permanently; kept while unfinished transactions reference it */
@@ -269,12 +274,17 @@ uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset);
 uint8_t tablet_all(const struct tablet *tablet);
 uint8_t tablet_healthy(const struct tablet *tablet);
 uint8_t tablet_joining(const struct tablet *tablet);
-/* Sealed replicas that a load needs: a majority of replication_num, even while the tablet has more
- * or fewer replicas. With write_quorum = all, every replica that is not joining, up to
- * replication_num. */
+/* The number of replicas that the tablet's quorums are counted for. It differs from replication_num
+ * only until the tablet has followed a change of that; see replication.h. */
+static inline uint8_t tablet_replication(const struct tablet *tablet)
+{
+    return tablet->own_replication != 0 ? tablet->own_replication : tablet->table->replication;
+}
+/* Sealed replicas that a load needs: a majority of tablet_replication, even while the tablet has more
+ * or fewer replicas. With write_quorum = all, every replica that is not joining, up to that number. */
 uint32_t tablet_write_quorum(const struct tablet *tablet);
 /* True if `confirmed` has enough healthy replicas for a version to be published: a majority of
- * replication_num, or one if one_is_enough. */
+ * tablet_replication, or one if one_is_enough. */
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough);
 /* Slot of the node, -1 if it has no replica of this tablet. */
 int tablet_slot(const struct tablet *tablet, node_id node);

@@ -24,7 +24,9 @@ static const char *check_tablet(const struct table *table, const struct tablet *
 
     REQUIRE(tablet->replica_count > 0 && (replicas > 0 || table->dropped),
             "a tablet has no replica");
-    REQUIRE(replicas <= table->replication + 1, "a tablet has too many replicas");
+    REQUIRE(replicas <= tablet_replication(tablet) + 1, "a tablet has too many replicas");
+    REQUIRE(tablet->own_replication != table->replication,
+            "a tablet repeats the replication of its table");
     for (int i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[i];
 

@@ -10,22 +10,31 @@ static int count(unsigned slots)
     return __builtin_popcount(slots);
 }
 
-/* True if removing the slot would leave the load with fewer than replication_num copies or
- * targets. */
-static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot)
+/* The healthy replicas that a running load writes to, or all that hold the rows of a finished one.
+ * Returns false if the load does not concern the tablet. */
+static bool find_copies(const struct txn_load *load, const struct tablet *tablet, unsigned *slots)
 {
-    unsigned bit = 1u << slot;
-    unsigned others = tablet_healthy(tablet) & ~bit;
     if (load->table != tablet->table->id || load->state == LOAD_FAILED)
         return false;
     if (load->state == LOAD_RUNNING) {
-        unsigned planned = tablet_planned(tablet, load->rowset);
-        return (planned & tablet_healthy(tablet) & bit) != 0 &&
-               count(planned & others) < tablet->table->replication;
+        *slots = tablet_planned(tablet, load->rowset) & tablet_healthy(tablet);
+        return true;
     }
     const struct txn_load_tablet *part = txn_load_part(load, tablet->id);
-    return part != NULL && (part->sealed & bit) != 0 &&
-           count(part->sealed & others) < tablet->table->replication;
+    *slots = part != NULL ? part->sealed : 0;
+    return part != NULL;
+}
+
+/* True if removing the slot would leave the load with too few copies or targets. */
+static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot)
+{
+    unsigned bit = 1u << slot, slots = 0;
+    if (!find_copies(load, tablet, &slots) || (slots & bit) == 0)
+        return false;
+    /* Its participant still counts seals for the quorum in its plan. */
+    if (load->state == LOAD_RUNNING && load->rowset < tablet->lowered_at)
+        return true;
+    return count(slots & tablet_healthy(tablet) & ~bit) < tablet_replication(tablet);
 }
 
 const struct txn *move_blocker(const struct state *state, const struct tablet *tablet,
@@ -38,6 +47,25 @@ const struct txn *move_blocker(const struct state *state, const struct tablet *t
     return NULL;
 }
 
+const struct txn *move_txn_below(const struct state *state, const struct tablet *tablet,
+                                 unsigned copies)
+{
+    unsigned slots = 0;
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
+        for (uint32_t i = 0; i < txn->load_count; i++)
+            if (find_copies(&txn->loads[i], tablet, &slots) &&
+                count(slots & tablet_healthy(tablet)) < (int)copies)
+                return txn;
+    return NULL;
+}
+
+unsigned move_healthy_needed(const struct tablet *tablet, unsigned slot)
+{
+    unsigned replication = tablet_replication(tablet), target = tablet->table->replication;
+    /* Otherwise a table could not be lowered to the replicas that have survived. */
+    return tablet->replicas[slot].lagging && target < replication ? target : replication;
+}
+
 int move_check_drain(const struct state *state, node_id node, uint32_t left, struct tg_errmsg *msg)
 {
     if (left == 0)
@@ -45,10 +73,11 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
                        node);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
         if (!table->dropped && table->db != SYSTEM_DB_ID && table->replication > left)
-            return tg_fail(msg, TG_REFUSED,
-                           "table %s%s has replication_num %u, and only %u participants would be "
-                           "left without participant %u",
-                           table->name, recycle_hint(table), table->replication, left, node);
+            return tg_fail(
+                msg, TG_REFUSED,
+                "table %s%s has replication_num %u, and only %u participants would be "
+                "left without participant %u; add a participant, or lower it with ALTER TABLE",
+                table->name, recycle_hint(table), table->replication, left, node);
     return 0;
 }
 

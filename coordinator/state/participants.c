@@ -39,6 +39,20 @@ uint8_t participants_zone(const struct participants *participants,
     return (uint8_t)(first - participants->list);
 }
 
+bool participants_share_host(const struct participant_info *a, const struct participant_info *b)
+{
+    const char *port = strrchr(a->rpc, ':');
+    return port != NULL && strncmp(a->rpc, b->rpc, (size_t)(port - a->rpc) + 1) == 0;
+}
+
+uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b,
+                               bool count_hosts)
+{
+    bool same_host = count_hosts && participants_share_host(a, b);
+    bool same_zone = strcmp(a->zone, b->zone) == 0 && (a->zone[0] != '\0' || same_host);
+    return (uint8_t)(same_zone * REPLICAS_MAX + same_host);
+}
+
 bool participants_is_current(const struct participants *participants, node_id node, uint64_t epoch)
 {
     const struct participant_info *participant = participants_find(participants, node);

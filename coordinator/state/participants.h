@@ -23,7 +23,7 @@ struct participant_info {
     bool public_https;
     char thrift[ADDRESS_BYTES]; /* for connectors; "" if the port is off */
     char rpc[ADDRESS_BYTES];
-    char zone[NAME_BYTES];  /* "" if it shares a zone with no other participant */
+    char zone[NAME_BYTES];  /* "" if none is set */
     uint32_t feature_level; /* the highest that it supports */
     uint64_t registered_us;
     rowset_id lost_below; /* its seals of lower rowset ids are void after a rejoin */
@@ -49,6 +49,13 @@ int participants_index(const struct participants *participants, node_id node);
 /* Returns a number below NODES_MAX that is the same for all participants of a zone, and only for them. */
 uint8_t participants_zone(const struct participants *participants,
                           const struct participant_info *participant);
+/* Compares the advertised hosts as text. */
+bool participants_share_host(const struct participant_info *a, const struct participant_info *b);
+/* How likely two participants are to fail together: 0 if they share neither a zone nor a host. The host of
+ * one without a zone is its zone. In a sum over the other replicas of a tablet, which is below 16, one
+ * shared zone outweighs all shared hosts. */
+uint8_t participants_closeness(const struct participant_info *a, const struct participant_info *b,
+                               bool count_hosts);
 /* Counts participants that are not draining, other than `except` (0: none). */
 uint32_t participants_active(const struct participants *participants, node_id except);
 /* True if `epoch` is the node's current registration. */

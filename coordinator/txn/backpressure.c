@@ -69,7 +69,7 @@ static struct backpressure plan_tablet(const struct health *health, const struct
             plans[at] = plans[at - 1];
         plans[at] = plan;
     }
-    return plans[tablet->table->replication / 2];
+    return plans[tablet_replication(tablet) / 2];
 }
 
 struct backpressure backpressure_plan(const struct state *state, const struct health *health,

@@ -956,6 +956,45 @@ paths:
                   - {properties: {data: {$ref: '#/components/schemas/Restore'}}}
         default: {$ref: '#/components/responses/Error'}
 
+  /api/{db}/{table}/_replication:
+    post:
+      operationId: setReplication
+      tags: [Timeline]
+      summary: Change the number of replicas, in the background
+      x-requires: [ALTER_PRIV]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+        - {name: num, in: query, required: true, schema: {type: integer, minimum: 1, maximum: 3}}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Replication'}}}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: getReplication
+      tags: [Timeline]
+      summary: Show the number of replicas and the progress of a change
+      x-requires: [ANY]
+      parameters:
+        - $ref: '#/components/parameters/db'
+        - $ref: '#/components/parameters/table'
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/Replication'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/_recycle_bin:
     get:
       operationId: listRecycleBin
@@ -2318,6 +2357,15 @@ components:
         replicas_behind: {type: integer, format: int64}
         replicas_offline: {type: integer, format: int64}
         tablets_low: {type: integer, format: int64, description: Under-replicated}
+        tablets_changing: {type: integer, format: int64, description: Yet to follow a change of replication_num}
+    Replication:
+      type: object
+      properties:
+        replication_num: {type: integer, format: int64}
+        mode: {type: string, enum: [default, fixed], description: The default grows with the cluster}
+        tablets: {type: integer, format: int64}
+        tablets_changing: {type: integer, format: int64}
+        waits_for_txn: {type: integer, format: int64}
     Transactions:
       type: object
       properties:
@@ -2634,6 +2682,7 @@ components:
         version: {type: integer, format: int64}
         version_us: {type: integer, format: int64}
         replication_num: {type: integer, format: int64}
+        replication_grows: {type: boolean, description: Present if the table has the default}
         has_tombstones: {type: boolean}
         definition: {type: string}
         properties: {type: string}

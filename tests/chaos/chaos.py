@@ -84,7 +84,8 @@ class Round:
         if options.features:
             self.partitioned = self.tables[1:3] if number % 2 else self.tables[::3]
             keys = {name: PARTITIONS[kind][0] for name, kind in self.kind.items()}
-            self.features = Features(cluster, DB, keys, self.partitioned, self.seed)
+            keeps_data = "participants" not in kinds
+            self.features = Features(cluster, DB, keys, self.partitioned, self.seed, keeps_data)
 
     @property
     def coordinators(self):

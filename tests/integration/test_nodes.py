@@ -351,6 +351,64 @@ def test_rebalance_and_decommission_under_load(cluster):
     work.verify()
 
 
+def wait_replication(c, number):
+    def reached():
+        tables = c.status("/api/_tables")["tables"]
+        return all((t["replication"], t["tablets_changing"]) == (number, 0) for t in tables)
+
+    wait_until(f"every tablet has {number} replicas", reached)
+
+
+@pytest.mark.slow
+def test_replication_follows_the_cluster_and_alter(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=100"])
+    c.sql("CREATE DATABASE d")
+    for name in "tu":
+        layout = "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 2"
+        c.sql(f"CREATE TABLE {name} (k INT, v VARCHAR(64)) {layout}", "d")
+    assert "enough backend" in c.sql("ALTER TABLE t SET ('replication_num' = '2')", "d", fails=True)
+    with Workload(c) as work:
+        c.add_participant()
+        c.add_participant()
+        wait_replication(c, 3)
+        assert c.sql("SHOW REPLICATION FROM t", "d")["data"] == [[3, "default", 2, 0, None]]
+        c.sql("ALTER TABLE t SET ('replication_num' = '1')", "d")
+        tide.run("tidegate", "replication", "set", "d.u", 1, "--url", c.address())
+        wait_replication(c, 1)
+        wait_settled(c, lambda found: sum(node["tablets"] for node in found.values()) == 4)
+        work.wait_progress()
+        for name in "tu":
+            request(c.address(), "POST", f"/api/d/{name}/_replication?num=3")
+        wait_replication(c, 3)
+        wait_settled(c, lambda found: all(node["tablets"] == 4 for node in found.values()))
+        work.faults = True
+        by_id(c)[1].kill()
+        work.wait_progress()
+    work.verify()
+
+
+@pytest.mark.slow
+def test_replicas_spread_and_survive_a_host(cluster):
+    c = cluster(1, 4, participant=["heartbeat_ms=100"], tls=False)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v VARCHAR(64)", "UNIQUE", 4)
+    c.load_ok("t", "".join(f"{-k}\ta\n" for k in range(1, 50)))
+    for node in c.participants[2:]:
+        node.stop()
+        node.set_option("host", f"127.0.0.{node.id}")
+        node.http = node.http.replace("127.0.0.1", f"127.0.0.{node.id}")
+        node.start()
+    c.wait_online(4)
+    c.create_table("u", "k INT, v VARCHAR(64)", "UNIQUE", 4)
+    with Workload(c, faults=True) as work:
+        wait_settled(c, lambda found: [found[i]["tablets"] for i in range(1, 5)] == [4, 4, 8, 8])
+        for node in c.participants[:2]:
+            node.kill()
+        work.wait_progress()
+    work.rows["t"].update(range(-49, 0))
+    work.verify()
+
+
 def test_unsafe_drop_is_rejected(cluster):
     c = start(cluster)
     c.load_ok("t", b"1,a\n", {"column_separator": ","})

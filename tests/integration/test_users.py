@@ -90,11 +90,12 @@ ROUTES = {
     "public": "/ /ui/ metrics bootstrap health _load_error_log",
     "login": "backends frontends query ui _whoami _tables _transactions _load_errors "
     "GET:_recycle_bin",
-    "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold",
+    "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold "
+    "GET:_replication",
     "SELECT": "_scan _get _range _changes _history _count _hold _query_plan",
     "SELECT *": "/api/{db}/_changes _backup GET:_labels",
     "LOAD": "_stream_load _load _stream_load_2pc _cancel",
-    "ALTER": "_compact _clean _cluster _savepoint _recover_partition _purge_partition",
+    "ALTER": "_compact _clean _cluster _savepoint _recover_partition _purge_partition _replication",
     "DROP": "_recover _purge",
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore _revert",
@@ -118,6 +119,7 @@ STATEMENTS = {
     "QUERY_DESCRIBE": ("any", "DESC t"),
     "QUERY_TIMELINE": ("any", "SHOW TIMELINE FROM t"),
     "QUERY_SAVEPOINT_LIST": ("any", "SHOW SAVEPOINTS FROM t"),
+    "QUERY_REPLICATION_SHOW": ("any", "SHOW REPLICATION FROM t"),
     "QUERY_HOLD_LIST": ("any", "SHOW HOLDS FROM t"),
     "DML_SELECT": ("SELECT", "SELECT 1 UNION ALL SELECT k FROM t"),
     "DML_INSERT": ("LOAD", "INSERT INTO t VALUES (1)"),

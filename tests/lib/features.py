@@ -62,12 +62,14 @@ def expect(what, rows, expected):
 
 
 class Features:
-    def __init__(self, cluster, db, keys, partitions, number):
+    def __init__(self, cluster, db, keys, partitions, number, replication=False):
         """`keys` maps each table to the column that forms its key together with `s`. All have a
         column `c`. The tables in `partitions` have a p0 and a p1. `number` names the model's table,
-        and selects its key model."""
+        and selects its key model. With `replication`, its replication_num changes and is 1 at
+        times, so no fault may destroy a replica."""
         self.cluster = cluster
         self.db = db
+        self.replication = replication
         self.random = random.Random(number)
         self.model = Model(self, f"m{number}", list(MODELS)[number % len(MODELS)])
         self.keys = {**keys, self.model.table: "i"}
@@ -105,6 +107,8 @@ class Features:
             tide.wait_until("nothing is left to recover", self.finish_recycling, seconds)
             for table in self.keys:
                 tide.wait_until(f"the jobs of {table} end", lambda t=table: self.idle(t), seconds)
+            if self.replication:
+                tide.wait_until("the model's table has three replicas", self.replicated, seconds)
             if not self.violations:
                 self.model.finish(seconds)
         except (AssertionError, tide.Timeout) as error:
@@ -148,6 +152,13 @@ class Features:
         return True
 
     # ---- operations that keep the rows ----
+
+    def replicate(self, number):
+        self.sql(f"ALTER TABLE {self.model.table} SET ('replication_num' = '{number}')")
+
+    def replicated(self):
+        self.replicate(3)
+        return self.route("GET", self.model.table, "_replication")["tablets_changing"] == 0
 
     def maintain(self, table=None):
         table = table or self.random.choice(list(self.keys))
@@ -319,11 +330,15 @@ class Model:
         weights["drop"] = 1
         weights["revert"] = 3 * (self.kind != "aggregate" and len(self.versions) > 1)
         weights["maintain"] = 3  # without a competing load, a rebucketing succeeds
+        weights["replication"] = 2 * self.features.replication
         what = self.random.choices(list(weights), list(weights.values()))[0]
         if what == "maintain":
             self.features.maintain(self.table)
         elif what == "drop":
             self.features.sql(f"DROP TABLE {self.table}")
+        elif what == "replication":
+            self.features.replicate(self.random.randint(1, 3))
+            self.features.counts["replication changes"] += 1
         elif what == "truncate":
             self.send(what, self.features.sql, f"TRUNCATE TABLE {self.table}")
         elif what == "restore":

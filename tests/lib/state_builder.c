@@ -197,6 +197,7 @@ int state_builder_table(struct state_builder *builder, const struct state_builde
     create->distribution_count = 1;
     create->bucket_count = table->buckets;
     create->replication = table->replication;
+    create->replication_grows = table->replication_grows;
     create->write_all = table->write_all;
     create->occ = table->occ;
     if (table->partitions != NULL)
@@ -207,6 +208,14 @@ int state_builder_table(struct state_builder *builder, const struct state_builde
     int err = state_builder_apply(builder, &command);
     command_close(&command);
     return err;
+}
+
+int state_builder_replication(struct state_builder *builder, const char *table, uint8_t replication)
+{
+    struct command command = {.type = COMMAND_ALTER_TABLE,
+                              .alter_table = {.db = "d", .replication = replication}};
+    SET(command.alter_table.table, table);
+    return state_builder_apply(builder, &command);
 }
 
 struct table *state_builder_find(struct state_builder *builder, const char *db, const char *table)

@@ -59,10 +59,14 @@ struct state_builder_table {
      * the value i and has partition_buckets[i] buckets, or `buckets` if that is 0. */
     const char *partitions;
     uint32_t partition_buckets[STATE_BUILDER_PARTITIONS_MAX];
+    bool replication_grows;
 };
 /* T(k INT, v VARCHAR(20)) DUPLICATE KEY(k), on all participants. */
 int state_builder_table(struct state_builder *builder, const struct state_builder_table *table);
 struct table *state_builder_find(struct state_builder *builder, const char *db, const char *table);
+/* ALTER TABLE d.<table> SET ("replication_num" = ...). */
+int state_builder_replication(struct state_builder *builder, const char *table,
+                              uint8_t replication);
 int state_builder_name(struct state_builder *builder, enum command_type type, const char *db,
                        const char *table, bool if_exists, bool force);
 

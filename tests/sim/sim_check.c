@@ -385,14 +385,19 @@ static void record_table(struct sim_check *check, const struct state *state,
         sim_check_record_lost(check, state, table, model);
 }
 
-/* Moves and decommissions must never leave a tablet under-replicated. */
+/* Moves, decommissions and changes of replication_num must never leave a tablet under-replicated. */
 static void check_redundancy(struct sim_check *check, const struct table *table)
 {
-    for (uint32_t i = 0; i < table->tablet_count; i++)
-        if (__builtin_popcount(tablet_all(table->tablets[i])) < table->replication)
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
+        const struct tablet *tablet = table->tablets[i];
+        if (__builtin_popcount(tablet_all(tablet)) < tablet_replication(tablet))
             sim_net_fail(check->net, "%s: tablet %lu has %d replicas, expected %u", table->name,
-                         (unsigned long)table->tablets[i]->id,
-                         __builtin_popcount(tablet_all(table->tablets[i])), table->replication);
+                         (unsigned long)tablet->id, __builtin_popcount(tablet_all(tablet)),
+                         tablet_replication(tablet));
+        check->net->result->raising +=
+            tablet_replication(tablet) < table->replication && table->db != SYSTEM_DB_ID;
+        check->net->result->lowering += tablet->lowered_at != 0 && table->db != SYSTEM_DB_ID;
+    }
 }
 
 /* Rule 26. Call it for each new state, before the model records that. */

@@ -9,6 +9,7 @@
 #include "coordinator/state/move.h"
 #include "coordinator/state/rebucket.h"
 #include "coordinator/state/recycle_bin.h"
+#include "coordinator/state/replication.h"
 #include "participant/store/lmdb_txn.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
@@ -51,7 +52,8 @@ static bool have_moved_all(const struct state *state)
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
         if (!tablet->table->dropped &&
-            __builtin_popcount(tablet_all(tablet)) != tablet->table->replication)
+            (replication_is_changing(tablet) ||
+             __builtin_popcount(tablet_all(tablet)) != tablet->table->replication))
             return false;
     return true;
 }
@@ -124,7 +126,7 @@ static void report_unsettled(struct sim_check *check)
     }
     for (const struct tablet *tablet = state->catalog.tablets;
          tablet != NULL && at + 64 < sizeof text; tablet = tablet->hh.next)
-        if (tablet_lagging(tablet) != 0 ||
+        if (tablet_lagging(tablet) != 0 || replication_is_changing(tablet) ||
             __builtin_popcount(tablet_all(tablet)) > tablet->table->replication)
             at += (size_t)snprintf(text + at, sizeof text - at, " %lu behind=%x catching=%x",
                                    (unsigned long)tablet->id, tablet_lagging(tablet),

@@ -268,7 +268,8 @@ static void disk(struct sim_nemesis *nemesis)
 /* Corrupts only one participant per run, so that a healthy copy always exists. */
 static void rot(struct sim_nemesis *nemesis)
 {
-    sim_rot(&nemesis->participants[nemesis->net->options->seed % SIM_INITIAL_PARTICIPANTS]);
+    if (!sim_net_changes_replication(nemesis->net))
+        sim_rot(&nemesis->participants[nemesis->net->options->seed % SIM_INITIAL_PARTICIPANTS]);
 }
 
 /* Wipes one participant, at most once per run and only while no replica is known to lag. Seeds that

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participant membership changes. */
+/* Changes of the participants, and of the number of replicas. */
 #include "tests/sim/sim_nodes.h"
 
 #include <string.h>
@@ -92,6 +92,18 @@ static bool drops_drained_nodes(const struct sim_nodes *nodes)
     return nodes->net->options->seed % 2 == 1;
 }
 
+static void change_replication(struct sim_nodes *nodes)
+{
+    struct sim_world *world = &nodes->net->world;
+    unsigned table = (unsigned)sim_world_below(world, SIM_TABLES);
+    unsigned replication = 1 + (unsigned)sim_world_below(world, REPLICATION_MAX);
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "ALTER TABLE t%u SET ('replication_num' = '%u')", table, replication);
+    nodes->busy = true;
+    sim_world_trace(world, "replication t%u=%u", table, replication);
+    sim_setup_statement(nodes->net, nodes->coordinators, &text, on_admin_done, nodes);
+}
+
 static void step(struct sim_nodes *nodes)
 {
     const struct state *state = newest(nodes);
@@ -114,7 +126,9 @@ static void step(struct sim_nodes *nodes)
     }
     if (nodes->net->options->mutant == MUTANT_DROPS_REPLICAS && chance(nodes, 200))
         drop_unchecked(nodes, &state->participants.list[0]);
-    if (leaving == NULL && chance(nodes, 150)) {
+    if (sim_net_changes_replication(nodes->net) && chance(nodes, 500)) {
+        change_replication(nodes);
+    } else if (leaving == NULL && chance(nodes, 150)) {
         add(nodes);
     } else if (leaving == NULL && chance(nodes, 400) && state->participants.count > 0) {
         uint64_t at = sim_world_below(&nodes->net->world, state->participants.count);

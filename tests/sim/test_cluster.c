@@ -123,6 +123,23 @@ static void test_failed_archive_loads(void **state)
     assert_true(reads > 0);
 }
 
+static void test_replication_changes(void **state)
+{
+    (void)state;
+    uint64_t raising = 0, lowering = 0;
+    for (uint64_t seed = 31; seed <= 33; seed++) {
+        struct cluster_sim_options options = {
+            .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .inject_faults = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("seed %lu: %s", seed, result.failure);
+        raising += result.raising;
+        lowering += result.lowering;
+    }
+    assert_true(raising > 0 && lowering > 0);
+}
+
 static void test_deposed_leader_serves_no_stale_read(void **state)
 {
     (void)state;
@@ -256,6 +273,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_deposed_leader_serves_no_stale_read),
         cmocka_unit_test(test_with_faults),
         cmocka_unit_test(test_failed_archive_loads),
+        cmocka_unit_test(test_replication_changes),
         cmocka_unit_test(test_load_jobs_and_read_leases),
         cmocka_unit_test(test_load_leases),
         cmocka_unit_test(test_deterministic),

@@ -9,10 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <cmocka.h>
 
 #include "coordinator/state/move.h"
+#include "coordinator/state/replication.h"
 #include "tests/lib/state_builder.h"
 
 enum { NOW_MS = 1000000, LEASE_MS = 5000, REPLACE_MS = 60000, ROUNDS = 2000 };
@@ -30,7 +32,7 @@ static int setup(void **state)
 {
     struct fixture *f = calloc(1, sizeof *f);
 
-    state_builder_init(&f->b);
+    state_builder_init_at(&f->b, 2);
     state_builder_participants(&f->b, 1, 3);
     assert_int_equal(state_builder_db(&f->b, "d"), 0);
     f->now_ms = NOW_MS;
@@ -87,9 +89,7 @@ static void apply_replica(struct fixture *f, enum command_type type, tablet_id t
 /* Applies a step, including the repair of a new replica. */
 static int apply_step(struct fixture *f, const struct move_step *step)
 {
-    struct command command = {
-        .type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE,
-        .move = {step->tablet->id, step->node, step->tablet->table->placement_epoch}};
+    struct command command = move_step_command(step);
     tablet_id tablet = step->tablet->id;
     int err = state_builder_apply(&f->b, &command);
 
@@ -123,7 +123,7 @@ static unsigned settle(struct fixture *f, node_id silent)
             steps++;
             const struct tablet *tablet = f->steps[i].tablet;
             assert_true(f->steps[i].reason == MOVE_MISSING ||
-                        __builtin_popcount(tablet_healthy(tablet)) >= tablet->table->replication);
+                        __builtin_popcount(tablet_healthy(tablet)) >= tablet_replication(tablet));
         }
     }
     fail_msg("the plan does not converge");
@@ -385,8 +385,32 @@ static void set_zones(struct fixture *f, const char *zones)
     struct participants *participants = &f->b.state.participants;
 
     state_builder_participants(&f->b, participants->count + 1, (node_id)strlen(zones));
-    for (uint32_t i = 0; i < participants->count; i++)
+    for (uint32_t i = 0; i < participants->count; i++) {
         participants->list[i].zone[0] = zones[i] == '-' ? '\0' : zones[i];
+        snprintf(participants->list[i].rpc, ADDRESS_BYTES, "host%u:1", i);
+    }
+}
+
+/* The same for hosts, after set_zones. */
+static void set_hosts(struct fixture *f, const char *hosts)
+{
+    for (uint32_t i = 0; hosts[i] != '\0'; i++)
+        snprintf(f->b.state.participants.list[i].rpc, ADDRESS_BYTES, "%c:%u", hosts[i], i + 1);
+}
+
+static void assert_hosts(struct fixture *f, int hosts)
+{
+    for (const struct tablet *t = f->b.state.catalog.tablets; t != NULL; t = t->hh.next) {
+        unsigned seen = 0;
+
+        for (unsigned i = 0; i < t->replica_count; i++)
+            if (t->replicas[i].node != 0)
+                seen |=
+                    1u
+                    << (participants_find(&f->b.state.participants, t->replicas[i].node)->rpc[0] -
+                        'p');
+        assert_int_equal(__builtin_popcount(seen), MIN(hosts, t->table->replication));
+    }
 }
 
 static void assert_spread(struct fixture *f, int zones)
@@ -487,6 +511,141 @@ static void test_any_zones_converge(void **state)
     }
 }
 
+static void test_new_tables_avoid_shared_hosts(void **state)
+{
+    struct fixture *f = *state;
+
+    set_zones(f, "------");
+    set_hosts(f, "ppqqrr");
+    table(f, "t", 12, 3);
+    table(f, "u", 1, 3);
+    table(f, "v", 9, 2);
+    assert_hosts(f, 3);
+    settle(f, 0);
+    assert_hosts(f, 3);
+    for (node_id node = 1; node <= 6; node++)
+        assert_int_equal(replicas(f, "t", node), 6);
+}
+
+static void test_zones_count_before_hosts(void **state)
+{
+    struct fixture *f = *state;
+
+    set_zones(f, "aaaab");
+    set_hosts(f, "ppqqr");
+    table(f, "t", 12, 3);
+    assert_spread(f, 2);
+    assert_hosts(f, 3);
+    set_zones(f, "aaabc");
+    set_hosts(f, "pqrss");
+    settle(f, 0);
+    assert_spread(f, 3);
+    assert_hosts(f, 2);
+}
+
+static void test_any_hosts_converge(void **state)
+{
+    struct fixture *f = *state;
+    unsigned seed = 1;
+
+    table(f, "t", 17, 3);
+    table(f, "u", 9, 2);
+    table(f, "w", 1, 3);
+    for (int round = 0; round < 150; round++) {
+        char zones[10] = "", hosts[10] = "";
+        int distinct = 0, kind = round % 3; /* no zones, one zone, or any */
+
+        for (int i = 0; i < 4 + round / 30; i++) {
+            char host = (char)('p' + rand_r(&seed) % (1 + round % 5));
+
+            distinct += strchr(hosts, host) == NULL;
+            hosts[i] = host;
+            zones[i] = "-ab"[kind < 2 ? kind : rand_r(&seed) % 3];
+        }
+        set_zones(f, zones);
+        set_hosts(f, hosts);
+        settle(f, 0);
+        if (kind == 2)
+            continue;
+        assert_hosts(f, distinct);
+        for (node_id a = 1; hosts[a - 1] != '\0'; a++)
+            for (node_id b = 1; hosts[b - 1] != '\0'; b++)
+                assert_true(hosts[a - 1] != hosts[b - 1] ||
+                            replicas(f, "t", a) <= replicas(f, "t", b) + 1);
+    }
+}
+
+static void assert_changed(struct fixture *f, const char *name, int replication)
+{
+    const struct table *t = state_builder_find(&f->b, "d", name);
+
+    assert_int_equal(replication_count_changing(t), 0);
+    for (uint32_t i = 0; i < t->tablet_count; i++)
+        assert_int_equal(__builtin_popcount(tablet_healthy(t->tablets[i])), replication);
+}
+
+static void test_replication_changes_without_other_moves(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", 30, 1);
+    assert_int_equal(state_builder_replication(&f->b, "t", 3), 0);
+    assert_int_equal(settle(f, 0), 30 * 2 * 2);
+    assert_changed(f, "t", 3);
+    set_zones(f, "------");
+    set_hosts(f, "ppqqrr");
+    for (const char *next = "21312"; *next != '\0'; next++) {
+        assert_int_equal(state_builder_replication(&f->b, "t", (uint8_t)(*next - '0')), 0);
+        settle(f, 0);
+        assert_changed(f, "t", *next - '0');
+        assert_hosts(f, 3);
+        assert_int_equal(replicas(f, "t", 1), 30 * (*next - '0') / 6);
+    }
+}
+
+static void test_replication_changes_around_a_failed_node(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.balance = false;
+    table(f, "t", 1, 1);
+    assert_int_equal(state_builder_replication(&f->b, "t", 2), 0);
+    advance(f, 100, 0);
+    plan(f);
+    node_id added = f->steps[0].node;
+    assert_int_equal(apply_step(f, &f->steps[0]), 0);
+    advance(f, LEASE_MS + 1, added);
+    assert_int_equal(settle(f, added), 0); /* a quorum of two would stop the loads */
+    advance(f, REPLACE_MS, added);
+    settle(f, added);
+    assert_changed(f, "t", 2);
+    assert_int_equal(replicas(f, "t", added), 0);
+
+    /* Which of the two stays is decided only when one is known to be alive. */
+    assert_int_equal(state_builder_replication(&f->b, "t", 1), 0);
+    plan(f);
+    assert_int_equal(apply_step(f, &f->steps[0]), 0);
+    f->now_ms += LEASE_MS + 1;
+    plan(f);
+    assert_int_equal(f->count, 0);
+    settle(f, 1);
+    assert_changed(f, "t", 1);
+    assert_int_equal(replicas(f, "t", 1), 0);
+}
+
+static void test_replacing_comes_before_growing(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "large", 100, 1);
+    table(f, "t", 1, 3);
+    state_builder_participants(&f->b, 4, 4);
+    assert_int_equal(state_builder_replication(&f->b, "large", 2), 0);
+    advance(f, REPLACE_MS, 1);
+    plan(f);
+    assert_int_equal(f->steps[0].reason, MOVE_DEAD);
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -509,6 +668,12 @@ int main(void)
         TEST(test_replacement_stays_in_zone),
         TEST(test_lost_zone_is_replaced_and_refilled),
         TEST(test_any_zones_converge),
+        TEST(test_new_tables_avoid_shared_hosts),
+        TEST(test_zones_count_before_hosts),
+        TEST(test_any_hosts_converge),
+        TEST(test_replication_changes_without_other_moves),
+        TEST(test_replication_changes_around_a_failed_node),
+        TEST(test_replacing_comes_before_growing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
