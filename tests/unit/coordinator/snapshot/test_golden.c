@@ -602,6 +602,22 @@ static void run_revert(struct state_builder *b)
     assert_int_equal(table->retention.hidden.count, 1);
 }
 
+/* Leaves a table that grows with the cluster, and a tablet halfway from three replicas to one. */
+static void run_replication(struct state_builder *b)
+{
+    struct state_builder_table table = {
+        .db = "d", .table = "fewer", .buckets = 1, .replication = 3};
+    state_builder_participants(b, 11, 12);
+    assert_int_equal(state_builder_table(b, &table), 0);
+    assert_int_equal(state_builder_replication(b, "fewer", 1), 0);
+    const tablet_id tablet = state_builder_find(b, "d", "fewer")->tablets[0]->id;
+    apply(b, &(struct command){.type = COMMAND_TABLET_REPLICATION,
+                               .replication = {.tablet = tablet, .replication = 2}});
+    table.table = "grows";
+    table.replication_grows = true;
+    assert_int_equal(state_builder_table(b, &table), 0);
+}
+
 /* Every command, command field and snapshot field of feature level 2. */
 static void test_golden_level_2(void **unused)
 {
@@ -628,6 +644,7 @@ static void test_golden_level_2(void **unused)
     run_load_lease(&b);
     run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
+    run_replication(&b);
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");
     state_builder_close(&b);
