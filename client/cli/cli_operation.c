@@ -164,8 +164,30 @@ static void print_recycle_bin(const struct json_value *data)
                MEMBER(row, "dropped"), user, MEMBER(row, "user"), MEMBER(row, "expires_in"));
 }
 
+static void print_events(const struct json_value *data)
+{
+    const struct json_value *events = json_value_get(data, "events");
+    const int user = table_column_width(events, "user", 4);
+    const int address = table_column_width(events, "address", 7);
+    const int action = table_column_width(events, "action", 6);
+    const int object = table_column_width(events, "object", 6);
+    const struct json_value *row;
+    struct json_iter iter;
+
+    printf("%-27s  %-*s  %-*s  %-*s  %-*s  DETAIL\n", "TIME", user, "USER", address, "ADDRESS",
+           action, "ACTION", object, "OBJECT");
+    for (json_iter_init(&iter, events); json_iter_element(&iter, &row);) {
+        printf("%-27.*s  %-*.*s  %-*.*s  %-*.*s  %-*.*s  %.*s\n", MEMBER(row, "time"), user,
+               MEMBER(row, "user"), address, MEMBER(row, "address"), action, MEMBER(row, "action"),
+               object, MEMBER(row, "object"), MEMBER(row, "detail"));
+        if (json_value_get(row, "next_cursor") != NULL)
+            printf("for older events, add --cursor %.*s\n", MEMBER(row, "next_cursor"));
+    }
+}
+
 /* For output that a row's `line` cannot describe. */
 static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
+    [QUERY_AUDIT] = print_events,
     [QUERY_REVERT] = print_revert,
     [QUERY_COMPACT] = print_action,
     [QUERY_CLUSTERING] = print_action,

@@ -53,8 +53,7 @@ static bool is_listed(const char *list, const char *peer)
 }
 
 /* Only the last X-Forwarded-For entry is the proxy's own; the client chooses the others. */
-static const char *client_address(const struct http_login *login,
-                                  const struct http_request *request)
+const char *http_login_client(const struct http_login *login, const struct http_request *request)
 {
     const char *last = "";
     struct in6_addr address;
@@ -143,8 +142,8 @@ int http_login_check(const struct http_login *login, const struct http_request *
         return 0;
     int err = auth_parse_basic(http_request_header(request, "authorization"), &basic, msg);
     if (err == 0)
-        err = guard_login(login->guard, basic.user, basic.password, client_address(login, request),
-                          msg);
+        err = guard_login(login->guard, basic.user, basic.password,
+                          http_login_client(login, request), msg);
     if (err == 0 && basic.password[0] == '\0')
         err = check_host(login, request, basic.user, msg);
     if (err != 0)

@@ -22,6 +22,9 @@ struct http_login {
 int http_login_check(const struct http_login *login, const struct http_request *request,
                      uint32_t need, struct http_params *params, struct tg_errmsg *msg);
 
+/* The client's IP address, also behind a trusted proxy. Points into the request. */
+const char *http_login_client(const struct http_login *login, const struct http_request *request);
+
 /* Responds to such an error with HTTP 401, 403, 429 or 503. */
 void http_login_refuse(struct http_exchange *exchange, int err, const char *message);
 

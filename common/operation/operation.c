@@ -14,9 +14,9 @@
 #include "common/base/time_text.h"
 
 const struct operation op_table[] = {
-#define OPERATION(name, number, type, handler, ...) {.kind = QUERY_##name, __VA_ARGS__},
-#define RPC_OPERATION(name, number, sender, ...) \
-    {.kind = QUERY_##name, .has_rpc = true, __VA_ARGS__},
+#define OPERATION(id, number, type, handler, ...) {.kind = QUERY_##id, .name = #id, __VA_ARGS__},
+#define RPC_OPERATION(id, number, sender, ...) \
+    {.kind = QUERY_##id, .name = #id, .has_rpc = true, __VA_ARGS__},
 #include "common/proto/operation_list.h"
     {.kind = 0}};
 

@@ -5,6 +5,7 @@
 
 #include "common/proto/message.h"
 #include "common/proto/msg_clone.h"
+#include "common/proto/msg_query.h"
 #include "common/types/ids.h"
 
 /* ---- MSG_NODE_ADMIN: change a participant's membership ---- */
@@ -13,7 +14,8 @@ enum node_action { NODE_DECOMMISSION, NODE_RECOMMISSION, NODE_DROP };
 
 #define MSG_NODE_ADMIN_FIELDS(F)                     \
     F(RANGE(enum node_action, 0, NODE_DROP), action) \
-    F(UINT(node_id), node)
+    F(UINT(node_id), node)                           \
+    F(ADDED(RECORD(requester)), requester)
 MESSAGE_DECLARE(msg_node_admin, MSG_NODE_ADMIN_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_REFUSED (a table would be left with too few replicas). */
@@ -24,11 +26,12 @@ MESSAGE_DECLARE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
 
 /* ---- MSG_DECLARE_LOST: give up data of which no copy is left (rule 4) ---- */
 
-#define MSG_DECLARE_LOST_FIELDS(F)                                                \
-    F(CHARS(NAME_BYTES), db)                                                      \
-    F(CHARS(NAME_BYTES), table)                                                   \
-    F(UINT(tablet_id), tablet) /* 0 for every tablet without a healthy replica */ \
-    F(BOOL, force)             /* do not wait for replicas that have not reported */
+#define MSG_DECLARE_LOST_FIELDS(F)                                                   \
+    F(CHARS(NAME_BYTES), db)                                                         \
+    F(CHARS(NAME_BYTES), table)                                                      \
+    F(UINT(tablet_id), tablet) /* 0 for every tablet without a healthy replica */    \
+    F(BOOL, force)             /* do not wait for replicas that have not reported */ \
+    F(ADDED(RECORD(requester)), requester)
 MESSAGE_DECLARE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
 
 #define LOST_TABLET_FIELDS(F)                                                  \

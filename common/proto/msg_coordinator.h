@@ -4,6 +4,7 @@
 #define TG_COMMON_PROTO_MSG_COORDINATOR_H
 
 #include "common/proto/message.h"
+#include "common/proto/msg_query.h"
 #include "common/proto/msg_status.h"
 #include "common/types/ids.h"
 
@@ -22,7 +23,8 @@ enum coordinator_admin {
     F(UINT(uint64_t), nonce)                                                   \
     F(CHARS(ADDRESS_BYTES), raft)                                              \
     F(CHARS(ADDRESS_BYTES), rpc)                                               \
-    F(CHARS(ADDRESS_BYTES), http)
+    F(CHARS(ADDRESS_BYTES), http)                                              \
+    F(ADDED(RECORD(requester)), requester)
 MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
 
 /* The leader's view of one coordinator. */

@@ -28,8 +28,15 @@ enum {
     QUERY_TEXT_MAX = 1024 * 1024,
     QUERY_REPLY_MAX = 8 * 1024 * 1024,
     QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of data that fit in a reply */
-    QUERY_ROWS_MAX = 10000                 /* rows of SHOW TRANSACTION, instants, tables */
+    QUERY_ROWS_MAX = 10000,                /* rows of SHOW TRANSACTION, instants, tables */
+    CLIENT_ADDRESS_BYTES = 48              /* an IP address as text */
 };
+
+/* Who sent a request, for the audit trail. Empty from 0.1.0. */
+#define REQUESTER_FIELDS(F)    \
+    F(CHARS(NAME_BYTES), user) \
+    F(CHARS(CLIENT_ADDRESS_BYTES), client)
+RECORD_DECLARE(requester, REQUESTER_FIELDS);
 
 enum {
     USERS_POLL_MS = 500,  /* how long the leader holds a poll */
@@ -43,18 +50,19 @@ enum {
     F(BOOL, wait)              /* for another version */
 RECORD_DECLARE(users_poll, USERS_POLL_FIELDS);
 
-#define MSG_QUERY_FIELDS(F)                                   \
-    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)    \
-    F(CHARS(NAME_BYTES), db)                                  \
-    F(CHARS(NAME_BYTES), table)                               \
-    F(CHARS(LABEL_BYTES), label)                              \
-    F(CHARS(NAME_BYTES), user)                                \
-    F(BUF(QUERY_TEXT_MAX), text)                              \
-    /* A statement's random 128-bit idempotency key, or 0. */ \
-    F(UINT(uint64_t), request_hi)                             \
-    F(UINT(uint64_t), request_lo)                             \
-    F(ADDED(RECORD(users_poll)), poll)                        \
-    F(ADDED(BOOL), wants_result) /* 0.1.0 neither sets nor heeds it */
+#define MSG_QUERY_FIELDS(F)                                            \
+    F(RANGE(enum query_kind, 1, QUERY_KIND_END - 1), kind)             \
+    F(CHARS(NAME_BYTES), db)                                           \
+    F(CHARS(NAME_BYTES), table)                                        \
+    F(CHARS(LABEL_BYTES), label)                                       \
+    F(CHARS(NAME_BYTES), user)                                         \
+    F(BUF(QUERY_TEXT_MAX), text)                                       \
+    /* A statement's random 128-bit idempotency key, or 0. */          \
+    F(UINT(uint64_t), request_hi)                                      \
+    F(UINT(uint64_t), request_lo)                                      \
+    F(ADDED(RECORD(users_poll)), poll)                                 \
+    F(ADDED(BOOL), wants_result) /* 0.1.0 neither sets nor heeds it */ \
+    F(ADDED(CHARS(CLIENT_ADDRESS_BYTES)), client)
 MESSAGE_DECLARE(msg_query, MSG_QUERY_FIELDS);
 
 /* data is a result (common/operation/result.h) only if that was wanted. Otherwise it is JSON for the

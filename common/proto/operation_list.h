@@ -8,7 +8,8 @@
  * A new one is higher than all here and in msg_query.h. The handler is a query_<type> in
  * coordinator/ops, which runs on the leader once its state is current. The other members are
  * described in common/operation/operation.h. Each user of this list defines OPERATION and includes
- * the file, which therefore has no guard.
+ * the file, which therefore has no guard. Unless its method is GET, an operation is recorded in the
+ * audit trail with its name and parameters, so a secret must go in the body.
  *
  *     RPC_OPERATION(NAME, number, sender, members of struct operation...)
  *
@@ -156,7 +157,7 @@ OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .level = 1, .need = NEED
     .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
 
 OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
-    .method = "POST", .path = "/api/{db}/{table}/_hold",
+    .method = "POST", .path = "/api/{db}/{table}/_hold", .is_unaudited = true,
     .sql = {.keywords = "CREATE HOLD", .operands = "{name} ON {table}"},
     .command = "hold create",
     .help = {"create|drop|list DB.TABLE [NAME]",
@@ -348,6 +349,31 @@ OPERATION(TABLES, 26, printer, op_tables, .level = 1, .need = NEED_LOGIN,
 
 OPERATION(UNFINISHED, 27, printer, op_unfinished, .level = 1, .need = NEED_LOGIN,
     .method = "GET", .path = "/api/_transactions", .has_doris_errors = true)
+
+OPERATION(AUDIT, 90, step, op_audit, .level = 2, .need = PRIV_ADMIN,
+    .method = "GET", .path = "/api/_audit",
+    .sql = {.keywords = "SHOW AUDIT", .operands = ""},
+    .command = "audit",
+    .help = {"[--by USER] [--object NAME] [--from TIME] [--to TIME]",
+        "list who changed tables, users and nodes",
+        "Lists the changes that users have made, other than loads, newest first."},
+    .parameters = {
+        {"by", "BY", OP_TEXT, .min = 1, .max = NAME_BYTES - 1,
+         .flag = {"USER", "only changes by this user"}},
+        {"object", "OBJECT", OP_TEXT, .min = 1, .max = 2 * NAME_BYTES - 1,
+         .flag = {"NAME", "only of DB, DB.TABLE, user:NAME, participant:ID or coordinator:ID"}},
+        {"from", "SINCE", OP_TIME, .flag = {"TIME", "at or after this RFC 3339 time"}},
+        {"to", "UNTIL", OP_TIME, .fallback = UINT64_MAX, .flag = {"TIME", "at or before it"}},
+        {"limit", "LIMIT", OP_NUMBER, .min = 1, .max = QUERY_ROWS_MAX, .fallback = 100,
+         .flag = {"N", "at most this many (default 100)"}},
+        {"cursor", "CURSOR", OP_NUMBER, .min = 1, .max = INT64_MAX, .fallback = UINT64_MAX,
+         .flag = {"N", "continue an earlier listing"}}},
+    .list = "events",
+    .columns = {
+        {"Time", "time", RESULT_TEXT}, {"User", "user", RESULT_TEXT},
+        {"Address", "address", RESULT_TEXT}, {"Action", "action", RESULT_TEXT},
+        {"Object", "object", RESULT_TEXT}, {"Detail", "detail", RESULT_TEXT},
+        {"NextCursor", "next_cursor", RESULT_NUMBER}})
 
 /* ---- The steps of tidegate backup ---- */
 

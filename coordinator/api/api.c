@@ -215,6 +215,8 @@ static bool admit(void *ctx, struct http_exchange *exchange, const struct http_r
 
     if (err == 0)
         return true;
+    if (err == TG_REFUSED)
+        api_operation_log_refusal(frontend, http, route, params);
     if (http_request_header(http, "authorization") == NULL)
         tg_fail(&msg, err, "Need auth information.");
     if ((route->need & DORIS) == 0 || (err != TG_DENIED && err != TG_REFUSED))

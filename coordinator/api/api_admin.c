@@ -104,7 +104,8 @@ void api_change_coordinator(struct api_request *request, const struct op_args *a
         COORDINATOR_ADMIN_ADD, COORDINATOR_ADMIN_SET_ADDRESS, COORDINATOR_ADMIN_DROP,
         COORDINATOR_ADMIN_TRANSFER};
     struct msg_coordinator message = {.action = actions[op_arg(args, "action")->number],
-                                      .id = op_arg(args, "id")->number};
+                                      .id = op_arg(args, "id")->number,
+                                      .requester = request->requester};
     const bool has_addresses =
         message.action == COORDINATOR_ADMIN_ADD || message.action == COORDINATOR_ADMIN_SET_ADDRESS;
 
@@ -195,7 +196,8 @@ void api_change_node(struct api_request *request, const struct op_args *args)
 {
     static const enum node_action actions[] = {NODE_DECOMMISSION, NODE_RECOMMISSION, NODE_DROP};
     const struct msg_node_admin message = {.action = actions[op_arg(args, "action")->number],
-                                           .node = (node_id)op_arg(args, "id")->number};
+                                           .node = (node_id)op_arg(args, "id")->number,
+                                           .requester = request->requester};
 
     api_request_call(request, MSG_NODE_ADMIN, &message, request->frontend->options.call_timeout_ms,
                      on_node_admin);
@@ -307,7 +309,8 @@ static void on_declare_lost(struct api_request *request, const struct rpc_reply 
 void api_declare_lost(struct api_request *request, const struct op_args *args)
 {
     struct msg_declare_lost message = {.tablet = op_arg(args, "tablet")->number,
-                                       .force = op_arg(args, "force")->number != 0};
+                                       .force = op_arg(args, "force")->number != 0,
+                                       .requester = request->requester};
 
     memcpy(message.db, request->operation.db, sizeof message.db);
     memcpy(message.table, request->operation.table, sizeof message.table);

@@ -11,6 +11,7 @@
 #include "common/operation/operation.h"
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_request.h"
+#include "coordinator/ops/query_note.h"
 
 static void on_reply(struct api_request *request, const struct rpc_reply *response)
 {
@@ -111,6 +112,7 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
 
     message->kind = op->kind;
     memcpy(message->user, params->user, sizeof message->user);
+    memcpy(message->client, request->requester.client, sizeof message->client);
     if (state_require_level(frontend_state(ctx), op->level, op->path, &msg) != 0) {
         api_respond_failure(request, TG_UNSUPPORTED, msg.text);
     } else if (op->has_rpc) {
@@ -131,6 +133,22 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     } else {
         send_query(request, slice_str(http->query));
     }
+}
+
+void api_operation_log_refusal(const struct frontend *frontend, const struct http_request *http,
+                               const struct http_route *route, const struct http_params *params)
+{
+    struct audit_note note;
+    struct op_args args;
+
+    if (route->handle != handle)
+        return;
+    op_args_init(&args, find(route->method, route->pattern), OP_URL);
+    if (!note_is_change(&args))
+        return;
+    note_operation(&note, http_login_client(&frontend->options.login, http),
+                   http_param(params, "{db}"), http_param(params, "{table}"), &args);
+    audit_note_log(&note, params->user, TG_REFUSED);
 }
 
 size_t api_operation_routes(struct http_route *routes, bool ends_in_placeholder)

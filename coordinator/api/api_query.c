@@ -173,7 +173,7 @@ static void start(struct api_request *request, struct slice text)
 
         s->request = request;
         s->started_ms = loop_now_ms(request->frontend->link->loop);
-        s->call = sql_call_start(request->frontend, &session, text,
+        s->call = sql_call_start(request->frontend, &session, request->requester.client, text,
                                  &(struct sql_receiver){on_columns, on_rows, on_done, s});
         http_exchange_on_close(request->exchange, on_close, s);
     }

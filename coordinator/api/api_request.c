@@ -44,6 +44,9 @@ struct api_request *api_request_open(struct frontend *frontend, struct http_exch
     request->refcount = 1; /* held by the exchange */
     auth_parse_basic(http_request_header(http_exchange_request(exchange), "authorization"),
                      &request->user, NULL);
+    snprintf(request->requester.user, NAME_BYTES, "%.*s", NAME_BYTES - 1, request->user.user);
+    snprintf(request->requester.client, CLIENT_ADDRESS_BYTES, "%s",
+             http_login_client(&frontend->options.login, http_exchange_request(exchange)));
     http_exchange_on_close(exchange, api_request_closed, request);
     return request;
 }
@@ -114,7 +117,8 @@ void api_request_query(struct api_request *request, enum query_kind kind, const 
         !api_request_copy_name(request, message.table, sizeof message.table, table) ||
         !api_request_copy_name(request, message.label, sizeof message.label, label))
         return;
-    snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
+    memcpy(message.user, request->requester.user, sizeof message.user);
+    memcpy(message.client, request->requester.client, sizeof message.client);
     buf_append(&message.text, text.data, text.len);
     frontend_next_key(request->frontend, &message.request_hi, &message.request_lo);
     api_request_call(request, MSG_QUERY, &message, request->frontend->options.call_timeout_ms,

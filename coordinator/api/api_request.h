@@ -21,7 +21,8 @@ struct api_request {
     struct frontend *frontend;
     struct http_exchange *exchange; /* NULL once it is closed */
     unsigned refcount;
-    struct auth_basic user; /* not verified on a route with NEED_NOTHING */
+    struct auth_basic user;     /* not verified on a route with NEED_NOTHING */
+    struct requester requester; /* the same user, and the client's address */
     struct http_query query;
     char db[HTTP_PARAM_BYTES];
     struct buf body;

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/instants.h"
 #include "coordinator/apply/load_lease.h"
 #include "coordinator/apply/users.h"
 #include "coordinator/state/archive_table.h"
@@ -72,6 +73,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
         result->err = dispatch(state, command, result);
     if (result->err != 0 && txn != 0)
         command_redact_error(state, command, txn_table_find(&state->txns, txn), &result->msg);
+    if (result->err == 0 && !result->repeated && audit_note_is_set(&command->note))
+        instant_add_event(state, &command->note);
     /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));

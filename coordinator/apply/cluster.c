@@ -82,15 +82,16 @@ static void holds_disown(struct state *state, const char *user)
 int apply_user_change(struct state *state, const struct command_user_change *command,
                       struct apply_result *result)
 {
+    const bool existed = users_find(&state->users, command->change.name) != NULL;
     /* Grants stay possible, because someone may need one in order to drop a table. */
-    const bool grows = command->change.action == USER_CREATE &&
-                       users_find(&state->users, command->change.name) == NULL;
+    const bool grows = command->change.action == USER_CREATE && !existed;
     int err = grows ? txn_check_state_growth(state, &result->msg) : 0;
     if (err == 0)
         err =
             user_change_apply(&state->users, &command->change, state->batch_next_us, &result->msg);
     if (err != 0)
         return err;
+    result->repeated = existed ? command->change.action == USER_CREATE : !grows; /* IF EXISTS */
     result->time_us = state_take_time(state);
     if (command->change.action == USER_DROP && state->feature_level >= 2)
         load_jobs_suspend_owner(state, command->change.name);

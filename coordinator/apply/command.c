@@ -100,9 +100,13 @@ static const struct command_info *info_of(const struct command *command)
 
 void command_encode(const struct command *command, struct buf *out)
 {
-    if (command->user[0] != '\0') {
+    if (command->user[0] != '\0' || audit_note_is_set(&command->note)) {
         mp_nil(out);
         mp_str(out, command->user);
+    }
+    if (audit_note_is_set(&command->note)) {
+        mp_nil(out);
+        record_encode(audit_note_record, &command->note, out);
     }
     mp_uint(out, command->type);
     record_encode(info_of(command)->record, (const char *)command + BODY_OFFSET, out);
@@ -115,6 +119,11 @@ int command_read(struct cursor *cursor, struct command *command, struct tg_errms
     memset(command, 0, sizeof *command);
     if (mp_read_nil(cursor))
         mp_read_cstr(cursor, command->user, sizeof command->user);
+    if (mp_read_nil(cursor)) {
+        record_read(audit_note_record, cursor, &command->note);
+        if (!audit_note_is_set(&command->note))
+            cursor_fail(cursor, TG_CORRUPT);
+    }
     command->type = (enum command_type)mp_read_uint_max(cursor, UINT16_MAX);
     if (is_known(command->type))
         err = record_read_lenient(info_of(command)->record, cursor, (char *)command + BODY_OFFSET,
@@ -180,10 +189,12 @@ uint32_t command_level(const struct command *command)
     uint32_t level = record_level(info->record, (const char *)command + BODY_OFFSET);
     if (command->type == COMMAND_LOAD_DONE && command->load_done.message.compact && level < 2)
         level = 2;
+    if (audit_note_is_set(&command->note) && level < 2)
+        level = 2;
     return level > info->level ? level : info->level;
 }
 
-uint32_t command_timestamps(const struct command *command)
+static uint32_t body_timestamps(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
         return command->visible.count + 1;
@@ -206,6 +217,11 @@ uint32_t command_timestamps(const struct command *command)
         command->type == COMMAND_REBUCKET_STEP || command->type == COMMAND_LOAD_JOB_RETRY)
         return 2;
     return 1;
+}
+
+uint32_t command_timestamps(const struct command *command)
+{
+    return body_timestamps(command) + audit_note_is_set(&command->note);
 }
 
 bool command_is_new_work(const struct command *command)
@@ -232,6 +248,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_TXN_EVICT:
     case COMMAND_TIMELINE_EVICT:
     case COMMAND_TIMELINE_SUMMARIZE:
+    case COMMAND_AUDIT:
     case COMMAND_HOLD_SET:
     case COMMAND_LOAD_JOB_ADVANCE:
         return false;

@@ -343,6 +343,9 @@ enum { COMMAND_LABELS_MAX = 1000 };
 /* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory. */
 #define COMMAND_TIMELINE_EVICT_FIELDS(F) F(UINT(uint64_t), pages)
 
+/* AUDIT only carries a note, for a change that has no command of its own. */
+#define COMMAND_AUDIT_FIELDS(F) F(INLINE(request_key), key)
+
 /* TIMELINE_SUMMARIZE records background work as completed instants. */
 #define WORK_SUMMARY_FIELDS(F)                                                 \
     F(UINT(table_id), table)                                                   \
@@ -479,6 +482,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(ARCHIVE_CREATE, 90, archive_create, apply_archive_create, 1)                             \
     BODY(timeline_evict, COMMAND_TIMELINE_EVICT_FIELDS, )                                          \
         X(TIMELINE_EVICT, 91, timeline_evict, apply_timeline_evict, 1)                             \
+    BODY(audit, COMMAND_AUDIT_FIELDS, )                                                            \
+        X(AUDIT, 203, audit, apply_audit, 2, STATEMENT(audit))                                     \
     BODY(summarize, COMMAND_SUMMARIZE_FIELDS, )                                                    \
         X(TIMELINE_SUMMARIZE, 92, summarize, apply_timeline_summarize, 1)                          \
     BODY(alter_schema, COMMAND_ALTER_SCHEMA_FIELDS, )                                              \
@@ -584,6 +589,9 @@ struct command {
         COMMANDS(COMMAND_UNION_MEMBER, COMMAND_IGNORE)
     };
     char user[NAME_BYTES]; /* on whose behalf; "" if the cluster acts by itself */
+    /* From feature level 2. If it is set and the command has an effect, that is an event of the audit
+     * trail. */
+    struct audit_note note;
 };
 
 /* Appends the command to out. Errors are sticky in out->err. */

@@ -41,6 +41,28 @@ void instant_add_txn(struct state *state, const struct txn *txn)
     append(state, txn->db, &instant);
 }
 
+void instant_add_event(struct state *state, const struct audit_note *note)
+{
+    struct instant event = {.action = INSTANT_AUDIT,
+                            .state = INSTANT_COMPLETED,
+                            .completed_us = state_take_time(state),
+                            .note = *note};
+    struct buf bytes = BUF_INIT;
+
+    memcpy(event.user, state->acting_user, sizeof event.user);
+    record_encode(instant_record, &event, &bytes);
+    TG_CHECK_MEMORY(bytes.err == 0);
+    timeline_append(&state->timeline, TIMELINE_AUDIT, event.completed_us, buf_slice(&bytes));
+    buf_close(&bytes);
+}
+
+int apply_audit(struct state *state, const struct command_audit *command,
+                struct apply_result *result)
+{
+    (void)state, (void)command, (void)result;
+    return 0;
+}
+
 struct instant *instant_request(struct state *state, const struct table *table,
                                 enum instant_action action, version_t version)
 {

@@ -9,6 +9,9 @@
 /* Records a transaction that has just become VISIBLE or ABORTED. */
 void instant_add_txn(struct state *state, const struct txn *txn);
 
+/* Adds an event by the acting user to the audit trail. Takes one timestamp. */
+void instant_add_event(struct state *state, const struct audit_note *note);
+
 /* Adds a REQUESTED instant. The caller may set its label, reason, version and statistics and make it
  * INFLIGHT, now or after finding it again with timeline_pending(). The caller also bounds the number
  * of pending instants. Dropping the table discards them. */

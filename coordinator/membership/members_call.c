@@ -3,6 +3,7 @@
  * applied; members_daemon then changes the Raft configuration. */
 #include "coordinator/membership/members_call.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,6 +25,7 @@ struct call {
     struct members_calls *calls;
     struct msg_coordinator message;
     uint32_t feature_level; /* of the candidate to add */
+    struct audit_note note; /* if a user asks for a change */
     members_done *done;
     void *data;
 };
@@ -67,8 +69,15 @@ static void finish(struct call *call, int err, const char *message, struct slice
     free(call);
 }
 
+static void log_outcome(const struct call *call, int err)
+{
+    if (audit_note_is_set(&call->note) && err != TG_NOT_LEADER)
+        audit_note_log(&call->note, call->message.requester.user, err);
+}
+
 static void refuse(struct call *call, int err, const struct tg_errmsg *msg)
 {
+    log_outcome(call, err);
     finish(call, err, msg->text[0] != '\0' ? msg->text : tg_strerror(err), slice_of(NULL, 0));
 }
 
@@ -124,10 +133,22 @@ static void on_applied(struct consensus_request *request, int err,
         err = result->err;
         msg = result->msg;
     }
+    if (err == 0 && !result->repeated)
+        log_outcome(call, 0);
     if (err != 0)
         refuse(call, err, &msg);
     else
         respond(call, false);
+}
+
+static void submit(struct call *call, struct command *command)
+{
+    if (consensus_state(call->calls->consensus)->feature_level >= 2) {
+        memcpy(command->user, call->message.requester.user, sizeof command->user);
+        command->note = call->note;
+    }
+    call->request.data = call;
+    consensus_propose(call->calls->consensus, command, &call->request);
 }
 
 static void propose(struct call *call, enum command_type type)
@@ -141,8 +162,7 @@ static void propose(struct call *call, enum command_type type)
     memcpy(command.coordinator.rpc, call->message.rpc, sizeof command.coordinator.rpc);
     memcpy(command.coordinator.http, call->message.http, sizeof command.coordinator.http);
     call->request.done = on_applied;
-    call->request.data = call;
-    consensus_propose(call->calls->consensus, &command, &call->request);
+    submit(call, &command);
 }
 
 /* ---- add ---- */
@@ -253,12 +273,10 @@ static void on_drop_barrier(struct consensus_request *request, int err,
         propose(call, COMMAND_COORDINATOR_DROP);
 }
 
-static int transfer(const struct call *call, struct tg_errmsg *msg)
+static int check_transfer(const struct call *call, struct tg_errmsg *msg)
 {
     uint64_t id = call->message.id;
 
-    if (id == call->calls->self)
-        return 0;
     if (id != 0 &&
         coordinators_find(&consensus_state(call->calls->consensus)->coordinators, id) == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "the cluster has no coordinator %lu", (unsigned long)id);
@@ -267,13 +285,41 @@ static int transfer(const struct call *call, struct tg_errmsg *msg)
         return tg_fail(msg, TG_REFUSED,
                        "cannot transfer leadership: coordinator %lu is not responding",
                        (unsigned long)id);
-    int err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
+    return 0;
+}
+
+/* Goes ahead even if the request could not be recorded: a leader with a full disk must be able to go. */
+static void transfer(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct call *call = request->data;
+    const uint64_t id = call->message.id;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
     if (err == TG_NOT_FOUND)
-        return tg_fail(msg, err, "cannot transfer leadership: there is no other voter%s",
-                       id != 0 ? " with that id" : "");
+        tg_fail(&msg, err, "cannot transfer leadership: there is no other voter%s",
+                id != 0 ? " with that id" : "");
     if (err == TG_BUSY)
-        return tg_fail(msg, TG_REFUSED, "a leadership transfer is already in progress");
-    return err;
+        err = tg_fail(&msg, TG_REFUSED, "a leadership transfer is already in progress");
+    if (err != 0) {
+        refuse(call, err, &msg);
+        return;
+    }
+    log_outcome(call, 0);
+    respond(call, false);
+}
+
+/* A transfer is not in the log, and this leader cannot write after it. So the request is recorded. */
+static void record_and_transfer(struct call *call)
+{
+    call->request.done = transfer;
+    call->request.data = call;
+    if (audit_note_is_set(&call->note) &&
+        consensus_state(call->calls->consensus)->feature_level >= 2)
+        submit(call, &(struct command){.type = COMMAND_AUDIT});
+    else
+        transfer(&call->request, 0, NULL);
 }
 
 /* The barrier ensures that a deposed leader does not admit a node based on stale state. */
@@ -315,6 +361,25 @@ static int check_addresses(const struct msg_coordinator *message, struct tg_errm
     return 0;
 }
 
+static void describe(const struct msg_coordinator *message, struct audit_note *note)
+{
+    static const char *const actions[] = {[COORDINATOR_ADMIN_ADD] = "add_node",
+                                          [COORDINATOR_ADMIN_DROP] = "drop_node",
+                                          [COORDINATOR_ADMIN_TRANSFER] = "request_transfer",
+                                          [COORDINATOR_ADMIN_SET_ADDRESS] = "set_address"};
+    char object[AUDIT_OBJECT_BYTES] = "", detail[AUDIT_DETAIL_BYTES] = "";
+
+    if (message->requester.user[0] == '\0' || message->action > COORDINATOR_ADMIN_SET_ADDRESS ||
+        actions[message->action] == NULL)
+        return;
+    if (message->id != 0)
+        snprintf(object, sizeof object, "coordinator:%lu", (unsigned long)message->id);
+    if (message->raft[0] != '\0')
+        snprintf(detail, sizeof detail, "raft=%s rpc=%s http=%s", message->raft, message->rpc,
+                 message->http);
+    audit_note_init(note, actions[message->action], message->requester.client, object, detail);
+}
+
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,
                  members_done *done, void *data)
 {
@@ -330,6 +395,7 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
     call->calls = calls;
     call->done = done;
     call->data = data;
+    describe(message, &call->note);
     switch (call->message.action) {
     case COORDINATOR_ADMIN_SET_ADDRESS:
         err = check_addresses(&call->message, &msg);
@@ -352,9 +418,10 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
         consensus_barrier(calls->consensus, 0, &call->request);
         break;
     case COORDINATOR_ADMIN_TRANSFER:
-        err = transfer(call, &msg);
-        if (err == 0)
+        if (call->message.id == calls->self)
             respond(call, false);
+        else if ((err = check_transfer(call, &msg)) == 0)
+            record_and_transfer(call);
         break;
     case COORDINATOR_ADMIN_LIST:
         respond(call, false);

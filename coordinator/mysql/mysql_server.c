@@ -261,7 +261,7 @@ static void start_statement(void *data, const struct sql_session *session, struc
     metric_gauge_add(c->server->running, 1);
     c->has_rows = false;
     c->active_ms = loop_now_ms(c->server->loop);
-    c->call = sql_call_start(c->server->frontend, session, text, &receiver);
+    c->call = sql_call_start(c->server->frontend, session, c->peer, text, &receiver);
 }
 
 /* Leaves the connection's next command to on_written, so that KILLs cannot nest. */

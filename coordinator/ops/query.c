@@ -6,6 +6,7 @@
 
 #include "common/http/http_query.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/ops/query_note.h"
 #include "coordinator/parser/op_statement.h"
 #include "coordinator/parser/session_statement.h"
 
@@ -85,6 +86,8 @@ static int run_handler(struct query_call *call, struct tg_errmsg *msg)
         state_require_level(query_state(call), op->level,
                             call->args.syntax == OP_SQL ? op->sql.keywords : op->path, msg) != 0)
         return TG_UNSUPPORTED;
+    if (op != NULL && note_is_change(&call->args) && query_begin_change(call, msg) != 0)
+        return TG_BUSY;
     if (op != NULL && handlers[op->kind].step != NULL)
         return handlers[op->kind].step(call, msg);
     query_finish(call);
@@ -118,6 +121,7 @@ static int bind_sql(struct query_call *call, const struct operation *op, struct 
     int err =
         op_statement_parse(buf_slice(&call->text), op, call->db, call->table, &call->args, msg);
 
+    call->is_change = err == 0 && note_is_change(&call->args);
     return err != 0 ? err : query_authorize(call, op->need, call->db, call->table, msg);
 }
 
@@ -188,6 +192,7 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     memcpy(call->table, message->table, sizeof call->table);
     memcpy(call->label, message->label, sizeof call->label);
     memcpy(call->user, message->user, sizeof call->user);
+    memcpy(call->client, message->client, sizeof call->client);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
     call->wants_result = message->wants_result;

@@ -19,6 +19,9 @@
 #include "coordinator/ops/query_waits.h"
 #include "coordinator/ops/query_workers.h"
 
+/* Of audit events that wait for the archive. Above it, only administrators can make changes. */
+enum { AUDIT_BACKLOG_BYTES_MAX = 16 * 1024 * 1024 };
+
 /* Limits the statements in flight that can grow the state by STATE_GROWTH_MAX, so that together they
  * do not carry it far beyond state_memory_max. One is always allowed; others fail with TG_BUSY. */
 struct query_growth {

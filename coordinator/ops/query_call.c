@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/ops/query_note.h"
 #include "coordinator/state/txn_access.h"
 
 struct query_call *query_open(const struct query_context *context, query_done *done, void *data)
@@ -45,11 +46,75 @@ void query_end_growth(struct query_call *call)
     call->is_growing = false;
 }
 
+/* ---- Changes and the audit trail ---- */
+
+static uint64_t audit_backlog_bytes(const struct timeline *timeline)
+{
+    uint64_t bytes = 0;
+
+    for (const struct timeline_page *page = timeline->sealed; page != NULL; page = page->next)
+        bytes += page->timeline == TIMELINE_AUDIT ? page->instants.len : 0;
+    return bytes;
+}
+
+/* Events are never discarded to make room, or a user could erase those of others. Administrators must
+ * be able to repair the archive. */
+int query_begin_change(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+
+    call->is_change = true;
+    if (state->timeline.sealed_bytes < AUDIT_BACKLOG_BYTES_MAX ||
+        users_allow(&state->users, call->user, PRIV_ADMIN, "", "") ||
+        audit_backlog_bytes(&state->timeline) < AUDIT_BACKLOG_BYTES_MAX)
+        return 0;
+    return tg_fail(msg, TG_BUSY,
+                   "the change cannot be recorded, because the audit trail is waiting for the "
+                   "archive; retry later, or ask an administrator to check the archive");
+}
+
+void query_begin_rpc(struct query_call *call, const struct requester *requester)
+{
+    memcpy(call->user, requester->user, sizeof call->user);
+    memcpy(call->client, requester->client, sizeof call->client);
+    call->is_change = true;
+}
+
+/* A statement is named after its command. */
+static void describe(struct query_call *call, const char *command)
+{
+    if (call->args.op != NULL)
+        note_operation(&call->note, call->client, call->db, call->table, &call->args);
+    else if (call->has_ddl)
+        note_statement(&call->note, command, call->client, call->db, &call->ddl,
+                       buf_slice(&call->text));
+}
+
+static void on_submitted(struct consensus_request *request, int err,
+                         const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    call->is_logged = err == TG_UNKNOWN_OUTCOME || (err == 0 && result->err == 0);
+    if (call->is_logged && audit_note_is_set(&call->note) && (err != 0 || !result->repeated))
+        audit_note_log(&call->note, call->user, err);
+    request->done = call->submitted;
+    request->done(request, err, result);
+}
+
 void query_submit(struct query_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
+    if (call->args.op == NULL || !call->args.op->is_unaudited)
+        describe(call, command_type_name(command->type));
+    if (query_state(call)->feature_level >= 2)
+        command->note = call->note;
+    call->submitted = call->request.done;
+    call->request.done = on_submitted;
     consensus_propose(call->context.consensus, command, &call->request);
 }
+
+/* ---- Privileges ---- */
 
 int query_authorize(const struct query_call *call, uint32_t need, const char *db, const char *table,
                     struct tg_errmsg *msg)
@@ -77,24 +142,57 @@ static void query_free(struct query_call *call)
     msg_declare_lost_reply_close(&call->lost);
     buf_close(&call->draft.response);
     buf_close(&call->text);
+    buf_close(&call->reply);
     free(call);
 }
 
 void query_fail(struct query_call *call, int err, const char *error)
 {
+    /* The error is left out, because it may quote a secret. */
+    if (call->is_change && !call->is_logged && err != TG_NOT_LEADER) {
+        if (!audit_note_is_set(&call->note))
+            describe(call, "statement");
+        if (audit_note_is_set(&call->note))
+            audit_note_log(&call->note, call->user, err);
+    }
     call->done(call->data, err, error[0] != '\0' ? error : tg_strerror(err), slice_of(NULL, 0));
     query_free(call);
 }
 
+static void send_reply(struct query_call *call)
+{
+    call->done(call->data, 0, "", buf_slice(&call->reply));
+    query_free(call);
+}
+
+/* The change is made, so only an error that the next leader can make up for is passed on. */
+static void on_recorded(struct consensus_request *request, int err,
+                        const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    (void)result;
+    if (err == TG_NOT_LEADER || err == TG_UNKNOWN_OUTCOME) {
+        query_fail(call, err, "");
+        return;
+    }
+    if (!call->is_logged)
+        audit_note_log(&call->note, call->user, 0);
+    send_reply(call);
+}
+
 void query_respond_record(struct query_call *call, record_type *type, const void *reply)
 {
-    struct buf header = BUF_INIT;
-
-    record_encode(type, reply, &header);
-    TG_CHECK_MEMORY(header.err == 0);
-    call->done(call->data, 0, "", buf_slice(&header));
-    buf_close(&header);
-    query_free(call);
+    record_encode(type, reply, &call->reply);
+    TG_CHECK_MEMORY(call->reply.err == 0);
+    if (call->is_change && call->args.op != NULL && call->submitted == NULL &&
+        query_state(call)->feature_level >= 2) {
+        /* The operation made its change without a command of its own, as by a load. */
+        call->request.done = on_recorded;
+        query_submit(call, &(struct command){.type = COMMAND_AUDIT, .audit.key = call->key});
+    } else {
+        send_reply(call);
+    }
 }
 
 /* Takes ownership of data. */

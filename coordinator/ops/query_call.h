@@ -28,6 +28,7 @@ struct query_call {
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
     char user[NAME_BYTES];
+    char client[CLIENT_ADDRESS_BYTES];
     struct request_key key; /* a statement's idempotency key */
     struct buf text;        /* NUL-terminated */
     struct op_args args;    /* args.op is NULL unless it is an operation */
@@ -53,6 +54,13 @@ struct query_call {
         bool is_repeated; /* an earlier request began it */
         bool is_recount;  /* the participant was asked about the committed revert */
     } revert;
+    /* For the audit trail. */
+    bool is_change;         /* set by query_begin_change */
+    bool is_logged;         /* the outcome of a command is */
+    struct audit_note note; /* of the last command; an RPC_OPERATION sets it itself */
+    void (*submitted)(struct consensus_request *request, int err,
+                      const struct apply_result *result);
+    struct buf reply; /* held back until the change is recorded; owned */
     struct msg_node_admin node_admin;
     struct msg_declare_lost_reply lost; /* owned */
     uint32_t lost_proposed;
@@ -109,6 +117,12 @@ void query_search_label(struct query_call *call, txn_search_done *done);
 txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
+
+/* Marks the call as one that asks for a change, so that its outcome is recorded or logged. Returns
+ * TG_BUSY if the audit trail can take no more of this user's events. */
+int query_begin_change(struct query_call *call, struct tg_errmsg *msg);
+/* The same for an RPC_OPERATION, which only administrators may request. */
+void query_begin_rpc(struct query_call *call, const struct requester *requester);
 
 /* Proposes the command on behalf of the call's user, and fails the call unless it is applied
  * successfully. Then runs the step, which finds the outcome in call->applied. Without a step, calls

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* _declare_lost: one command for each tablet that has no healthy replica. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -88,6 +89,8 @@ static int declare_next(struct query_call *call, struct tg_errmsg *msg)
                               .lost = {.tablet = next->tablet,
                                        .kept = next->kept,
                                        .salvage = {next->survivor, next->damage}}};
+    snprintf(call->note.detail, sizeof call->note.detail,
+             "tablet=%" PRIu64 " kept_version=%" PRIu64, next->tablet, next->kept);
     query_propose(call, &command, declare_next);
     return 0;
 }
@@ -97,8 +100,12 @@ void query_declare_lost(const struct query_context *context, const struct msg_de
 {
     struct query_call *call = query_open(context, done, data);
     struct tg_errmsg msg = {{0}};
-    int err = context->repairs != NULL ? find_lost(call, message, &msg) : TG_UNSUPPORTED;
+    char object[AUDIT_OBJECT_BYTES];
 
+    snprintf(object, sizeof object, "%s.%s", message->db, message->table);
+    query_begin_rpc(call, &message->requester);
+    audit_note_init(&call->note, "declare_lost", call->client, object, "");
+    int err = context->repairs != NULL ? find_lost(call, message, &msg) : TG_UNSUPPORTED;
     if (err != 0 || (err = declare_next(call, &msg)) != 0)
         query_fail(call, err, msg.text);
 }

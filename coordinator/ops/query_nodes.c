@@ -205,7 +205,14 @@ void query_node_admin(const struct query_context *context, const struct msg_node
                       query_done *done, void *data)
 {
     struct query_call *call = query_open(context, done, data);
+    static const char *const actions[] = {[NODE_DECOMMISSION] = "decommission",
+                                          [NODE_RECOMMISSION] = "recommission",
+                                          [NODE_DROP] = "drop_node"};
+    char object[AUDIT_OBJECT_BYTES];
 
+    snprintf(object, sizeof object, "participant:%u", message->node);
+    query_begin_rpc(call, &message->requester);
+    audit_note_init(&call->note, actions[message->action], call->client, object, "");
     call->node_admin = *message;
     query_after_barrier(call, change_node);
 }

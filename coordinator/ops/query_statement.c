@@ -319,10 +319,11 @@ static int parse_whole(struct query_call *call, struct tg_errmsg *msg)
 static int execute(struct query_call *call, struct tg_errmsg *msg)
 {
     int err = authorize(call, msg);
-
-    if (err != 0)
-        return err;
     const struct statement_handler *handler = &handlers[call->ddl.kind];
+
+    call->is_change = handler->list == NULL && call->ddl.kind != DDL_SHOW_TRANSACTION;
+    if (err != 0 || (call->is_change && (err = query_begin_change(call, msg)) != 0))
+        return err;
     if (!call->ddl.is_partial && (err = query_record_time_zone(call, msg)) != 0)
         return err;
     if (call->ddl.is_partial) {

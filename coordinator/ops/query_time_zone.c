@@ -5,7 +5,6 @@
  * SELECT without a table, so the statement responds only once those that are alive have applied it. */
 #include <string.h>
 
-#include "common/base/log.h"
 #include "coordinator/ops/query_call.h"
 
 enum { FOLLOWERS_WAIT_MS = 4000 };
@@ -25,7 +24,6 @@ static bool is_propagating(const struct query_call *call)
 static int on_set(struct query_call *call, struct tg_errmsg *msg)
 {
     (void)msg;
-    log_info("sql", "time_zone_set zone=%s by=%s", call->ddl.time_zone, call->user);
     call->waits_for = query_state(call)->timestamp_us;
     query_wait(call, is_propagating, FOLLOWERS_WAIT_MS);
     return 0;

@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/log.h"
 #include "coordinator/ops/query_call.h"
 
 /* ---- Polls ---- */
@@ -91,25 +90,9 @@ static bool is_propagating(const struct query_call *call)
     return may_use_old_table(call, true, call->context.self);
 }
 
-static void log_change(const struct user_change *change, const char *by)
-{
-    static const char *const events[] = {"user_created", "password_changed", "user_dropped",
-                                         "granted", "revoked"};
-    const struct grant *grant = &change->grant;
-    char text[GRANT_TEXT_BYTES];
-
-    if (grant->privileges == 0)
-        log_info("users", "%s user=%s by=%s", events[change->action], log_quote(change->name), by);
-    else
-        log_info("users", "%s user=%s by=%s grant=%s", events[change->action],
-                 log_quote(change->name), by,
-                 log_quote(grant_describe(grant->privileges, grant->db, grant->table, text)));
-}
-
 static int on_changed(struct query_call *call, struct tg_errmsg *msg)
 {
     (void)msg;
-    log_change(&call->ddl.user, call->user);
     call->waits_for = call->applied->time_us;
     query_wait(call, is_propagating, USERS_LEASE_MS);
     return 0;

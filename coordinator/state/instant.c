@@ -11,7 +11,7 @@
 static bool validate_instant(void *record)
 {
     const struct instant *instant = record;
-    return (instant->txn != 0 || instant->table_count == 1) &&
+    return (instant->txn != 0 || instant->table_count == (instant->action != INSTANT_AUDIT)) &&
            (instant->state == INSTANT_COMPLETED) == (instant->completed_us != 0);
 }
 
@@ -192,6 +192,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_CLUSTERING] = "clustering",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
+[INSTANT_AUDIT] = "audit",
                                                           [INSTANT_COMMIT] = "commit",
                                                           [INSTANT_REVERT] = "revert"};
 

@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_STATE_INSTANT_H
 
 #include "common/base/err.h"
+#include "coordinator/state/audit_note.h"
 #include "coordinator/state/txn.h"
 
 struct catalog;
@@ -23,6 +24,7 @@ enum instant_action {
     INSTANT_RESTORE,
     INSTANT_CLUSTERING,
     INSTANT_REVERT, /* since feature level 2; Hudi has none */
+    INSTANT_AUDIT, /* an event of the audit trail; it has a note and no table */
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
@@ -66,21 +68,23 @@ RECORD_DECLARE(instant_partition, INSTANT_PARTITION_FIELDS);
 enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX, INSTANT_PARTITIONS_MAX = 64 };
 
 /* An instant owns no memory. A maintenance action has exactly one table. */
-#define INSTANT_FIELDS(F)                                                          \
-    F(RANGE(uint8_t, INSTANT_DELTACOMMIT, INSTANT_ACTION_END - 1), action)         \
-    F(RANGE(uint8_t, INSTANT_REQUESTED, INSTANT_COMPLETED), state)                 \
-    F(UINT(uint64_t), requested_us) /* identifies a requested action */            \
-    F(UINT(uint64_t), completed_us) /* unique in the cluster; 0 until completed */ \
-    F(UINT(txn_id), txn)            /* 0 for maintenance */                        \
-    F(RANGE(uint8_t, TXN_UNKNOWN, TXN_PRECOMMITTED), txn_state)                    \
-    F(CHARS(LABEL_BYTES), label)           /* or the name of a savepoint */        \
-    F(CHARS(INSTANT_REASON_BYTES), reason) /* of an abort; any other remark */     \
-    F(ARRAY(RECORD(instant_table), table_count, TABLES_PER_TXN_MAX), tables)       \
-    F(BOOL, automatic) /* a summary of background work between the two times */    \
-    F(RECORD(instant_stats), stats)                                                \
-    F(ADDED(CHARS(NAME_BYTES)), user)                                              \
-    /* Those with the most rows, in descending order. */                           \
-    F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), partitions)
+#define INSTANT_FIELDS(F)                                                               \
+    F(RANGE(uint8_t, INSTANT_DELTACOMMIT, INSTANT_ACTION_END - 1), action)              \
+    F(RANGE(uint8_t, INSTANT_REQUESTED, INSTANT_COMPLETED), state)                      \
+    F(UINT(uint64_t), requested_us) /* identifies a requested action */                 \
+    F(UINT(uint64_t), completed_us) /* unique in the cluster; 0 until completed */      \
+    F(UINT(txn_id), txn)            /* 0 for maintenance */                             \
+    F(RANGE(uint8_t, TXN_UNKNOWN, TXN_PRECOMMITTED), txn_state)                         \
+    F(CHARS(LABEL_BYTES), label)           /* or the name of a savepoint */             \
+    F(CHARS(INSTANT_REASON_BYTES), reason) /* of an abort; any other remark */          \
+    F(ARRAY(RECORD(instant_table), table_count, TABLES_PER_TXN_MAX), tables)            \
+    F(BOOL, automatic) /* a summary of background work between the two times */         \
+    F(RECORD(instant_stats), stats)                                                     \
+    F(ADDED(CHARS(NAME_BYTES)), user)                                                   \
+    /* Those with the most rows, in descending order. */                                \
+    F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), \
+      partitions)                                                                       \
+    F(SINCE(2, RECORD(audit_note)), note)
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
 /* Describes an unfinished transaction in its current state. Partitions are listed from the commit on. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The timelines of all tables and databases.
+/* The timelines of all tables and databases, and the audit trail, which is one more.
  *
  * A completed instant never changes and is later than all before it, so a timeline is an append-only
  * log. The log is cut into pages. The newest page is open; a full one is sealed, queued, and later
@@ -19,6 +19,8 @@ enum {
 };
 
 typedef uint64_t timeline_id;
+
+enum { TIMELINE_AUDIT = 1 }; /* no database has the id 0 */
 
 static inline timeline_id timeline_of_table(table_id table)
 {

@@ -20,6 +20,7 @@ struct sql_call {
     struct frontend *frontend;
     struct sql_receiver receiver;
     struct msg_sql_open open;
+    char client[CLIENT_ADDRESS_BYTES];
     bool is_select;
     atomic_bool canceled;
     struct loop_call post;
@@ -121,6 +122,7 @@ static void ask_leader(struct sql_call *call, struct msg_query *request, rpc_don
     struct buf header = BUF_INIT;
 
     memcpy(request->user, call->open.session.user, sizeof request->user);
+    memcpy(request->client, call->client, sizeof request->client);
     frontend_next_key(call->frontend, &request->request_hi, &request->request_lo);
     request->wants_result = true;
     msg_query_encode(request, &header);
@@ -461,7 +463,8 @@ const char *sql_cluster_zone(const struct frontend *frontend)
 }
 
 struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,
-                                struct slice text, const struct sql_receiver *receiver)
+                                const char *client, struct slice text,
+                                const struct sql_receiver *receiver)
 {
     struct sql_call *call = tg_must_calloc(1, sizeof *call);
     struct buf copy = BUF_INIT;
@@ -470,6 +473,7 @@ struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_sess
     call->frontend = frontend;
     call->memory = frontend->options.memory;
     call->receiver = *receiver;
+    snprintf(call->client, sizeof call->client, "%s", client);
     call->ctx = (struct dml_context){.session = &call->open.session,
                                      .env.now_us = clock_wall_us(clock_system()),
                                      .memory = frontend->options.sql_memory,

@@ -31,11 +31,12 @@ struct sql_receiver {
 
 struct sql_call;
 
-/* Copies its arguments. Never returns NULL. Errors include TG_SYNTAX, TG_UNSUPPORTED, TG_NOT_FOUND
+/* Copies its arguments; `client` is an IP address. Never returns NULL. Errors include TG_SYNTAX, TG_UNSUPPORTED, TG_NOT_FOUND
  * (database or table), TG_INVALID ("unknown column ...", "unknown variable ...", "no database
  * selected ..."), TG_TOO_LARGE (memory), TG_LABEL_EXISTS and TG_UNKNOWN_OUTCOME. */
 struct sql_call *sql_call_start(struct frontend *frontend, const struct sql_session *session,
-                                struct slice text, const struct sql_receiver *receiver);
+                                const char *client, struct slice text,
+                                const struct sql_receiver *receiver);
 /* The cluster's time zone, as this coordinator has applied it. Valid until the loop runs again. */
 const char *sql_cluster_zone(const struct frontend *frontend);
 /* Does nothing unless the call is paused. */

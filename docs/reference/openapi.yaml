@@ -292,6 +292,36 @@ paths:
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
+  /api/_audit:
+    get:
+      operationId: listAuditEvents
+      tags: [Cluster]
+      summary: List the changes that users have made, newest first
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - {name: by, in: query, description: Only this user's, schema: {type: string}}
+        - name: object
+          in: query
+          description: DB with its tables, DB.TABLE, user:NAME, participant:ID or coordinator:ID
+          schema: {type: string}
+        - $ref: '#/components/parameters/instants_from'
+        - $ref: '#/components/parameters/instants_to'
+        - $ref: '#/components/parameters/instants_limit'
+        - name: cursor
+          in: query
+          description: The next_cursor of the last event of a response
+          schema: {type: integer, format: int64}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - {properties: {data: {$ref: '#/components/schemas/AuditEvents'}}}
+        default: {$ref: '#/components/responses/Error'}
+
   /api/_load_stats:
     get:
       operationId: getLoadStats
@@ -2268,6 +2298,21 @@ components:
         ttl: {type: integer, format: int64, description: Seconds}
         expires_in: {type: integer, format: int64, description: Seconds}
         user: {type: string, description: Who created it; empty if connector reads share it}
+    AuditEvents:
+      type: object
+      properties:
+        events:
+          type: array
+          items:
+            type: object
+            properties:
+              time: {type: string}
+              user: {type: string}
+              address: {type: string}
+              action: {type: string}
+              object: {type: string}
+              detail: {type: string}
+              next_cursor: {type: integer, format: int64}
     Holds:
       type: object
       properties: {holds: {type: array, items: {$ref: '#/components/schemas/Hold'}}}

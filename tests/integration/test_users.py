@@ -17,7 +17,8 @@ import tide
 
 PASSWORD = "s3:cr@t-pw"
 PRIVILEGES = "SELECT", "LOAD", "ALTER", "CREATE", "DROP"
-COLUMNS = "(k INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+SPREAD = "DISTRIBUTED BY HASH(k) BUCKETS 1"
+COLUMNS = f"(k INT) UNIQUE KEY(k) {SPREAD}"
 NOBODY = tide.basic_auth("nobody", "")
 NO_LEASE = "no contact with the leader"
 
@@ -100,7 +101,7 @@ ROUTES = {
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore _revert",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
-    "_labels _load_stats _recycle_bin",
+    "_labels _load_stats _recycle_bin _audit",
 }
 
 STATEMENTS = {
@@ -165,6 +166,7 @@ STATEMENTS = {
     "DDL_CHANGE_USER": ("ADMIN", "GRANT ADMIN_PRIV ON *.* TO x"),
     "DDL_SET_PASSWORD": ("ADMIN", "ALTER USER x IDENTIFIED BY 'y'"),
     "DDL_SET_TIME_ZONE": ("ADMIN", "SET GLOBAL time_zone = 'UTC'"),
+    "QUERY_AUDIT": ("ADMIN", "SHOW AUDIT"),
     "DDL_SHOW_GRANTS": ("ADMIN", "SHOW ALL GRANTS"),
 }
 
@@ -467,6 +469,42 @@ def test_throttle(cluster):
     assert tide.request(node.http, *query, source="127.0.0.3").status == 200
 
 
+@pytest.mark.slow
+def test_audit_trail(cluster):
+    c = create_tables(cluster(3, 1, ["timeline_memory=1", "trusted_proxies=127.0.0.1"]))
+    ann = User(c, "ann", "ALTER_PRIV, DROP_PRIV ON d.t")
+    proxied = {"X-Forwarded-For": "192.0.2.7"}
+    assert ann.request("POST", "/api/d/t/_savepoint?name=s", **proxied).json()["code"] == 0
+    first = c.follower()
+    assert denied(ann.request("POST", "/api/d/secret/_compact", node=first))
+    first.wait_log('audit refused action=compact user="ann" address=127.0.0.1 object="d.secret"')
+    with ann.mysql() as db:
+        db.cursor().execute("DROP TABLE d.t")
+    c.make_leader(first)
+    tide.request(c.address(), "POST", "/api/nodes/1/recommission")  # changes nothing
+    for i in range(4):  # fills a page
+        c.sql(f"CREATE TABLE d.n{i} (k INT COMMENT '{'x' * 1000}') DUPLICATE KEY(k) {SPREAD}")
+    tide.wait_until("the archive", lambda: c.status("/api/_replicas?db=__tidegate")["tablets"])
+    first.kill()
+    c.leader(other_than=first)
+
+    events = c.status("/api/_audit")["events"]
+    assert [(e["user"], e["address"], e["action"], e["object"]) for e in events[-7:]] == [
+        ("ann", "127.0.0.1", "drop_table", "d.t"),
+        ("ann", "192.0.2.7", "savepoint_create", "d.t"),
+        ("root", "127.0.0.1", "grant", "user:ann"),
+        ("root", "127.0.0.1", "create_user", "user:ann"),
+        ("root", "127.0.0.1", "create_table", "d.secret"),
+        ("root", "127.0.0.1", "create_table", "d.t"),
+        ("root", "127.0.0.1", "create_db", "d"),
+    ]
+    assert {e["action"] for e in events[:-7]} == {"create_table", "request_transfer"}
+    rows = c.sql(f"SHOW AUDIT BY ann OBJECT 'd.t' UNTIL '{events[-6]['time']}'")["data"]
+    assert [row[3:6] for row in rows] == [["savepoint_create", "d.t", "name=s"]]
+    lines = tide.run("tidegate", "audit", "--by", "ann", "--limit", "1", "--url", c.address())
+    assert re.search(r"drop_table +d.t +DROP TABLE d.t\nfor older events, add --cursor \d+", lines)
+
+
 def test_passwords_are_not_kept_or_echoed(cluster):
     c = create_tables(cluster(1, 1, ["log_level=debug"], ["log_level=debug"]))
     assert User(c, "ann", "ALL ON d.*").load("t").json()["Status"] == "Success"
@@ -481,7 +519,7 @@ def test_passwords_are_not_kept_or_echoed(cluster):
         "SET PASSWORD FOR ann = '%s'",
     ):
         assert PASSWORD not in c.sql(statement % PASSWORD, fails=True)
-    assert 'granted user="ann" by=root' in c.coordinators[0].log()
+    assert 'changed action=grant user="root" address=127.0.0.1' in c.coordinators[0].log()
     c.tool("stop")
     assert subprocess.run(["grep", "-rlF", PASSWORD, c.folder]).returncode == 1
 

@@ -645,6 +645,10 @@ static void test_golden_level_2(void **unused)
     run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     run_replication(&b);
+    apply(&b, &(struct command){
+                  .type = COMMAND_AUDIT,
+                  .user = "ann",
+                  .note = {.action = "revert", .client = "::1", .object = "d.v", .detail = "x=1"}});
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");
     state_builder_close(&b);
