@@ -99,6 +99,11 @@ const struct config_option coordinator_option_table[] = {
            NULL),
     NUMBER(archive_after_s, 0, 43200, "3600",
            "Seconds after which a finished transaction moves from memory to the archive.", NULL),
+    NUMBER(archive_keep_s, 0, 3153600000, "0",
+           "Seconds for which transactions, timelines and audit events are kept; at least "
+           "label_keep_s. "
+           "0 means 90 days, or forever in a cluster created by 0.1.0. The leader's value applies.",
+           NULL),
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
     NUMBER(publish_wait_s, 1, 86400, "300",
@@ -259,6 +264,10 @@ int coordinator_options_check(struct coordinator_options *options, struct tg_err
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",
             (unsigned long)options->heartbeat_ms, (unsigned long)options->election_timeout_ms);
+    if (options->archive_keep_s != 0 && options->archive_keep_s < options->label_keep_s)
+        return tg_fail(msg, TG_INVALID, "archive_keep_s %lu is less than label_keep_s %lu",
+                       (unsigned long)options->archive_keep_s,
+                       (unsigned long)options->label_keep_s);
     if (http_login_check_proxies(options->trusted_proxies, msg) != 0)
         return TG_INVALID;
     if (auth_check_options(options->host, options->cluster_secret,

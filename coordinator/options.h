@@ -57,6 +57,7 @@ struct coordinator_options {
     uint64_t precommit_timeout_s;
     uint64_t label_keep_s;
     uint64_t archive_after_s;
+    uint64_t archive_keep_s;
     uint64_t commit_visible_wait_ms;
     uint64_t publish_wait_s;
     uint64_t max_running_txn_num_per_db;

@@ -6,6 +6,7 @@
 #include "coordinator/apply/load_jobs.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/replica.h"
 #include "coordinator/state/replication.h"
 #include "coordinator/state/table_schemas.h"
@@ -20,8 +21,10 @@ int apply_cluster_init(struct state *state, const struct command_cluster_init *c
         return 0;
     }
     memcpy(state->cluster_uuid, command->uuid, sizeof state->cluster_uuid);
-    if (command->feature_level >= 2)
+    if (command->feature_level >= 2) {
         strcpy(state->time_zone, TIME_ZONE_INITIAL);
+        state->limits.archive_default_ms = ARCHIVE_KEEP_MS_DEFAULT;
+    }
     if (command->feature_level > state->feature_level)
         state->feature_level = command->feature_level;
     return 0;

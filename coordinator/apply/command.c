@@ -248,6 +248,7 @@ bool command_changes_past_reads(const struct command *command)
     case COMMAND_TXN_EVICT:
     case COMMAND_TIMELINE_EVICT:
     case COMMAND_TIMELINE_SUMMARIZE:
+    case COMMAND_ARCHIVE_EXPIRE:
     case COMMAND_AUDIT:
     case COMMAND_HOLD_SET:
     case COMMAND_LOAD_JOB_ADVANCE:

@@ -343,6 +343,9 @@ enum { COMMAND_LABELS_MAX = 1000 };
 /* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory. */
 #define COMMAND_TIMELINE_EVICT_FIELDS(F) F(UINT(uint64_t), pages)
 
+/* Lets the records expire that are keep_ms old, but none within the lifetime of a label (rule 29). */
+#define COMMAND_ARCHIVE_EXPIRE_FIELDS(F) F(UINT(uint64_t), keep_ms)
+
 /* AUDIT only carries a note, for a change that has no command of its own. */
 #define COMMAND_AUDIT_FIELDS(F) F(INLINE(request_key), key)
 
@@ -482,6 +485,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(ARCHIVE_CREATE, 90, archive_create, apply_archive_create, 1)                             \
     BODY(timeline_evict, COMMAND_TIMELINE_EVICT_FIELDS, )                                          \
         X(TIMELINE_EVICT, 91, timeline_evict, apply_timeline_evict, 1)                             \
+    BODY(archive_expire, COMMAND_ARCHIVE_EXPIRE_FIELDS, )                                          \
+        X(ARCHIVE_EXPIRE, 204, archive_expire, apply_archive_expire, 2)                            \
     BODY(audit, COMMAND_AUDIT_FIELDS, )                                                            \
         X(AUDIT, 203, audit, apply_audit, 2, STATEMENT(audit))                                     \
     BODY(summarize, COMMAND_SUMMARIZE_FIELDS, )                                                    \

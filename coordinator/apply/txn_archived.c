@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Evicts archived transactions, and computes the results of commands that address them. */
+/* Evicts archived transactions, lets them expire, and computes the results of commands that address them. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/users.h"
+#include "coordinator/state/archive_expiry.h"
 
 int apply_txn_evict(struct state *state, const struct command_evict *command,
                     struct apply_result *result)
@@ -28,6 +30,28 @@ int apply_txn_evict(struct state *state, const struct command_evict *command,
         label_filter_add(&txns->evicted_labels, txns->finished.first, limits->label_keep_ms,
                          limits->label_memory_max);
         txn_table_evict(txns);
+    }
+    return 0;
+}
+
+int apply_archive_expire(struct state *state, const struct command_archive_expire *command,
+                         struct apply_result *result)
+{
+    const uint64_t keep_ms = MAX(command->keep_ms, state->limits.label_keep_ms);
+    const struct age_map *ids = &state->txn_ages;
+
+    (void)result;
+    label_filter_expire(&state->txns.evicted_labels, state->elapsed_ms,
+                        state->limits.label_keep_ms);
+    if (state->elapsed_ms < keep_ms || ids->count == 0)
+        return 0;
+    const uint64_t then_ms = state->elapsed_ms - keep_ms;
+    const uint64_t us = age_map_timestamp(&state->ages, then_ms);
+    /* The ages of the ids from before an upgrade are unknown, so any of them may have expired. */
+    const txn_id id = age_map_timestamp(ids, MAX(then_ms, ids->samples[0].elapsed_ms));
+    if (us > state->timeline.expired_us) {
+        state->timeline.expired_us = us;
+        state->txns.expired = MAX(state->txns.expired, id);
     }
     return 0;
 }
@@ -62,7 +86,8 @@ static int load_start_result(const struct state *state, const struct command_loa
     return txn_fail_state(txn, &result->msg);
 }
 
-/* A leased id that is in no archive has never begun, unless the archive has lost it (rule 11). */
+/* A leased id that is in no archive has never begun, unless the archive has lost it (rule 11). One that
+ * may have expired does not get here. */
 static int load_failed_result(const struct state *state, const struct command_load_failed *command,
                               const struct txn *txn, struct apply_result *result)
 {
@@ -93,11 +118,29 @@ static int dispatch(const struct state *state, const struct command *command, co
     }
 }
 
+/* 0 for a begin. */
+static txn_id addressed_txn(const struct command *command)
+{
+    switch ((int)command->type) {
+    case COMMAND_TXN_BEGIN:
+        return 0;
+    case COMMAND_LOAD_START:
+        return command->load_start.txn;
+    case COMMAND_LOAD_DONE:
+        return command->load_done.message.txn;
+    case COMMAND_LOAD_FAILED:
+        return command->load_failed.txn;
+    default:
+        return command->finish.txn;
+    }
+}
+
 bool state_archived_result(const struct state *state, const struct command *command,
                            const struct txn *txn, struct apply_result *result)
 {
     *result = (struct apply_result){0};
-    result->err = command_authorize(state, command, txn, &result->msg);
+    result->err = txn != NULL ? command_authorize(state, command, txn, &result->msg)
+                              : archive_check_missing(state, addressed_txn(command), &result->msg);
     if (result->err == 0)
         result->err = dispatch(state, command, txn, result);
     command_redact_error(state, command, txn, &result->msg);

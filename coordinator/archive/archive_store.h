@@ -4,7 +4,7 @@
  * tests. Use it on the leader's loop.
  *
  * A put that failed may still take effect, even after later puts. So all values of a key must
- * have the same meaning. */
+ * have the same meaning. The same holds for a deletion, so only expired records may be deleted. */
 #ifndef TG_COORDINATOR_ARCHIVE_ARCHIVE_STORE_H
 #define TG_COORDINATOR_ARCHIVE_ARCHIVE_STORE_H
 
@@ -22,7 +22,8 @@ struct archive_store {
     const struct archive_store_ops *ops;
 };
 
-/* The operations copy their arguments. A read sees every put that succeeded before it started. */
+/* The operations copy their arguments. A read sees every put that succeeded before it started,
+ * except for deleted rows. */
 struct archive_store_ops {
     /* Writes all of the rows or none; at most ARCHIVE_PUT_BYTES_MAX. Succeeds once they are visible. */
     void (*put)(struct archive_store *store, struct slice rows, archive_done *done, void *data);
@@ -31,6 +32,8 @@ struct archive_store_ops {
      * Fails with TG_TOO_LARGE if the rows exceed ARCHIVE_PUT_BYTES_MAX. */
     void (*range)(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
                   archive_done *done, void *data);
+    /* Like put, but deletes the rows, whose values are empty. From feature level 2. */
+    void (*remove)(struct archive_store *store, struct slice rows, archive_done *done, void *data);
 };
 
 #endif

@@ -23,6 +23,7 @@ struct operation {
     uint16_t type;
     struct msg_archive_range range;
     struct buf rows; /* of a put */
+    bool deletes;
     archive_done *done;
     void *data;
     table_id table; /* of the last attempt */
@@ -118,9 +119,10 @@ static bool attempt(struct operation *op)
     op->range.node = participant->node;
     op->range.epoch = participant->epoch;
     if (is_put)
-        msg_archive_put_encode(
-            &(struct msg_archive_put){.node = participant->node, .epoch = participant->epoch},
-            &header);
+        msg_archive_put_encode(&(struct msg_archive_put){.node = participant->node,
+                                                         .epoch = participant->epoch,
+                                                         .deletes = op->deletes},
+                               &header);
     else
         msg_archive_range_encode(&op->range, &header);
     TG_CHECK_MEMORY(header.err == 0);
@@ -209,7 +211,7 @@ static void start(struct archive_store *store, struct operation *op, archive_don
     if (archive->shut_down || archive_table(consensus_state(archive->consensus)) != NULL) {
         if (!attempt(op))
             finish_later(op);
-    } else if (op->type == MSG_ARCHIVE_PUT) {
+    } else if (op->type == MSG_ARCHIVE_PUT && !op->deletes) {
         create_table(op);
     } else {
         op->err = 0; /* nothing is archived */
@@ -217,14 +219,27 @@ static void start(struct archive_store *store, struct operation *op, archive_don
     }
 }
 
-static void put(struct archive_store *store, struct slice rows, archive_done *done, void *data)
+static void write_rows(struct archive_store *store, struct slice rows, bool deletes,
+                       archive_done *done, void *data)
 {
     struct operation *op = tg_must_calloc(1, sizeof *op);
 
     TG_CHECK(rows.len <= ARCHIVE_PUT_BYTES_MAX);
     op->type = MSG_ARCHIVE_PUT;
+    op->deletes = deletes;
     buf_append(&op->rows, rows.data, rows.len);
     start(store, op, done, data);
+}
+
+static void put(struct archive_store *store, struct slice rows, archive_done *done, void *data)
+{
+    write_rows(store, rows, false, done, data);
+}
+
+static void remove_rows(struct archive_store *store, struct slice rows, archive_done *done,
+                        void *data)
+{
+    write_rows(store, rows, true, done, data);
 }
 
 static void range(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
@@ -243,7 +258,7 @@ static void range(struct archive_store *store, struct slice from, struct slice t
 struct archive_store *rpc_archive_open(struct archive_link *link, struct clock *clock,
                                        struct consensus *consensus, const struct health *health)
 {
-    static const struct archive_store_ops ops = {.put = put, .range = range};
+    static const struct archive_store_ops ops = {.put = put, .range = range, .remove = remove_rows};
     struct rpc_archive *archive = tg_must_malloc(sizeof *archive);
 
     *archive = (struct rpc_archive){

@@ -24,17 +24,30 @@ static bool visit_in_range(void *data, const struct instant *instant)
     return scan->visit(scan->data, instant);
 }
 
-/* Returns true if the scan continues with an older page. */
-static bool read_page(struct timeline_scan *scan, const struct timeline_page *page)
+/* Moves the scan down to `us`, within its source. Returns true if any time remains. */
+static bool skip_to(struct timeline_scan *scan, uint64_t us)
 {
-    if (page->after_us < scan->to_us) {
-        if (!timeline_page_visit(page, visit_in_range, scan))
-            return false;
-        scan->to_us = page->after_us > scan->source_us ? page->after_us : scan->source_us;
-    }
+    if (us < scan->to_us)
+        scan->to_us = us > scan->source_us ? us : scan->source_us;
     if (scan->to_us < scan->from_us)
         scan->to_us = 0;
     return scan->to_us != 0;
+}
+
+/* Returns true if the scan continues with an older page. */
+static bool read_page(struct timeline_scan *scan, const struct timeline_page *page)
+{
+    if (page->after_us < scan->to_us && !timeline_page_visit(page, visit_in_range, scan))
+        return false;
+    return skip_to(scan, page->after_us);
+}
+
+static void leave_finished_source(struct timeline_scan *scan)
+{
+    if (scan->to_us <= scan->source_us) {
+        scan->source = scan->timeline;
+        scan->source_us = 0;
+    }
 }
 
 /* Follows a reference, together with those right after it in `rows`. */
@@ -56,7 +69,7 @@ static void enter_source(struct timeline_scan *scan, const struct timeline_page 
     }
 }
 
-/* There must be at least one row, and each must be the page that covers to_us. */
+/* Unless to_us has expired, there must be at least one row, and each must be the page that covers it. */
 static int read_rows(struct timeline_scan *scan, struct slice rows, bool *more,
                      struct tg_errmsg *msg)
 {
@@ -64,8 +77,12 @@ static int read_rows(struct timeline_scan *scan, struct slice rows, bool *more,
     struct cursor cursor;
     struct slice key, value;
     uint64_t older_us = 0;
-    int err = rows.len > 0 ? 0 : TG_CORRUPT;
+    int err = rows.len > 0 || scan->to_us <= scan->expired_us ? 0 : TG_CORRUPT;
 
+    if (err == 0 && rows.len == 0) {
+        *more = skip_to(scan, 0);
+        leave_finished_source(scan);
+    }
     cursor_init(&cursor, rows.data, rows.len);
     while (err == 0 && *more && scan->source == fetched &&
            archive_row_read(&cursor, &key, &value)) {
@@ -75,18 +92,17 @@ static int read_rows(struct timeline_scan *scan, struct slice rows, bool *more,
         err = timeline_row_decode(key, value, &page, &source);
         if (err == 0 && (page.timeline != fetched || page.after_us >= scan->to_us))
             err = TG_CORRUPT;
-        if (err == 0 && page.last_us < scan->to_us) {
+        if (err == 0 && page.last_us < scan->to_us && scan->to_us > scan->expired_us) {
             older_us = page.last_us;
             err = TG_CORRUPT;
         }
-        if (err == 0 && source != fetched)
+        if (err == 0)
+            *more = skip_to(scan, page.last_us);
+        if (err == 0 && scan->to_us > scan->source_us && source != fetched)
             enter_source(scan, &page, source, cursor);
-        else if (err == 0)
+        else if (err == 0 && scan->to_us > scan->source_us)
             *more = read_page(scan, &page);
-        if (scan->to_us <= scan->source_us) {
-            scan->source = scan->timeline;
-            scan->source_us = 0;
-        }
+        leave_finished_source(scan);
         record_close(timeline_page_record, &page);
     }
     if (scan->source != fetched)
@@ -142,6 +158,7 @@ void timeline_scan_start(struct timeline_scan *scan, const struct timeline *time
 
     scan->source = scan->timeline;
     scan->source_us = 0;
+    scan->expired_us = timeline->expired_us;
     for (const struct timeline_page *page = log != NULL ? &log->open : &empty; page != NULL;
          page = timeline_older_page(timeline, page))
         if (!read_page(scan, page)) {

@@ -16,14 +16,16 @@ struct timeline_scan {
     struct archive_store *archive;
     struct clock *clock;
     uint64_t deadline_ms; /* monotonic; the scan ends early, without an error, once it has passed */
-    /* Returns false to end the scan before this instant. */
+    /* Returns false to end the scan before this instant. It may get expired instants that are not
+     * deleted yet; see archive_expiry.h. */
     bool (*visit)(void *data, const struct instant *instant);
     /* Called once, possibly before timeline_scan_start returns. Errors: TG_QUORUM (the archive is
-     * unavailable), TG_CORRUPT (it lacks a page). */
+     * unavailable), TG_CORRUPT (it lacks a page that has not expired). */
     void (*done)(void *data, int err, const char *error);
     void *data;
     /* Private. */
     uint32_t fetch_pages;
+    uint64_t expired_us;
     timeline_id source; /* whose pages are being read; if not `timeline`, */
     uint64_t source_us; /* only down to this time, exclusive */
 };

@@ -120,6 +120,20 @@ void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_l
     buf_close(&packed);
 }
 
+/* A group that is not packed may be of either feature level. */
+void txn_rows_append_label_keys(const struct txn *txn, struct slice group, struct buf *rows)
+{
+    struct buf key = BUF_INIT;
+
+    set_label_key(&key, txn, true);
+    append_row(rows, &key, &key, key.len);
+    if (group.data[0] != ARCHIVE_PACKED && ends_with_uuid(slice_str(txn->label))) {
+        set_label_key(&key, txn, false);
+        append_row(rows, &key, &key, key.len);
+    }
+    buf_close(&key);
+}
+
 void txn_rows_label_range(db_id db, const char *label, bool prefix, struct buf *from,
                           struct buf *to)
 {

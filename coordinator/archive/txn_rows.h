@@ -24,6 +24,10 @@ enum { TXN_GROUP = 32 };
 void txn_rows_encode(const struct txn **txns, uint32_t count, uint32_t feature_level,
                      struct buf *rows);
 
+/* Appends, with empty values, the rows by label that may have been put together with `group`, the value
+ * of a row by id that has the transaction. */
+void txn_rows_append_label_keys(const struct txn *txn, struct slice group, struct buf *rows);
+
 /* Set [from, to) to the keys of one label or of all labels with a prefix, and to the keys that cover
  * the ids from low to high inclusive. */
 void txn_rows_label_range(db_id db, const char *label, bool prefix, struct buf *from,

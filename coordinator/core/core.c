@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/archive/expiry_daemon.h"
 #include "coordinator/archive/timeline_daemon.h"
 #include "coordinator/archive/txn_archiver.h"
 #include "coordinator/core/core_parts.h"
@@ -31,6 +32,7 @@ static const struct daemon_type *const daemon_types[] = {
     &compare_daemon,       /* compares the rows of replicas */
     &repair_daemon,        /* clones what replicas lack */
     &timeline_daemon,      /* summarizes and archives timelines */
+    &expiry_daemon,        /* deletes old records from the archive */
     &job_daemon,           /* runs Routine Loads and Broker Loads */
     &clean_daemon,         /* expires versions; clustering; dynamic partitions */
     &recycle_daemon,       /* purges expired entries of the recycle bin */

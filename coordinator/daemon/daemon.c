@@ -111,10 +111,9 @@ static void finish(struct daemon_call *call, int err, const char *error, const v
     free(call);
 }
 
-void daemon_call_end(void *call, int err, const char *error, struct slice unused)
+void daemon_call_end(void *call, int err, const char *error, struct slice rows)
 {
-    (void)unused;
-    finish(call, err, error, NULL);
+    finish(call, err, error, err == 0 ? &rows : NULL);
 }
 
 static void on_applied(struct consensus_request *request, int err,

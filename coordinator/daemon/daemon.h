@@ -31,6 +31,7 @@ struct daemon_options {
     uint64_t changelog_keep_ms;  /* 0: until the versions expire */
     uint32_t recycle_bin_keep_s; /* 0: no recycle bin */
     uint64_t archive_after_ms;
+    uint64_t archive_keep_ms;       /* 0 for the cluster's default */
     uint64_t timeline_sealed_bytes; /* pages are archived once this much is sealed; not 0 */
     uint64_t timeline_summary_ms;   /* the period that one summary covers */
     uint32_t feature_level;         /* the highest to which this node lets the cluster rise */
@@ -117,10 +118,10 @@ void daemon_send(struct daemon *daemon, const struct participant_info *to, uint1
                  const void *message, uint64_t timeout_ms, daemon_replied *done, struct slice arg);
 
 /* Tracks any other call. daemon_call_end has the signature of an archive_done, and calls `done`
- * without a reply. */
+ * with a pointer to `rows` as the reply. */
 struct daemon_call *daemon_call_begin(struct daemon *daemon, daemon_replied *done,
                                       struct slice arg);
-void daemon_call_end(void *call, int err, const char *error, struct slice unused);
+void daemon_call_end(void *call, int err, const char *error, struct slice rows);
 
 /* True if a proposal with this callback and the same bytes as its `arg` is in flight. */
 bool daemon_is_proposing(const struct daemon *daemon, daemon_applied *done, struct slice arg);

@@ -84,7 +84,7 @@ int op_audit(struct query_call *call, struct tg_errmsg *msg)
     listing->call = call;
     listing->scan = (struct timeline_scan){
         .timeline = TIMELINE_AUDIT,
-        .from_us = query_arg(call, "from")->number,
+        .from_us = MAX(query_arg(call, "from")->number, query_state(call)->timeline.expired_us + 1),
         .to_us = MIN(query_arg(call, "to")->number, query_arg(call, "cursor")->number),
         .archive = call->context.archive,
         .clock = call->context.clock,

@@ -384,6 +384,10 @@ static void check_label_access(void *data, int err, const char *error, const str
 {
     struct query_call *call = data;
 
+    /* A later transaction with the label may have committed, and have been deleted first. */
+    if (txn != NULL && txn->state == TXN_ABORTED &&
+        txn->visible_us <= query_state(call)->timeline.expired_us)
+        txn = NULL;
     if (err == 0 && txn != NULL && !txn_allows(query_state(call), txn, call->user, PRIV_ALL))
         query_fail(
             call, TG_REFUSED,

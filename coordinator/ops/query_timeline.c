@@ -11,6 +11,7 @@
 #include "common/expr/like.h"
 #include "coordinator/archive/timeline_scan.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
 
 enum {
@@ -266,6 +267,8 @@ static void begin_response(struct listing *listing, const struct table *table)
         print_time(out, "created", table->created_us);
     }
     print_time(out, "closed", query_state(listing->call)->timestamp_us);
+    if (query_state(listing->call)->timeline.expired_us != 0)
+        print_time(out, "expired", query_state(listing->call)->timeline.expired_us);
     json_member_array(out, "instants");
 }
 
@@ -327,6 +330,9 @@ static bool add_instant(void *data, const struct instant *instant)
     if (listing->filter.version != 0 && !seek_version(listing, instant))
         return true;
     struct view view;
+    if (instant->state == INSTANT_COMPLETED &&
+        archive_instant_has_expired(query_state(listing->call), instant))
+        return true;
     if (!filter_matches(&listing->filter, instant) || !choose_view(listing, instant, &view))
         return true;
     /* Rows need room to grow when they are printed as JSON. */

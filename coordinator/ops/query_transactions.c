@@ -7,6 +7,7 @@
 
 #include "common/expr/like.h"
 #include "coordinator/ops/query_call.h"
+#include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
 
 static const struct result_column columns[] = {{"TransactionId", RESULT_NUMBER},
@@ -117,6 +118,9 @@ static int print_transactions(const struct query_call *call, struct result *out,
     uint32_t rows = 0;
     int err = 0;
 
+    if (call->ddl.filter == DDL_FILTER_ID && call->txns == NULL &&
+        archive_check_missing(query_state(call), call->ddl.filter_id, msg) != 0)
+        return TG_EXPIRED;
     if (call->ddl.filter == DDL_FILTER_ID && call->txns == NULL)
         return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction with id %" PRIu64 " does not exist",
                        call->ddl.filter_id);

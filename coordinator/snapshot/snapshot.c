@@ -47,7 +47,11 @@ static bool validate_header(void *record)
     F(ADDED(RECORD(load_jobs)), load_jobs)              \
     F(ADDED(CHARS(NAME_BYTES)), time_zone)              \
     F(ADDED(UINT(uint32_t)), limits.tablets_max)        \
-    F(ADDED(RECORD(load_leases)), load_leases)
+    F(ADDED(RECORD(load_leases)), load_leases)          \
+    F(ADDED(UINT(uint64_t)), limits.archive_default_ms) \
+    F(ADDED(RECORD(age_map)), txn_ages)                 \
+    F(ADDED(UINT(txn_id)), txns.expired)                \
+    F(ADDED(UINT(uint64_t)), timeline.expired_us)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */

@@ -25,7 +25,7 @@
 #include "coordinator/state/txn_table.h"
 
 /* Replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS changes all but the
- * timeouts. */
+ * last three. */
 struct state_limits {
     uint32_t running_txns_per_db_max;
     uint32_t unpublished_per_table_max;
@@ -35,6 +35,7 @@ struct state_limits {
     uint32_t tablets_max;   /* 0 for TABLETS_DEFAULT_MAX; see state_tablets_max */
     uint64_t precommit_timeout_ms;
     uint64_t prepare_timeout_ms; /* for a begin without a timeout */
+    uint64_t archive_default_ms; /* see archive_keep_ms; 0 in an upgraded cluster */
 };
 
 struct state {
@@ -48,6 +49,7 @@ struct state {
     txn_id txn_low_water;   /* all lower transactions are finished */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
+    struct age_map txn_ages; /* the same for transaction ids, from feature level 2 */
     struct state_limits limits;
     struct participants participants;
     struct coordinators coordinators;

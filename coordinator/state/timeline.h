@@ -62,6 +62,7 @@ struct timeline {
     uint64_t archived_pages;      /* pages that have ever left that list */
     uint64_t bytes;               /* encoded instants in all pages */
     uint64_t sealed_bytes;        /* those in sealed pages */
+    uint64_t expired_us; /* pages that end by then may have been deleted; see archive_expiry.h */
 };
 
 /* NULL if the timeline has never had an instant. */

@@ -52,6 +52,7 @@ struct txn_table {
      * n-th transaction to finish has position n. */
     uint64_t evicted;
     struct label_filter evicted_labels;
+    txn_id expired; /* no record with a higher id has been deleted; see archive_expiry.h */
     /* The last finished loads of the archive itself, kept for retries. They are not archived. */
     struct txn_list system;
 };

@@ -179,6 +179,26 @@ static void on_fetched(void *data, int err, const char *error, const struct txn 
     }
 }
 
+static void on_still_leader(struct consensus_request *request, int err,
+                            const struct apply_result *result)
+{
+    (void)result;
+    on_fetched(request->data, err, "", NULL);
+}
+
+/* Another leader may have deleted the record. Only a current state tells whether it has expired. */
+static void on_fetched_by_id(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct txn_call *call = data;
+
+    if (call->manager == NULL || err != 0 || txn != NULL) {
+        on_fetched(call, err, error, txn);
+        return;
+    }
+    call->request.done = on_still_leader;
+    consensus_read_barrier(call->manager->consensus, &call->request);
+}
+
 static void search_label(struct txn_call *call, db_id db, const char label[LABEL_BYTES],
                          txn_search_done *done)
 {
@@ -195,7 +215,7 @@ static void fetch(struct txn_call *call)
     if (call->command.type != COMMAND_TXN_BEGIN) {
         struct txn_query query = {.kind = TXN_SEARCH_ID, .id = call->txn, .limit = 1};
 
-        txn_search(call->manager->archive, state, &query, on_fetched, call);
+        txn_search(call->manager->archive, state, &query, on_fetched_by_id, call);
         return;
     }
     struct command_begin *begin = &call->command.begin;

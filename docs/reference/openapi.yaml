@@ -2204,6 +2204,8 @@ components:
         created: {type: string}
         closed_us: {type: integer, format: int64}
         closed: {type: string}
+        expired_us: {type: integer, format: int64}
+        expired: {type: string}
         instants: {type: array, items: {$ref: '#/components/schemas/Instant'}}
         left_off: {type: boolean}
         next_cursor: {type: string}

@@ -242,7 +242,7 @@ static void handle_archive_put(struct rpc_handlers *handlers, struct rpc_request
     int err = msg_archive_put_decode(rpc_request_header(request), &message);
 
     if (accept_archive_call(handlers, request, err, message.node, message.epoch))
-        archive_call_put(handlers->loads, request);
+        archive_call_put(handlers->loads, message.deletes, request);
 }
 
 static void handle_archive_range(struct rpc_handlers *handlers, struct rpc_request *request)

@@ -22,7 +22,10 @@ struct put {
 
 static const char *load_header(void *ctx, const char *name)
 {
-    (void)ctx;
+    const bool *deletes = ctx;
+
+    if (strcmp(name, "merge_type") == 0)
+        return *deletes ? "DELETE" : NULL;
     if (strcmp(name, "column_separator") == 0)
         return ",";
     return strcmp(name, "strict_mode") == 0 ? "true" : NULL;
@@ -62,7 +65,7 @@ static void on_loaded(void *data, const struct load_result *result)
         end_put(data, TG_UNKNOWN_OUTCOME, result->message);
 }
 
-void archive_call_put(struct load_context *loads, struct rpc_request *request)
+void archive_call_put(struct load_context *loads, bool deletes, struct rpc_request *request)
 {
     struct put *put = tg_must_calloc(1, sizeof *put);
     struct tg_errmsg msg = {{0}};
@@ -72,7 +75,7 @@ void archive_call_put(struct load_context *loads, struct rpc_request *request)
     put->rows = rpc_request_payload(request);
     put->source = (struct load_source){.read = read_text, .ctx = put};
     uuid_generate(random_system(), label);
-    int err = load_options_parse(load_header, NULL, label, &put->options, &msg);
+    int err = load_options_parse(load_header, &deletes, label, &put->options, &msg);
     if (err != 0) {
         end_put(put, err, msg.text);
         return;

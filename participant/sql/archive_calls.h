@@ -9,7 +9,7 @@
 #include "participant/read/read_service.h"
 
 /* Both run on the loop and respond to the request there. */
-void archive_call_put(struct load_context *loads, struct rpc_request *request);
+void archive_call_put(struct load_context *loads, bool deletes, struct rpc_request *request);
 /* Setting *stop cancels the read. */
 void archive_call_range(struct loop *loop, struct read_service *reads, const atomic_bool *stop,
                         const struct msg_archive_range *message, struct rpc_request *request);

@@ -29,6 +29,7 @@ struct faults {
     int64_t write_rate;   /* bytes per second; 0 for no limit */
     int64_t slowed;       /* number of delayed writes */
     int64_t stopped_ns;   /* if not 0, the monotonic time at which the clocks stop */
+    int64_t skipped_ns;   /* added to the monotonic clock */
 };
 
 static struct faults *faults;
@@ -82,6 +83,8 @@ static int faulty_clock(clockid_t id, struct timespec *time)
     } else if ((id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) && stopped != 0 &&
                ns > stopped) {
         ns = stopped;
+    } else if ((id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE) && faults != NULL) {
+        ns += __atomic_load_n(&faults->skipped_ns, __ATOMIC_RELAXED);
     }
     time->tv_sec = ns / 1000000000;
     time->tv_nsec = ns % 1000000000;

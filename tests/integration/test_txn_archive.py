@@ -2,10 +2,12 @@
 """Labels and transaction ids keep their outcomes after they move to the archive."""
 
 import json
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import faults
 import tide
 
 
@@ -77,6 +79,48 @@ def test_unreachable_archive_is_an_error(cluster):
     c.start_stopped()
     c.wait_load_state("a", "VISIBLE")
     assert "already visible" in c.end_txn(txn, "commit")["msg"]
+
+
+@pytest.mark.slow
+def test_archive_stops_growing(cluster):
+    options = [
+        "archive_after_s=0",
+        "archive_keep_s=43200",
+        "timeline_memory=1",
+        "clean_interval_ms=50",
+    ]
+    c = cluster(1, 1, options, ["heartbeat_ms=50", "compaction_idle_ms=100"])
+    leader, clock = c.coordinators[0], faults.FaultPage(c.coordinators[0])
+    leader.stop()
+    leader.start(env=clock.env)
+    c.wait_ready()
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.sql("ALTER TABLE d.t SET ('retention_seconds' = '0')")
+    first = precommit(c, "first")
+    c.commit(first)
+
+    def archive_bytes():
+        return c.status("/api/_tables?db=__tidegate")["tables"][0]["stored_bytes"]
+
+    for period in 1, 2, 3:
+        for _ in range(63):
+            c.load_eventually("t", b"1\n", {"label": str(uuid.uuid4())})
+        wait_archived(c, 64 * period)
+        c.load_eventually("t", b"1\n", {"label": f"last_{period}"})  # in a row of its own
+        wait_archived(c, 64 * period + 1)
+        c.sql("CLEAN TABLE d.t")
+        tide.wait_until("the archive has grown", lambda: archive_bytes() > 3000)
+        clock.skip_time(period * 50000)
+        tide.wait_until("the archive has shrunk", lambda: 0 < archive_bytes() < 3000)
+        c.wait_online(1)
+
+    assert f"transaction [{first}] has expired" in c.end_txn(first, "commit")["msg"]
+    c.wait_load_state("last_3", "VISIBLE")
+    instants = c.status("/api/d/t/_timeline?action=deltacommit")["instants"]
+    assert [instant["label"] for instant in instants] == ["last_3"]
+    assert c.status("/api/_audit")["events"] == []
+    assert len(c.scan("t")) == 3 * 64 + 1
 
 
 def start(cluster):

@@ -40,6 +40,10 @@ class FaultPage:
         """Stops the node's clocks a moment from now, or lets them catch up."""
         struct.pack_into("q", self.map, 272, time.monotonic_ns() + 10**7 if stopped else 0)
 
+    def skip_time(self, seconds):
+        """Offsets the node's monotonic clock. The offset must not decrease."""
+        struct.pack_into("q", self.map, 280, int(seconds * 1e9))
+
     def fail_syncs(self, count):
         struct.pack_into("i", self.map, 8, count)
 

@@ -12,11 +12,13 @@
 struct memory_row {
     uint8_t *bytes; /* the key, then the value */
     uint32_t key_len, value_len;
+    bool is_deleted, was_deleted;
 };
 
 struct memory_operation {
     struct buf input, from, to, output;
     uint32_t limit; /* 0 for a put */
+    bool deletes;
     archive_done *done;
     void *data;
     struct memory_operation *next;
@@ -58,6 +60,16 @@ static void put(struct archive_store *store, struct slice rows, archive_done *do
     submit(store, &operation);
 }
 
+static void remove_rows(struct archive_store *store, struct slice rows, archive_done *done,
+                        void *data)
+{
+    struct memory_operation operation = {.deletes = true, .done = done, .data = data};
+
+    TG_CHECK(rows.len > 0 && rows.len <= ARCHIVE_PUT_BYTES_MAX);
+    buf_append(&operation.input, rows.data, rows.len);
+    submit(store, &operation);
+}
+
 static void range(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
                   archive_done *done, void *data)
 {
@@ -71,7 +83,7 @@ static void range(struct archive_store *store, struct slice from, struct slice t
 
 void memory_archive_init(struct memory_archive *archive)
 {
-    static const struct archive_store_ops ops = {.put = put, .range = range};
+    static const struct archive_store_ops ops = {.put = put, .range = range, .remove = remove_rows};
 
     *archive = (struct memory_archive){.store.ops = &ops};
 }
@@ -112,6 +124,9 @@ static void insert(struct memory_archive *archive, struct slice key, struct slic
     if (at < count && slice_equal(key_of(&archive->rows[at]), key)) {
         TG_CHECK(slice_equal(value_of(&archive->rows[at]), value) ||
                  is_level_2(value_of(&archive->rows[at])) || is_level_2(value));
+        archive->live_bytes +=
+            archive->rows[at].is_deleted ? key.len + archive->rows[at].value_len : 0;
+        archive->rows[at].is_deleted = false;
         return;
     }
     if ((count & (count - 1)) == 0) {
@@ -122,11 +137,31 @@ static void insert(struct memory_archive *archive, struct slice key, struct slic
     struct memory_row *row = &archive->rows[at];
     memmove(row + 1, row, (count - at) * sizeof *row);
     archive->row_count++;
-    *row = (struct memory_row){tg_must_malloc(key.len + value.len), (uint32_t)key.len,
-                               (uint32_t)value.len};
+    archive->live_bytes += key.len + value.len;
+    *row = (struct memory_row){.bytes = tg_must_malloc(key.len + value.len),
+                               .key_len = (uint32_t)key.len,
+                               .value_len = (uint32_t)value.len};
     memcpy(row->bytes, key.data, key.len);
     if (value.len > 0)
         memcpy(row->bytes + key.len, value.data, value.len);
+}
+
+static void delete_row(struct memory_archive *archive, struct slice key)
+{
+    const size_t at = lower_bound(archive, key);
+
+    if (at == archive->row_count || !slice_equal(key_of(&archive->rows[at]), key) ||
+        archive->rows[at].is_deleted)
+        return;
+    archive->rows[at].is_deleted = archive->rows[at].was_deleted = true;
+    archive->live_bytes -= key.len + archive->rows[at].value_len;
+    archive->deleted_rows++;
+}
+
+static bool is_shown(const struct memory_archive *archive, const struct memory_row *row)
+{
+    return archive->view == MEMORY_ALL_ROWS ||
+           !(archive->view == MEMORY_LIVE_ROWS ? row->is_deleted : row->was_deleted);
 }
 
 void memory_archive_perform(struct memory_archive *archive, struct memory_operation *operation)
@@ -137,15 +172,22 @@ void memory_archive_perform(struct memory_archive *archive, struct memory_operat
     if (operation->limit == 0) {
         cursor_init(&rows, operation->input.data, operation->input.len);
         while (archive_row_read(&rows, &key, &value))
-            insert(archive, key, value);
+            if (operation->deletes)
+                delete_row(archive, key);
+            else
+                insert(archive, key, value);
         TG_CHECK(rows.err == 0);
         return;
     }
     size_t first = lower_bound(archive, bytes_of(&operation->from));
     size_t end = lower_bound(archive, bytes_of(&operation->to));
-    for (size_t i = first; i < end && i - first < operation->limit; i++)
+    for (size_t i = first, count = 0; i < end && count < operation->limit; i++) {
+        if (!is_shown(archive, &archive->rows[i]))
+            continue;
         archive_row_append(&operation->output, key_of(&archive->rows[i]),
                            value_of(&archive->rows[i]));
+        count++;
+    }
 }
 
 void memory_archive_complete(struct memory_operation *operation, int err)

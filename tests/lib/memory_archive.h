@@ -11,6 +11,9 @@ struct memory_archive {
     size_t row_count;
     struct memory_operation *pending; /* oldest first */
     unsigned puts, reads;             /* started so far */
+    /* Deleted rows are only marked. In a copy of this struct, these choose the rows that reads see. */
+    enum { MEMORY_LIVE_ROWS, MEMORY_ALL_ROWS, MEMORY_NEVER_DELETED_ROWS } view;
+    uint64_t live_bytes, deleted_rows;
 };
 
 void memory_archive_init(struct memory_archive *archive);

@@ -21,6 +21,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum { SIM_ARCHIVE_KEEP_MS = 5000 };
+
 struct cluster_sim_options {
     uint64_t seed;
     uint64_t span_us;    /* maximum duration of the workload */
@@ -29,8 +31,9 @@ struct cluster_sim_options {
     bool pause_leaders; /* regularly; inject_faults also does, but seldom with a successor */
     bool load_jobs;
     bool read_leases;
-    bool load_leases; /* adds streams of small loads, which take a lease after the first */
-    unsigned mutant;  /* 0, or a deliberate bug that the checks must detect */
+    bool load_leases;   /* adds streams of small loads, which take a lease after the first */
+    bool short_archive; /* labels and archived records are kept for SIM_ARCHIVE_KEEP_MS */
+    unsigned mutant;    /* 0, or a deliberate bug that the checks must detect */
 };
 
 enum cluster_sim_mutant {
@@ -108,6 +111,7 @@ struct cluster_sim_result {
     uint64_t raising, lowering;          /* tablets seen while their replication was changing */
     uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
     uint64_t archive_table_reads;        /* that found rows in the product's table */
+    uint64_t archive_deletions, archive_table_deletions; /* rows; requests that succeeded */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
     /* Faults aimed at a visible version that no replica has bound. */
     uint64_t unbound_crashes, unbound_elections, unbound_lagging, unbound_survivors;

@@ -2,12 +2,15 @@
 /* Drives a memory_archive in virtual time. */
 #include "tests/sim/sim_archive.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
 #include "coordinator/archive/timeline_scan.h"
 #include "coordinator/archive/txn_rows.h"
 #include "coordinator/archive/txn_search.h"
+#include "coordinator/state/archive_expiry.h"
+#include "coordinator/state/horizon.h"
 
 enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };
 
@@ -70,6 +73,7 @@ struct sim_archive *sim_archive_open(struct sim_net *net)
 void sim_archive_close(struct sim_archive *archive)
 {
     archive->net->result->archive_reads = archive->memory.reads;
+    archive->net->result->archive_deletions = archive->memory.deleted_rows;
     memory_archive_close(&archive->memory);
     for (unsigned i = 0; i < TXNS_MAX; i++)
         txn_copy_free(archive->fetched[i]);
@@ -114,6 +118,7 @@ const struct txn *sim_archive_find(struct sim_archive *archive, const struct sta
         struct memory_archive view = archive->memory; /* the same rows, with a queue of its own */
 
         view.pending = NULL;
+        view.view = MEMORY_ALL_ROWS;
         txn_search(&view.store, state, &query, keep_copy, &archive->fetched[id]);
         memory_archive_run(&view, 0);
     }
@@ -129,30 +134,104 @@ const struct txn *sim_archive_txn(struct sim_archive *archive, const struct stat
     return txn;
 }
 
+static bool is_readable(const struct table *table, version_t version)
+{
+    return table != NULL && !table->dropped && version != 0 &&
+           horizon_check(table, version, false, NULL) != TG_EXPIRED;
+}
+
+struct lookup {
+    txn_id wanted;
+    int err;
+    bool found;
+};
+
+static void on_looked_up(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct lookup *lookup = data;
+
+    (void)error;
+    lookup->err = err;
+    for (; txn != NULL; txn = txn->older_label)
+        lookup->found |= txn->id == lookup->wanted;
+}
+
+static bool is_found(struct sim_archive *archive, const struct state *state, const struct txn *txn,
+                     enum txn_search_kind kind)
+{
+    struct txn_query query = {
+        .kind = kind, .id = txn->id, .db = txn->db, .limit = kind == TXN_SEARCH_ID ? 1 : TXNS_MAX};
+    struct memory_archive view = archive->memory;
+    struct lookup lookup = {.wanted = txn->id};
+
+    snprintf(query.label, sizeof query.label, "%s", txn->label);
+    view.pending = NULL;
+    txn_search(&view.store, state, &query, on_looked_up, &lookup);
+    memory_archive_run(&view, 0);
+    if (lookup.err != 0)
+        sim_net_fail(archive->net, "the lookup of transaction %lu failed", txn->id);
+    return lookup.found;
+}
+
+void sim_archive_check_deletions(struct sim_archive *archive, const struct state *state)
+{
+    for (txn_id id = 1; archive->memory.deleted_rows > 0 && id < state->next_txn; id++) {
+        const struct txn *txn = sim_archive_find(archive, state, id);
+
+        if (txn == NULL || txn->db == SYSTEM_DB_ID)
+            continue;
+        const bool by_id = is_found(archive, state, txn, TXN_SEARCH_ID);
+        if (is_found(archive, state, txn, TXN_SEARCH_LABEL) && by_id)
+            continue;
+        bool is_needed = archive_check_missing(state, id, NULL) != TG_EXPIRED ||
+                         !txn_has_expired(txn, state->elapsed_ms, SIM_ARCHIVE_KEEP_MS);
+        for (uint32_t i = 0; i < txn->table_count; i++)
+            is_needed |= is_readable(catalog_table_by_id(&state->catalog, txn->tables[i].table),
+                                     txn->tables[i].version);
+        if (is_needed)
+            sim_net_fail(archive->net, "transaction %lu was deleted, but has not expired", id);
+    }
+}
+
 struct timeline_check {
     struct sim_net *net;
-    table_id table;
+    const struct table *table;
     version_t expected;
+    bool may_have_gaps; /* the rest of the timeline has expired */
+    uint64_t expired_us;
 };
+
+static void skip_expired(struct timeline_check *check, version_t down_to)
+{
+    while (check->may_have_gaps && check->expected > down_to &&
+           !is_readable(check->table, check->expected))
+        check->expected--;
+}
 
 static bool check_instant(void *data, const struct instant *instant)
 {
     struct timeline_check *check = data;
-    version_t version = instant_find_table(instant, check->table)->version;
+    version_t version = instant_find_table(instant, check->table->id)->version;
 
-    if (instant->txn_state == TXN_VISIBLE && version != check->expected--)
+    check->may_have_gaps = instant->completed_us <= check->expired_us;
+    if (instant->txn_state != TXN_VISIBLE)
+        return true;
+    skip_expired(check, version);
+    if (version != check->expected--)
         sim_net_fail(check->net, "the timeline of table %lu has version %lu out of order",
-                     check->table, version);
+                     check->table->id, version);
     return true;
 }
 
 static void check_timeline_end(void *data, int err, const char *error)
 {
-    const struct timeline_check *check = data;
+    struct timeline_check *check = data;
 
+    check->may_have_gaps = check->expired_us != 0;
+    skip_expired(check, 0);
     if (err != 0 || check->expected != 0)
         sim_net_fail(check->net, "the timeline of table %lu ends before version %lu: %s",
-                     check->table, check->expected, error);
+                     check->table->id, check->expected, error);
 }
 
 void sim_archive_check_timelines(struct sim_archive *archive, const struct state *state)
@@ -163,8 +242,10 @@ void sim_archive_check_timelines(struct sim_archive *archive, const struct state
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         if (table->db == SYSTEM_DB_ID)
             continue;
-        struct timeline_check check = {archive->net, table->id,
-                                       table->dropped ? 0 : table->visible};
+        struct timeline_check check = {.net = archive->net,
+                                       .table = table,
+                                       .expected = table->dropped ? 0 : table->visible,
+                                       .expired_us = state->timeline.expired_us};
         struct timeline_scan scan = {.timeline = timeline_of_table(table->id),
                                      .to_us = UINT64_MAX,
                                      .archive = &view.store,

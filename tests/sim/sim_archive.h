@@ -15,14 +15,18 @@ struct memory_archive *sim_archive_memory(struct sim_archive *archive);
 void sim_archive_cancel(struct sim_archive *archive);
 /* Call it with every new state. Load leases skip ids, so only these are expected in the archive. */
 void sim_archive_note_txns(struct sim_archive *archive, const struct state *state);
-/* For checks: the transaction, from memory or the archive, or NULL. Those that load the archive table
+/* For checks: the transaction, from memory or the archive, even if deleted, or NULL. Those that load the archive table
  * are not archived. */
 const struct txn *sim_archive_find(struct sim_archive *archive, const struct state *state,
                                    txn_id id);
 /* The same for a user's transaction. Reports a violation if it was evicted but not archived. */
 const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state,
                                   txn_id id);
-/* Reports a violation unless each table's timeline lists every visible version once, in order. */
+/* Reports a violation if a deleted transaction is not known to have expired, still holds its label or
+ * has a retained version, or if the lookup of a label fails. */
+void sim_archive_check_deletions(struct sim_archive *archive, const struct state *state);
+/* Reports a violation unless each table's timeline lists every visible version once, in order. Only
+ * those may be missing that have expired both in the table and in the archive. */
 void sim_archive_check_timelines(struct sim_archive *archive, const struct state *state);
 
 #endif

@@ -151,6 +151,42 @@ static void put(struct archive_store *store, struct slice rows, archive_done *do
     op->table->product->ops->put(op->table->product, rows, on_put, op);
 }
 
+static void on_removed(void *data, int err, const char *error, struct slice rows)
+{
+    struct observed *op = data;
+
+    op->table->net->result->archive_table_deletions += err == 0;
+    pass_on(op, err, error, rows);
+}
+
+/* A deletion may take effect at any time from now on, whatever its result. */
+static void remove_rows(struct archive_store *store, struct slice rows, archive_done *done,
+                        void *data)
+{
+    struct observed *op = observe(store, done, data);
+    struct memory_archive *model = op->table->model;
+
+    model->store.ops->remove(&model->store, rows, keep_rows, &op->rows);
+    memory_archive_run(model, 0);
+    op->table->product->ops->remove(op->table->product, rows, on_removed, op);
+}
+
+static bool may_be_deleted(const struct observed *op, struct slice key)
+{
+    struct memory_archive view = *op->table->model;
+    struct buf after = BUF_INIT, rows = BUF_INIT;
+
+    buf_append(&after, key.data, key.len);
+    buf_append_u8(&after, 0);
+    view.view = MEMORY_NEVER_DELETED_ROWS;
+    view.store.ops->range(&view.store, key, buf_slice(&after), 1, keep_rows, &rows);
+    memory_archive_run(&view, 0);
+    const bool is_missing = rows.len == 0;
+    buf_close(&after);
+    buf_close(&rows);
+    return is_missing;
+}
+
 /* The table may have more rows, from puts that failed or have only just succeeded. */
 static bool has_expected(const struct observed *op, struct slice rows)
 {
@@ -161,6 +197,8 @@ static bool has_expected(const struct observed *op, struct slice rows)
     cursor_init(&expected, op->rows.data, op->rows.len);
     cursor_init(&got, rows.data, rows.len);
     while (archive_row_read(&expected, &wanted, &value)) {
+        if (op->table->model->deleted_rows > 0 && may_be_deleted(op, wanted))
+            continue;
         do {
             if (!archive_row_read(&got, &key, &value))
                 return count == op->limit;
@@ -198,7 +236,7 @@ static void range(struct archive_store *store, struct slice from, struct slice t
 void sim_archive_table_open(struct sim_archive_table *table, struct clock *clock,
                             struct consensus *consensus, const struct health *health)
 {
-    static const struct archive_store_ops ops = {.put = put, .range = range};
+    static const struct archive_store_ops ops = {.put = put, .range = range, .remove = remove_rows};
 
     table->store.ops = &ops;
     table->link = (struct archive_link){send_request, post, cancel};

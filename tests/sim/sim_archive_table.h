@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One coordinator's access to the product's archive table (rpc_archive.h) over the simulated network.
  * Successful puts are also recorded in a model, and a read must return every key that the model had
- * when it began. */
+ * when it began, unless a deletion of it has begun. */
 #ifndef TG_TESTS_SIM_SIM_ARCHIVE_TABLE_H
 #define TG_TESTS_SIM_SIM_ARCHIVE_TABLE_H
 

@@ -234,6 +234,12 @@ static void check_history(struct sim_check *check, const struct state *state,
         check_order(check, history);
 }
 
+static bool reuses_expired_label(const struct state *state, const struct txn *txn,
+                                 const struct txn *earlier)
+{
+    return txn->begin_elapsed_ms >= earlier->final_elapsed_ms + state->limits.label_keep_ms;
+}
+
 static void check_labels(struct sim_check *check, const struct state *state,
                          const struct sim_history *history, uint32_t count)
 {
@@ -244,7 +250,8 @@ static void check_labels(struct sim_check *check, const struct state *state,
             const struct txn *one = sim_archive_txn(check->net->archive, state, history[i].txn);
             const struct txn *other = sim_archive_txn(check->net->archive, state, history[k].txn);
             if (one != NULL && other != NULL && one != other && one->state == TXN_VISIBLE &&
-                other->state == TXN_VISIBLE)
+                other->state == TXN_VISIBLE && !reuses_expired_label(state, one, other) &&
+                !reuses_expired_label(state, other, one))
                 sim_net_fail(check->net, "%s is visible twice: transactions %lu and %lu",
                              history[i].label, (unsigned long)one->id, (unsigned long)other->id);
         }
@@ -292,6 +299,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
     }
     result->loads = count;
     result->archived = state->txns.evicted;
+    sim_archive_check_deletions(check->net->archive, state);
     sim_archive_check_timelines(check->net->archive, state);
 }
 

@@ -474,6 +474,7 @@ static struct sim_load *load_open(struct sim_clients *clients, enum sim_load_kin
     load->clients = clients;
     load->history = &clients->history[clients->count++];
     load->history->kind = kind;
+    load->history->started_us = world->now_us;
     load->history->label_number = label;
     snprintf(load->history->label, sizeof load->history->label, "label_%u", label);
     load->ingest = ingest;

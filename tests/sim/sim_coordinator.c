@@ -442,6 +442,9 @@ static void open_core(struct sim_coordinator *coordinator)
         .self = coordinator->i + 1,
         .participant_lease_ms = LEASE_MS,
         .daemons = daemon_options_of(net->options->seed, &coordinator->raft.state.limits)};
+    if (net->options->short_archive)
+        options.daemons.archive_keep_ms = options.daemons.limits.label_keep_ms =
+            SIM_ARCHIVE_KEEP_MS;
     const struct coordinator_env env = {.clock = &coordinator->clock.clock,
                                         .random = &net->world.random.source,
                                         .network = &coordinator->network,

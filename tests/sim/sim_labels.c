@@ -21,7 +21,8 @@ struct sim_labels {
 struct label_request {
     struct sim_labels *labels;
     uint32_t number;
-    uint8_t before; /* the state known when the request was sent */
+    uint64_t started_us; /* of the first load with the label */
+    uint8_t before;      /* the state known when the request was sent */
 };
 
 static uint8_t state_of(struct slice header)
@@ -56,7 +57,8 @@ static void on_state(void *data, int err, struct slice header)
     struct sim_net *net = labels->net;
     free(data);
     labels->in_flight--;
-    if (err != 0)
+    if (err != 0 || (net->options->short_archive &&
+                     net->world.now_us - request.started_us >= SIM_ARCHIVE_KEEP_MS * 1000))
         return;
     uint8_t state = state_of(header);
     uint8_t *observed = &labels->observed[request.number];
@@ -82,7 +84,8 @@ void sim_labels_query(struct sim_labels *labels)
     struct label_request *request = malloc(sizeof *request);
     TG_CHECK(request != NULL);
     *request =
-        (struct label_request){labels, one->label_number, labels->observed[one->label_number]};
+        (struct label_request){labels, one->label_number, history[one->label_number].started_us,
+                               labels->observed[one->label_number]};
     if ((one->reported & OUTCOME_COMMITTED) != 0 && request->before != TXN_VISIBLE)
         request->before = TXN_COMMITTED;
     labels->in_flight++;

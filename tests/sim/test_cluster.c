@@ -140,6 +140,28 @@ static void test_replication_changes(void **state)
     assert_true(raising > 0 && lowering > 0);
 }
 
+static void test_archive_expires(void **state)
+{
+    (void)state;
+    struct sim_seeds seeds = sim_seeds_of(2);
+    uint64_t rows = 0, table_deletions = 0;
+    for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
+        struct cluster_sim_options options = {.seed = seed,
+                                              .span_us = SPAN_US,
+                                              .operations = OPERATIONS,
+                                              .inject_faults = true,
+                                              .short_archive = true};
+        struct cluster_sim_result result;
+        cluster_sim_run(&options, &result);
+        if (result.failure[0] != '\0')
+            fail_msg("SEEDS=%lu-%lu %s", seed, seed, result.failure);
+        rows += result.archive_deletions;
+        table_deletions += result.archive_table_deletions;
+    }
+    print_message("%lu rows deleted; %lu deletions from an archive table\n", rows, table_deletions);
+    assert_true(rows > 0 && table_deletions > 0);
+}
+
 static void test_deposed_leader_serves_no_stale_read(void **state)
 {
     (void)state;
@@ -274,6 +296,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_with_faults),
         cmocka_unit_test(test_failed_archive_loads),
         cmocka_unit_test(test_replication_changes),
+        cmocka_unit_test(test_archive_expires),
         cmocka_unit_test(test_load_jobs_and_read_leases),
         cmocka_unit_test(test_load_leases),
         cmocka_unit_test(test_deterministic),

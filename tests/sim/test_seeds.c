@@ -55,7 +55,8 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
                                               .inject_faults = true,
                                               .load_jobs = seed % 17 >= 12,
                                               .read_leases = seed % 19 >= 10,
-                                              .load_leases = seed % 23 >= 17};
+                                              .load_leases = seed % 23 >= 17,
+                                              .short_archive = seed % 29 >= 20};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -166,8 +167,9 @@ static void print_sum(const struct sum *sum, double seconds)
            all->unbound_lagging);
     printf("load jobs: %lu messages, %lu Broker Loads finished after a retry\n", all->job_messages,
            all->jobs_retried);
-    printf("archive: %lu transactions, %lu reads (%lu found rows in an archive table)\n",
-           all->archived, all->archive_reads, all->archive_table_reads);
+    printf("archive: %lu transactions, %lu reads (%lu found rows in an archive table), %lu rows "
+           "deleted\n",
+           all->archived, all->archive_reads, all->archive_table_reads, all->archive_deletions);
     printf(
         "clean: %lu versions expired, %lu savepoints, %lu holds, %lu restores, %lu stale read "
         "points, %lu reads "

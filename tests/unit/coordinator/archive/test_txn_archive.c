@@ -10,9 +10,13 @@
 
 #include <cmocka.h>
 
+#include "coordinator/archive/expiry_daemon.h"
+#include "coordinator/archive/timeline_daemon.h"
 #include "coordinator/archive/txn_archiver.h"
+#include "coordinator/archive/txn_rows.h"
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/ops/query.h"
+#include "coordinator/state/archive_expiry.h"
 #include "coordinator/txn/txn_manager.h"
 #include "tests/lib/coordinator_scene.h"
 #include "tests/lib/memory_archive.h"
@@ -676,6 +680,205 @@ static void test_close_with_operations_in_flight(void **state)
     assert_true(f->archive.puts == 2 && f->archive.reads == 1);
 }
 
+/* ---- Expiry ---- */
+
+enum { DAY_MS = 24 * 3600 * 1000, KEEP_DAYS = 4 };
+
+static void run_once(struct fixture *f, const struct daemon_type *type)
+{
+    struct daemon *daemon = daemon_open(type, &f->scene.context);
+
+    daemon_run(daemon);
+    settle(f);
+    daemon_close(daemon);
+}
+
+/* Archives everything, and lets all versions but the latest expire. */
+static void end_day(struct fixture *f)
+{
+    const table_id table = coordinator_scene_table(&f->scene, "t")->id;
+
+    f->scene.context.health = &f->health;
+    f->scene.context.options.timeline_sealed_bytes = 1;
+    archive_all(f);
+    run_once(f, &timeline_daemon);
+    catalog_table_by_id(&f->state->catalog, table)->retention.seconds = 0;
+    fake_clock_advance_ms(&f->scene.clock, DAY_MS);
+    fake_consensus_do(f->scene.fake,
+                      &(struct command){.type = COMMAND_CLEAN_BEGIN, .clean_begin.table = table});
+    run_once(f, &expiry_daemon);
+}
+
+static void load_many(struct fixture *f, unsigned count)
+{
+    char label[LABEL_BYTES];
+
+    while (count-- > 0) {
+        snprintf(label, sizeof label, "n%08lx%s", f->state->next_txn,
+                 count % 2 == 0 ? "" : &UUID[8]);
+        load(f, label, count % 5 == 1 ? "abort" : "commit");
+    }
+}
+
+static void keep_for_days(struct fixture *f, uint64_t days)
+{
+    f->scene.context.options.archive_keep_ms = days * DAY_MS;
+}
+
+static int timeline(struct fixture *f, const char *table, const char *parameters)
+{
+    struct query_context context = {.consensus = f->scene.consensus,
+                                    .archive = &f->archive.store,
+                                    .clock = &f->scene.clock.clock};
+    struct msg_query message = {.kind = QUERY_TIMELINE, .user = "root", .db = "d"};
+
+    strcpy(message.table, table);
+    buf_append_str(&message.text, parameters);
+    query_run(&context, &message, on_done, f);
+    msg_query_close(&message);
+    return await(f);
+}
+
+static void test_size_reaches_a_plateau(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t bytes = 0, filter_bytes = 0;
+
+    keep_for_days(f, KEEP_DAYS);
+    for (unsigned day = 1; day <= 6 * KEEP_DAYS; day++) {
+        f->state->feature_level = day == 2 ? 1 : 2; /* for rows in the format of 0.1.0 */
+        load_many(f, 150);
+        end_day(f);
+        if (day == 2 * KEEP_DAYS) {
+            bytes = f->archive.live_bytes;
+            filter_bytes = label_filter_bytes(&f->state->txns.evicted_labels);
+        } else if (day > 2 * KEEP_DAYS) {
+            assert_in_range(f->archive.live_bytes, bytes * 3 / 4, bytes * 5 / 4);
+            assert_true(label_filter_bytes(&f->state->txns.evicted_labels) <= filter_bytes);
+        }
+    }
+
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_DROP_DB,
+                                                       .name = {.db = "d", .force = true}});
+    fake_clock_advance_ms(&f->scene.clock, UINT64_C(2) * KEEP_DAYS * DAY_MS);
+    run_once(f, &expiry_daemon);
+    assert_int_equal(f->archive.live_bytes, 0);
+    assert_int_equal(label_filter_bytes(&f->state->txns.evicted_labels), 0);
+}
+
+static void test_retained_versions_keep_their_records(void **state)
+{
+    struct fixture *f = *state;
+    const struct table *table = coordinator_scene_table(&f->scene, "t");
+
+    keep_for_days(f, 1);
+    load(f, "expires", "commit");
+    load_many(f, 200);
+    const txn_id saved = load(f, "saved", "commit");
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_SAVEPOINT_CREATE,
+                                                       .keep = {.table = table->id, .name = "s"}});
+    load_many(f, 200);
+    const txn_id latest = load(f, "latest", "commit");
+    for (int i = 0; i < 200; i++)
+        load(f, "aborted", "abort");
+    for (int day = 0; day < 3; day++)
+        end_day(f);
+
+    two_phase(f, "commit", saved, "", 1);
+    assert_true(responded(f, "is already visible"));
+    two_phase(f, "commit", latest, "", 1);
+    assert_true(responded(f, "is already visible"));
+    static const char *const states[][2] = {
+        {"saved", "VISIBLE"}, {"latest", "VISIBLE"}, {"expires", "UNKNOWN"}};
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(query(f, QUERY_LOAD_STATE, states[i][0]), 0);
+        assert_true(responded(f, states[i][1]));
+    }
+    for (const char *name = "t"; name != NULL; name = name[0] != '\0' ? "" : NULL) {
+        assert_int_equal(timeline(f, name, "action=deltacommit"), 0);
+        assert_true(responded(f, "\"saved\"") && responded(f, "\"latest\""));
+        assert_true(responded(f, "\"expired_us\"") && responded(f, "\"left_off\":false"));
+        assert_false(responded(f, "\"label\":\"n"));
+    }
+}
+
+static void test_deleted_transaction_is_expired(void **state)
+{
+    struct fixture *f = *state;
+    const txn_id id = load(f, "a", "commit");
+    const struct msg_load_failed leased = {.node = 1, .request_id = id, .txn = id, .leased = true};
+
+    load_many(f, 100);
+    end_day(f);
+    end_day(f);
+    assert_int_equal(f->archive.deleted_rows, 0); /* as in an upgraded cluster */
+    f->scene.context.options.archive_keep_ms = 1;
+    f->state->limits.label_keep_ms = 3 * DAY_MS;
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_ARCHIVE_EXPIRE,
+                                                       .archive_expire.keep_ms = 1});
+    assert_int_equal(f->state->timeline.expired_us, 0);
+    end_day(f);
+    end_day(f);
+
+    for (const char *const *op = (const char *const[]){"commit", "abort", NULL}; *op != NULL;
+         op++) {
+        two_phase(f, *op, id, "", 1);
+        assert_true(responded(f, "transaction [1] has expired"));
+        assert_false(responded(f, "is already") || responded(f, "not found") ||
+                     responded(f, "abort"));
+    }
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE id = 1"), TG_EXPIRED);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE id = 1000"), TG_TXN_NOT_FOUND);
+    start_report(f, id);
+    assert_int_equal(await(f), TG_EXPIRED);
+    assert_int_equal(report_failure(f, id), TG_EXPIRED);
+    txn_manager_load_failed(f->txns, &leased, on_done, f); /* would otherwise load again */
+    assert_int_equal(await(f), TG_EXPIRED);
+
+    /* A deposed leader cannot know what has expired. */
+    start_report(f, id);
+    fake_consensus_run(f->scene.fake);
+    fake_consensus_set_leader(f->scene.fake, false);
+    assert_int_equal(await(f), TG_BUSY);
+}
+
+/* The aborted transaction shares its row with a retained one, and so outlives the committed one. */
+static void test_deleted_commit_does_not_appear_aborted(void **state)
+{
+    struct fixture *f = *state;
+    const table_id table = coordinator_scene_table(&f->scene, "t")->id;
+
+    keep_for_days(f, 1);
+    load(f, "a", "abort");
+    load(f, "saved", "commit");
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_SAVEPOINT_CREATE,
+                                                       .keep = {.table = table, .name = "s"}});
+    while (f->state->next_txn < TXN_GROUP)
+        load_many(f, 1);
+    load(f, "a", "commit");
+    archive_all(f);
+    load(f, "latest", "commit");
+    for (int day = 0; day < 3; day++)
+        end_day(f);
+    assert_int_equal(query(f, QUERY_LOAD_STATE, "a"), 0);
+    assert_true(responded(f, "UNKNOWN"));
+}
+
+static void test_default_period(void **state)
+{
+    struct state_builder b;
+
+    (void)state;
+    for (uint32_t level = 1; level <= 2; level++) {
+        state_builder_init_at(&b, level);
+        b.state.feature_level = 2;
+        assert_int_equal(archive_keep_ms(&b.state, 0), level == 2 ? UINT64_C(90) * DAY_MS : 0);
+        assert_int_equal(archive_keep_ms(&b.state, DAY_MS), DAY_MS);
+        assert_int_equal(archive_keep_ms(&b.state, 1), b.state.limits.label_keep_ms);
+        state_builder_close(&b);
+    }
+}
+
 #define TEST(name)         cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define LEVEL_1_TEST(name) cmocka_unit_test_setup_teardown(name, setup_level_1, teardown)
 
@@ -698,6 +901,11 @@ int main(void)
         TEST(test_eviction_during_a_search),
         TEST(test_eviction_in_the_batch_of_a_retry),
         TEST(test_expired_label_is_free_but_still_known),
+        TEST(test_size_reaches_a_plateau),
+        TEST(test_retained_versions_keep_their_records),
+        TEST(test_deleted_transaction_is_expired),
+        TEST(test_deleted_commit_does_not_appear_aborted),
+        cmocka_unit_test(test_default_period),
         TEST(test_plan),
         TEST(test_lagging_archive_delays_then_refuses),
         TEST(test_close_with_operations_in_flight),

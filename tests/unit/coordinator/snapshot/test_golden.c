@@ -649,6 +649,7 @@ static void test_golden_level_2(void **unused)
                   .type = COMMAND_AUDIT,
                   .user = "ann",
                   .note = {.action = "revert", .client = "::1", .object = "d.v", .detail = "x=1"}});
+    apply(&b, &(struct command){.type = COMMAND_ARCHIVE_EXPIRE, .archive_expire.keep_ms = 1});
     check_log(&b, "commands-v1-level2.bin");
     check_snapshot(&b, "snapshot-v9-level2.bin");
     state_builder_close(&b);
