@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/address.h"
+#include "common/base/disk_space.h"
 #include "common/base/log.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/coordinator_parts.h"
@@ -125,9 +126,12 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
     options.disk_reserve_bytes = c->options->disk_reserve_bytes;
+    if (options.disk_reserve_bytes == 0)
+        options.disk_reserve_bytes =
+            disk_coordinator_reserve(disk_total_bytes(c->options->data_dir));
     options.clock_state = coordinator_core_clock_state;
     options.can_lead = coordinator_core_can_lead;
-    options.peers_have_space = coordinator_core_peers_have_space;
+    options.voters_have_space = coordinator_core_voters_have_space;
     options.has_successor = coordinator_core_has_successor;
     options.ask_term = coordinator_core_ask_term;
     options.peers_data = &c->core;

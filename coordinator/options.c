@@ -135,8 +135,10 @@ const struct config_option coordinator_option_table[] = {
           "Bytes of full timeline pages at which they move to the archive.", NULL),
     NUMBER(timeline_summary_s, 1, 86400, "600",
            "Seconds of background work that one instant of a table's timeline summarizes.", NULL),
-    BYTES(disk_reserve_bytes, 0, 1024 * GIB, "256m",
-          "Free disk space below which new work is rejected.", NULL),
+    BYTES(disk_reserve_bytes, 0, 1024 * GIB, "0",
+          "Free disk space that a majority of the coordinators needs for new work; 0 means 1/32 of "
+          "the disk, from 16m to 256m.",
+          NULL),
 };
 const size_t coordinator_option_count =
     sizeof coordinator_option_table / sizeof coordinator_option_table[0];

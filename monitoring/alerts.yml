@@ -105,12 +105,12 @@ groups:
 
       - alert: TidegateDiskFilling
         expr: |
-          tidegate_disk_free_bytes < 2^30
+          tidegate_disk_free_bytes < 2^31
           or predict_linear(tidegate_disk_free_bytes[1h], 4 * 3600) < 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: This node has under 1 GiB free, or will run out within four hours.
+          summary: This node has under 2 GiB free, or will run out within four hours.
           runbook: docs/operate/monitoring.md#tidegatediskfilling
 
       - alert: TidegateStoreNearLimit

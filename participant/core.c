@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "common/base/check.h"
+#include "common/base/disk_space.h"
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "common/base/thread_pool.h"
@@ -54,6 +55,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     if (err != 0)
         return err;
     err = store_disk(core->store, &message->disk_free_bytes, &message->disk_total_bytes);
+    store_return_space(core->store);
     struct store_usage usage;
     if (store_measure(core->store, &usage) == 0) {
         atomic_store(&core->heartbeat.reusable_bytes, usage.reusable_bytes);
@@ -182,6 +184,8 @@ struct store_options participant_store_options(const struct participant_options 
     options.meta_map_bytes = from->meta_map_bytes;
     options.blocks_map_bytes = from->blocks_map_bytes;
     options.disk_reserve_bytes = from->disk_reserve_bytes;
+    if (options.disk_reserve_bytes == 0)
+        options.disk_reserve_bytes = disk_participant_reserve(disk_total_bytes(from->data_dir));
     options.cache_bytes = from->cache_bytes;
     return options;
 }

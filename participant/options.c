@@ -105,12 +105,17 @@ const struct config_option participant_option_table[] = {
     NUMBER(scan_plan_ttl_s, 1, 30ull * 86400, "3600",
            "Seconds for which a version is held for the next scanner of a connector's plan.", NULL),
 
-    BYTES(meta_map_bytes, 1ull << 20, 1024 * GIB, "64g",
-          "Maximum size (LMDB map size) of the metadata environment.", "Storage"),
-    BYTES(blocks_map_bytes, 1ull << 20, 16384 * GIB, "256g",
-          "Maximum size (LMDB map size) of each block environment.", NULL),
-    BYTES(disk_reserve_bytes, 0, 1024 * GIB, "256m",
-          "Free disk space below which new data is rejected.", NULL),
+    BYTES(
+        meta_map_bytes, 0, 16384 * GIB, "0",
+        "Maximum size (LMDB map size) of the metadata environment; 0 follows the size of the disk.",
+        "Storage"),
+    BYTES(blocks_map_bytes, 0, 16384 * GIB, "0",
+          "Maximum size (LMDB map size) of each block environment; 0 follows the size of the disk.",
+          NULL),
+    BYTES(disk_reserve_bytes, 0, 1024 * GIB, "0",
+          "Free disk space below which new data is rejected; 0 means 1/8 of the disk, from 64m to "
+          "1g. Keep it at four times that of a coordinator on the same disk.",
+          NULL),
     BYTES(cache_bytes, 0, 64 * GIB, "32m", "Size of the rowset metadata cache.", NULL),
     BYTES(clone_bytes_per_s, 0, 1024 * GIB, "64m",
           "Rate limit for replica repair, in bytes per second; 0 means unlimited.", NULL),

@@ -17,7 +17,7 @@ enum status_phase {
 /* Free space on the disk that holds the Raft log. */
 enum status_disk {
     STATUS_DISK_OK = 0,
-    STATUS_DISK_LOW = 1, /* only the reserve is left: new work is rejected (rule 19) */
+    STATUS_DISK_LOW = 1, /* only the reserve is left (rule 19) */
     STATUS_DISK_FULL = 2
 };
 

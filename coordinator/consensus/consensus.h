@@ -21,7 +21,7 @@ struct consensus_request {
      * TG_INVALID before it reached the log, because it does not decode.
      * - TG_UNKNOWN_OUTCOME: leadership was lost; the next leader may or may not commit it.
      * - Anything else: definitely not in the log. TG_NOT_LEADER, TG_BUSY (queue full),
-     * TG_NOSPACE (log disk below its reserve), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
+     * TG_NOSPACE (rule 19), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
     void (*done)(struct consensus_request *request, int err, const struct apply_result *result);
     void *data;
     struct consensus_request *next; /* this and the following fields are private */
@@ -65,7 +65,15 @@ enum consensus_clock {
 
 struct consensus {
     const struct consensus_ops *ops;
+    struct tg_errmsg no_space; /* names the coordinators that lack disk space; "" if none does */
 };
+
+/* The message for the error of a consensus_request. */
+static inline const char *consensus_strerror(const struct consensus *consensus, int err)
+{
+    return err == TG_NOSPACE && consensus->no_space.text[0] != '\0' ? consensus->no_space.text
+                                                                    : tg_strerror(err);
+}
 
 struct consensus_ops {
     /* Encodes the command immediately, so the caller may free it, and queues it for the next batch.

@@ -73,6 +73,7 @@ struct raft_node {
     struct loop_timer *due;   /* see raft_core_due_us */
     uint64_t pulse_ms;        /* when pulse last fired */
     uint64_t resumed_ms;      /* when the last pause ended */
+    uint64_t no_space_ms;     /* when the disk last lacked space */
     uint64_t stalls;
     uint64_t disk_free_bytes;
     uint64_t no_segment_since_ms; /* when libraft ran out of segments, or 0 */
@@ -199,18 +200,19 @@ static void node_turn(struct loop_turn_hook *hook)
 
 /* ---- watchdogs ---- */
 
-/* New work is also refused while another voter is below its disk reserve (docs/internals/transactions.md,
- * rule 19). */
+/* While a majority has space, even a leader without it accepts work: it is about to hand over, and
+ * commits need only the others (docs/internals/transactions.md, rule 19). */
 static void node_update_admission(struct raft_node *node)
 {
-    enum proposer_disk disk = node->local_disk;
-    if (disk == PROPOSER_DISK_OK && node->options.peers_have_space != NULL &&
-        !node->options.peers_have_space(node->options.peers_data))
-        disk = PROPOSER_DISK_LOW;
-    if (disk != node->core.proposer.disk && disk == PROPOSER_DISK_LOW &&
-        node->local_disk == PROPOSER_DISK_OK)
-        log_warn("raft", "refusing new work reason=%s",
-                 log_quote("another coordinator is below its disk reserve"));
+    struct tg_errmsg *why = &node->core.consensus.no_space;
+    bool has_space = node->local_disk == PROPOSER_DISK_OK;
+    if (node->options.voters_have_space != NULL)
+        has_space = node->options.voters_have_space(node->options.peers_data, has_space, why);
+    enum proposer_disk disk = PROPOSER_DISK_OK;
+    if (!has_space)
+        disk = node->local_disk == PROPOSER_DISK_FULL ? PROPOSER_DISK_FULL : PROPOSER_DISK_LOW;
+    if (!has_space && node->core.proposer.disk == PROPOSER_DISK_OK)
+        log_warn("raft", "refusing new work reason=%s", log_quote(why->text));
     raft_core_set_disk(&node->core, disk);
 }
 
@@ -220,13 +222,14 @@ static bool node_pulse_was_paused(const struct raft_node *node, uint64_t now_ms)
 }
 
 /* After a pause, timers fire before finished I/O is reported. The disk is therefore at fault only
- * if the process has been running for the whole limit. */
+ * if the process has been running for the whole limit. It must also have had space for that long,
+ * because libraft retries only every few seconds. */
 static bool node_disk_is_overdue(const struct raft_node *node, uint64_t age_ms, uint64_t limit_ms)
 {
     uint64_t now_ms = clock_monotonic_ms(node->core.options.clock);
 
     return age_ms > limit_ms && !node_pulse_was_paused(node, now_ms) &&
-           now_ms - node->resumed_ms > limit_ms;
+           now_ms - node->resumed_ms > limit_ms && now_ms - node->no_space_ms > limit_ms;
 }
 
 /* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
@@ -239,8 +242,7 @@ static void node_watch_append(struct raft_node *node)
         limit_ms = NODE_APPEND_STEP_DOWN_MS;
     if (age_ms > limit_ms)
         raft_core_step_down(&node->core, "Raft log writes are stalled");
-    if (node_disk_is_overdue(node, age_ms, NODE_APPEND_FATAL_MS) &&
-        node->local_disk == PROPOSER_DISK_OK)
+    if (node_disk_is_overdue(node, age_ms, NODE_APPEND_FATAL_MS))
         node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
 }
 
@@ -261,6 +263,9 @@ static void node_watch_disk(struct raft_node *node)
                  node->dir, (unsigned long)free_bytes, (unsigned long)reserve);
     node->disk_free_bytes = free_bytes;
     node->local_disk = disk;
+    node->core.guard.disk_is_full = free_bytes < node->options.segment_bytes;
+    if (disk != PROPOSER_DISK_OK || node->core.guard.disk_is_full)
+        node->no_space_ms = clock_monotonic_ms(node->core.options.clock);
     node_update_admission(node);
     if (disk != PROPOSER_DISK_OK && node->options.has_successor != NULL &&
         node->options.has_successor(node->options.peers_data))
@@ -271,7 +276,7 @@ static void node_watch_disk(struct raft_node *node)
  * removes it. */
 static void node_watch_segments(struct raft_node *node, uint64_t now_ms)
 {
-    if (node->io.capacity > 0 || node->local_disk != PROPOSER_DISK_OK) {
+    if (node->io.capacity > 0) {
         node->no_segment_since_ms = 0;
         return;
     }

@@ -32,13 +32,12 @@ struct raft_node_options {
     const char *cluster_secret; /* must outlive the node */
     unsigned election_timeout_ms;
     unsigned heartbeat_ms;
-    unsigned close_timeout_ms; /* libraft would wait forever for a hung disk; fatal after this */
-    uint32_t window;           /* entries in flight */
-    uint64_t snapshot_bytes;   /* log bytes between snapshots */
-    uint32_t snapshot_entries; /* entries between snapshots; 0 for the default */
-    uint64_t segment_bytes;    /* size of a log segment */
-    uint64_t
-        disk_reserve_bytes; /* refuse new work below this, and all work below a quarter of it */
+    unsigned close_timeout_ms;   /* libraft would wait forever for a hung disk; fatal after this */
+    uint32_t window;             /* entries in flight */
+    uint64_t snapshot_bytes;     /* log bytes between snapshots */
+    uint32_t snapshot_entries;   /* entries between snapshots; 0 for the default */
+    uint64_t segment_bytes;      /* size of a log segment */
+    uint64_t disk_reserve_bytes; /* the disk is low below this, and full below a quarter of it */
     /* Called on an unrecoverable error, such as a disk failure or an unknown command in the log,
      * possibly from a pool thread. If NULL, the node logs the error and exits with status 70. */
     void (*fatal)(void *data, const char *reason);
@@ -46,8 +45,9 @@ struct raft_node_options {
     /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
     bool (*can_lead)(void *data, uint64_t id); /* alive, with free space and a correct clock */
-    bool (*peers_have_space)(void *data);      /* no live peer is below its disk reserve */
-    bool (*has_successor)(void *data);         /* another voter could take over */
+    /* Rule 19, given the state of the local disk. `why` names the voters without space, or is "". */
+    bool (*voters_have_space)(void *data, bool local_has_space, struct tg_errmsg *why);
+    bool (*has_successor)(void *data); /* another voter could take over */
     /* Asks a server for its term, in a request sent after this call. consensus_ops.report_term must follow
      * once, unless the node is closing. Without this callback, read barriers use the log. */
     void (*ask_term)(void *data, uint64_t id, uint64_t round);

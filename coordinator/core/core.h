@@ -90,7 +90,7 @@ void coordinator_core_on_applied(void *core);
 enum consensus_clock coordinator_core_clock_state(void *core, uint64_t wall_us,
                                                   uint64_t monotonic_us);
 bool coordinator_core_can_lead(void *core, uint64_t id);
-bool coordinator_core_peers_have_space(void *core);
+bool coordinator_core_voters_have_space(void *core, bool local_has_space, struct tg_errmsg *why);
 bool coordinator_core_has_successor(void *core);
 void coordinator_core_ask_term(void *core, uint64_t id, uint64_t round);
 

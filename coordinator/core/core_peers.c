@@ -5,6 +5,7 @@
  * When a coordinator moves, its configured and replicated addresses differ, and either may be the
  * stale one: the options after set-address, the membership before it. Both are therefore tried. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -199,12 +200,50 @@ bool coordinator_core_can_lead(void *data, uint64_t id)
                                clock_monotonic_us(core->env.clock));
 }
 
-bool coordinator_core_peers_have_space(void *data)
+static bool is_voter(const struct coordinator_core *core, uint64_t id)
+{
+    const struct coordinator_record *record = coordinators_find(replicated(core), id);
+
+    return record == NULL || record->status == COORDINATOR_VOTING;
+}
+
+/* A voter that does not respond counts for neither side: if none is known to lack space, that is not
+ * the reason for a missing majority. */
+bool coordinator_core_voters_have_space(void *data, bool local_has_space, struct tg_errmsg *why)
 {
     const struct coordinator_core *core = data;
+    uint32_t voters = 0, with_space = 0, without = 0;
+    char names[TG_ERRMSG_MAX / 2] = "";
 
-    return !core->running || peer_table_find_low_disk(&core->peers.table,
-                                                      clock_monotonic_us(core->env.clock)) == NULL;
+    why->text[0] = '\0';
+    if (!core->running)
+        return local_has_space;
+    for (uint32_t i = 0; i < core->dispatch.peer_count; i++) {
+        const struct dispatch_peer *peer = &core->dispatch.peers[i];
+        enum status_disk disk = local_has_space ? STATUS_DISK_OK : STATUS_DISK_LOW;
+
+        if (!is_voter(core, peer->id))
+            continue;
+        voters++;
+        if (peer->id != core->options.self &&
+            !peer_table_disk(&core->peers.table, peer->id, clock_monotonic_us(core->env.clock),
+                             &disk))
+            continue;
+        if (disk == STATUS_DISK_OK) {
+            with_space++;
+            continue;
+        }
+        const size_t len = strlen(names);
+        (void)snprintf(names + len, sizeof names - len, "%scoordinator %" PRIu64 " (%.60s)",
+                       without++ > 0 ? ", " : "", peer->id, peer->http);
+    }
+    if (without > 0)
+        tg_fail(why, TG_NOSPACE,
+                "disk full: no space left on %s; a majority of the coordinators must be running "
+                "and have "
+                "disk_reserve_bytes free; add disk space or delete files there",
+                names);
+    return without == 0 || with_space * 2 > voters;
 }
 
 bool coordinator_core_has_successor(void *data)
@@ -213,10 +252,8 @@ bool coordinator_core_has_successor(void *data)
 
     for (uint32_t i = 0; core->running && i < core->dispatch.peer_count; i++) {
         const uint64_t id = core->dispatch.peers[i].id;
-        const struct coordinator_record *record = coordinators_find(replicated(core), id);
 
-        if (id != core->options.self && (record == NULL || record->status == COORDINATOR_VOTING) &&
-            coordinator_core_can_lead(data, id))
+        if (id != core->options.self && is_voter(core, id) && coordinator_core_can_lead(data, id))
             return true;
     }
     return false;

@@ -119,11 +119,13 @@ bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t w
     return ahead_of * 2 <= others;
 }
 
-const struct peer_status *peer_table_find_low_disk(const struct peer_table *peers, uint64_t now_us)
+bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_us,
+                     enum status_disk *disk)
 {
-    for (uint32_t i = 0; i < peers->count; i++)
-        if (responded_within(&peers->list[i], now_us, PEER_FRESH_MS) &&
-            peers->list[i].disk != STATUS_DISK_OK)
-            return &peers->list[i];
-    return NULL;
+    const struct peer_status *peer = peer_table_find(peers, id);
+
+    if (peer == NULL || !responded_within(peer, now_us, PEER_FRESH_MS))
+        return false;
+    *disk = peer->disk;
+    return true;
 }

@@ -62,7 +62,8 @@ enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t 
  * of most others. */
 bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
                          uint64_t now_us);
-/* Returns a recently seen peer whose free disk space is below its reserve, or NULL. */
-const struct peer_status *peer_table_find_low_disk(const struct peer_table *peers, uint64_t now_us);
+/* Sets the state of a peer's disk. Returns false if the peer has not responded recently. */
+bool peer_table_disk(const struct peer_table *peers, uint64_t id, uint64_t now_us,
+                     enum status_disk *disk);
 
 #endif

@@ -155,7 +155,9 @@ void query_fail(struct query_call *call, int err, const char *error)
         if (audit_note_is_set(&call->note))
             audit_note_log(&call->note, call->user, err);
     }
-    call->done(call->data, err, error[0] != '\0' ? error : tg_strerror(err), slice_of(NULL, 0));
+    if (error[0] == '\0')
+        error = consensus_strerror(call->context.consensus, err);
+    call->done(call->data, err, error, slice_of(NULL, 0));
     query_free(call);
 }
 

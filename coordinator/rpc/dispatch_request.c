@@ -74,7 +74,7 @@ static void resume(struct consensus_request *pending, int err, const struct appl
     struct dispatch_request *request = pending->data;
 
     if (err != 0) {
-        dispatch_fail(request, err, "");
+        dispatch_fail(request, err, consensus_strerror(request->dispatch->consensus, err));
     } else if (result != NULL && result->err != 0) {
         dispatch_fail(request, result->err, result->msg.text);
     } else {

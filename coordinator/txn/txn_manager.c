@@ -93,8 +93,9 @@ static void complete(struct txn_call *call, int err, const char *error_message, 
 
 static void fail_call(struct txn_call *call, int err, const char *error_message)
 {
-    complete(call, err, error_message[0] != 0 ? error_message : tg_strerror(err),
-             slice_of(NULL, 0));
+    if (error_message[0] == 0)
+        error_message = consensus_strerror(call->manager->consensus, err);
+    complete(call, err, error_message, slice_of(NULL, 0));
 }
 
 static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, void *data)

@@ -21,8 +21,11 @@
 enum {
     FILE_MODE = 0600,
     DIRECTORY_MODE = 0700,
-    FATAL_EXIT_CODE = 70,  /* EX_SOFTWARE */
-    BLOCK_UNIT_BYTES = 512 /* the unit of st_blocks */
+    FATAL_EXIT_CODE = 70,   /* EX_SOFTWARE */
+    BLOCK_UNIT_BYTES = 512, /* the unit of st_blocks */
+    HEADER_PAGES = 2,
+    /* Shorter ranges of free pages stay on disk: they are mostly B-tree pages, which deletions need. */
+    HOLE_PAGES_MIN = 4
 };
 
 #define COPY_PATH "%s/shrink.tmp"
@@ -256,7 +259,10 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
     if (code == 0)
         return 0;
     int err = tg_fail(msg, lmdb_env_err(env, "open", code),
-                      "could not open LMDB environment \"%s\": %s", env->path, mdb_strerror(code));
+                      "could not open LMDB environment \"%s\": %s%s", env->path, mdb_strerror(code),
+                      code == ENOMEM ? "; lower meta_map_bytes and blocks_map_bytes, or raise the "
+                                       "limit on address space (ulimit -v)"
+                                     : "");
     lmdb_env_close(env);
     return err;
 }
@@ -369,46 +375,65 @@ static uint64_t count_fragments(const MDB_val *list, size_t count, uint32_t exte
     return count - extents * extent_pages;
 }
 
-static void classify_free_pages(const struct lmdb_env *env, const MDB_val *key,
-                                const MDB_val *value, size_t oldest, size_t last,
-                                struct lmdb_pages *pages)
-{
-    size_t freed_by = 0;
-    size_t count = free_page_count(value);
-    if (key->mv_size < sizeof freed_by)
-        return;
-    memcpy(&freed_by, key->mv_data, sizeof freed_by);
-    if (freed_by < oldest && env->extent_pages > 0)
-        pages->fragmented += count_fragments(value, count, env->extent_pages);
-    if (freed_by < oldest)
-        pages->usable += count;
-    else if (freed_by == last)
-        pages->fresh += count;
-    else
-        pages->pinned += count;
-}
+/* A record of the free list. */
+struct free_list {
+    MDB_val pages;
+    size_t count;
+    size_t freed_by; /* a transaction id */
+    bool is_usable;
+};
 
 /* LMDB's free list is database 0 and maps a transaction id to the pages it freed. Pages can be
- * reused only once every reader is newer than that transaction. */
-static int count_free(struct lmdb_env *env, size_t last, struct lmdb_pages *pages)
+ * reused only once every reader is newer than that transaction; this function is one of the readers.
+ * Stops when `visit` returns false. */
+static int visit_free_lists(struct lmdb_env *env,
+                            bool (*visit)(void *ctx, const struct free_list *list), void *ctx)
 {
-    size_t oldest = SIZE_MAX;
     MDB_txn *txn;
     MDB_cursor *cursor;
     MDB_val key;
-    MDB_val value;
+    struct free_list list;
     int code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &txn);
     if (code != 0)
         return code;
-    (void)mdb_reader_list(env->env, track_oldest_reader, &oldest);
-    code = mdb_cursor_open(txn, 0, &cursor);
+    size_t oldest = mdb_txn_id(txn);
+    code = mdb_reader_list(env->env, track_oldest_reader, &oldest) < 0
+               ? EINVAL
+               : mdb_cursor_open(txn, 0, &cursor);
     if (code == 0) {
-        while ((code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
-            classify_free_pages(env, &key, &value, oldest, last, pages);
+        while ((code = mdb_cursor_get(cursor, &key, &list.pages, MDB_NEXT)) == 0) {
+            if (key.mv_size < sizeof list.freed_by)
+                continue;
+            memcpy(&list.freed_by, key.mv_data, sizeof list.freed_by);
+            list.count = free_page_count(&list.pages);
+            list.is_usable = list.freed_by < oldest;
+            if (!visit(ctx, &list))
+                break;
+        }
         mdb_cursor_close(cursor);
     }
     mdb_txn_abort(txn);
     return code == MDB_NOTFOUND ? 0 : code;
+}
+
+struct page_count {
+    uint32_t extent_pages;
+    size_t last_txn;
+    struct lmdb_pages *pages;
+};
+
+static bool count_free(void *ctx, const struct free_list *list)
+{
+    const struct page_count *count = ctx;
+    if (list->is_usable && count->extent_pages > 0)
+        count->pages->fragmented += count_fragments(&list->pages, list->count, count->extent_pages);
+    if (list->is_usable)
+        count->pages->usable += list->count;
+    else if (list->freed_by == count->last_txn)
+        count->pages->fresh += list->count;
+    else
+        count->pages->pinned += list->count;
+    return true;
 }
 
 int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages)
@@ -424,14 +449,66 @@ int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages 
     pages->last = info.me_last_pgno + 1;
     if (!scan_free_list)
         return 0;
-    code = count_free(env, info.me_last_txnid, pages);
+    code = visit_free_lists(env, count_free,
+                            &(struct page_count){env->extent_pages, info.me_last_txnid, pages});
     if (code != 0)
         return lmdb_env_err(env, "free list", code);
     if (mdb_env_get_fd(env->env, &fd) == 0 && fstat(fd, &file) == 0) {
         uint64_t on_disk = (uint64_t)file.st_blocks * BLOCK_UNIT_BYTES / env->page_bytes;
         pages->spare = on_disk > pages->last ? on_disk - pages->last : 0;
+        if (env->is_sparse && on_disk < pages->last)
+            pages->holes = MIN(pages->last - on_disk, pages->usable);
     }
     return 0;
+}
+
+struct punch {
+    int fd;
+    uint64_t page_bytes;
+    uint64_t bytes;
+    uint64_t max_bytes;
+};
+
+/* Returns false if the file system refuses. */
+static bool punch_range(struct punch *punch, size_t first, size_t count)
+{
+    const off_t end = (off_t)((first + count) * punch->page_bytes);
+    const off_t data = lseek(punch->fd, (off_t)(first * punch->page_bytes), SEEK_DATA);
+    if (data < 0 || data >= end)
+        return true;
+    if (fallocate(punch->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, data, end - data) != 0)
+        return false;
+    punch->bytes += (uint64_t)(end - data);
+    return true;
+}
+
+static bool punch_list(void *ctx, const struct free_list *list)
+{
+    struct punch *punch = ctx;
+    size_t length = 0;
+    if (!list->is_usable)
+        return false; /* nor are those of later transactions */
+    for (size_t i = 0; i < list->count && punch->bytes < punch->max_bytes; i++) {
+        const size_t page = free_page_at(&list->pages, i);
+        length++;
+        if (i + 1 < list->count && free_page_at(&list->pages, i + 1) + 1 == page &&
+            length * punch->page_bytes < punch->max_bytes)
+            continue;
+        if (length >= HOLE_PAGES_MIN && page >= HEADER_PAGES && !punch_range(punch, page, length))
+            return false;
+        length = 0;
+    }
+    return punch->bytes < punch->max_bytes;
+}
+
+uint64_t lmdb_env_punch_holes(struct lmdb_env *env, uint64_t max_bytes)
+{
+    struct punch punch = {.page_bytes = env->page_bytes,
+                          .max_bytes = MAX(max_bytes, (uint64_t)HOLE_PAGES_MIN * env->page_bytes)};
+    TG_CHECK(env->is_sparse);
+    if (mdb_env_get_fd(env->env, &punch.fd) == 0)
+        (void)visit_free_lists(env, punch_list, &punch);
+    return punch.bytes;
 }
 
 int lmdb_env_advance(struct lmdb_env *env)

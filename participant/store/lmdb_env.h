@@ -28,6 +28,7 @@ struct lmdb_env {
     uint64_t map_bytes;
     uint32_t page_bytes;
     uint32_t extent_pages; /* set by the owner if values have a fixed size; else 0 */
+    bool is_sparse;        /* set by the owner if it may call lmdb_env_punch_holes */
 };
 
 /* Opens dir/name, creating it durably if missing. map_bytes is the address space to reserve,
@@ -54,12 +55,23 @@ struct lmdb_pages {
     uint64_t fresh;      /* freed by the last transaction; reusable after one more commit */
     uint64_t pinned;     /* free, but still visible to a reader */
     uint64_t spare;      /* allocated on disk beyond `last` */
+    uint64_t holes;      /* usable, but without disk space */
 };
+/* The usable and fresh pages that can be written without taking space from the file system. */
+static inline uint64_t lmdb_pages_on_disk(const struct lmdb_pages *pages)
+{
+    return pages->usable + pages->fresh - pages->holes;
+}
 /* Counts pages. Without scan_free_list, only `map` and `last` are set. */
 int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages);
 
 /* Commits a minimal transaction so that fresh pages become usable. Writer thread only. */
 int lmdb_env_advance(struct lmdb_env *env);
+
+/* Returns about max_bytes of usable pages to the file system, if it supports that, and reports how many
+ * bytes. These are the pages that the next transaction may overwrite, so no reader needs them, and
+ * neither does a restart after a crash. Writer thread only, outside a transaction. */
+uint64_t lmdb_env_punch_holes(struct lmdb_env *env, uint64_t max_bytes);
 
 /* Frees the reader slots of processes that have exited. */
 void lmdb_env_check_readers(struct lmdb_env *env);

@@ -31,10 +31,11 @@ static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool
     uint64_t reserve = store->options.disk_reserve_bytes;
     uint64_t free_bytes = disk_reserve_free_bytes(store->disk);
     uint64_t reusable = (pages.usable + pages.fresh) * env->page_bytes;
+    uint64_t on_disk = lmdb_pages_on_disk(&pages) * env->page_bytes;
     uint64_t floor_bytes = reserve / (!reclaims ? 2 : env == &store->meta ? 16 : 4);
     uint64_t map_bytes = reclaims ? env->map_bytes : env->map_bytes / 4 * 3;
     if (pages.last * env->page_bytes + bytes > map_bytes + reusable ||
-        (bytes > reusable && bytes - reusable + floor_bytes > free_bytes))
+        (bytes > on_disk && bytes - on_disk + floor_bytes > free_bytes))
         return false;
     return reclaims || bytes + 2 * reserve <= free_bytes ||
            (count_free && bytes + 2 * reserve <= free_bytes + store_reusable_bytes(store));
@@ -47,7 +48,8 @@ static bool fits_large_extents(struct store *store, uint64_t bytes)
     struct lmdb_pages pages;
 
     return bytes > EXTENT_64K_BYTES && lmdb_env_pages(env, true, &pages) == 0 &&
-           bytes <= (pages.usable - pages.fragmented + pages.fresh) * env->page_bytes;
+           bytes + pages.fragmented * env->page_bytes <=
+               lmdb_pages_on_disk(&pages) * env->page_bytes;
 }
 
 /* Runs go to the file of small extents, except that cleaning prefers any free pages to the reserve. */

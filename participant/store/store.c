@@ -26,8 +26,7 @@
 #include "participant/store/store_keys.h"
 #include "participant/store/version_store.h"
 
-#define META_MAP_BYTES     (64ull << 30)
-#define BLOCKS_MAP_BYTES   (256ull << 30)
+#define MAP_BYTES_MIN      (1ull << 20)
 #define DISK_RESERVE_BYTES (256ull << 20)
 #define WRITER_QUEUE_BYTES (32ull << 20)
 #define CACHE_BYTES        (32ull << 20)
@@ -41,8 +40,6 @@ static const char *const block_names[BLOCK_CLASSES] = {"blocks-64k", "blocks-256
 void store_options_init(struct store_options *options)
 {
     *options = (struct store_options){.page_cache = page_cache_system(),
-                                      .meta_map_bytes = META_MAP_BYTES,
-                                      .blocks_map_bytes = BLOCKS_MAP_BYTES,
                                       .disk_reserve_bytes = DISK_RESERVE_BYTES,
                                       .writer_queue_bytes = WRITER_QUEUE_BYTES,
                                       .cache_bytes = CACHE_BYTES,
@@ -341,6 +338,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = check_format(store, &is_new, msg);
         lmdb_env_close(&store->meta);
     }
+    store_choose_maps(store, (const char *const[]){"meta", block_names[0], block_names[1]});
     if (err == 0)
         err = lmdb_env_open(&store->meta, store->dir, "meta", store->options.meta_map_bytes, msg);
     if (err == 0)
@@ -360,6 +358,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     store->meta.page_cache = store->options.page_cache;
     for (int i = 0; i < BLOCK_CLASSES; i++) {
         store->blocks[i].disk = store->disk;
+        store->blocks[i].is_sparse = true;
         store->blocks[i].page_cache = store->options.page_cache;
     }
     err = open_databases(store);
@@ -387,6 +386,10 @@ int store_open(const char *dir, const struct store_options *options, struct stor
 {
     if (options->writer_queue_bytes == 0)
         return tg_fail(msg, TG_INVALID, "writer_queue_bytes must be positive");
+    if ((options->meta_map_bytes != 0 && options->meta_map_bytes < MAP_BYTES_MIN) ||
+        (options->blocks_map_bytes != 0 && options->blocks_map_bytes < MAP_BYTES_MIN))
+        return tg_fail(msg, TG_INVALID,
+                       "meta_map_bytes and blocks_map_bytes must be 0 or at least 1m");
     struct store *self = tg_must_calloc(1, sizeof *self);
     self->options = *options;
     self->lock_fd = -1;

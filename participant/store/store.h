@@ -24,8 +24,9 @@ struct page_cache;
 struct store;
 
 struct store_options {
-    uint64_t meta_map_bytes;     /* maximum size of the meta environment */
-    uint64_t blocks_map_bytes;   /* maximum size of each block environment */
+    /* Maximum sizes. 0 chooses one from the size of the disk and the available address space. */
+    uint64_t meta_map_bytes;
+    uint64_t blocks_map_bytes;   /* of each block environment */
     uint64_t disk_reserve_bytes; /* new rowsets are rejected below this much free space */
     uint64_t writer_queue_bytes; /* bytes queued per writer before backpressure starts */
     uint64_t cache_bytes;        /* cache of rowset metadata and inline content */
@@ -86,12 +87,17 @@ int store_identity_save(struct store *store, const struct store_identity *identi
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);
 
+/* If the disk has less than three reserves free, has the writers return some free pages of the block
+ * environments to the file system, so that the other files and a coordinator on that disk can use them.
+ * Does not wait for them. Call it periodically. */
+void store_return_space(struct store *store);
+
 struct store_usage {
     /* In use in each environment, excluding free pages. */
     uint64_t meta_bytes;
     uint64_t blocks_64k_bytes;
     uint64_t blocks_256k_bytes;
-    uint64_t reusable_bytes;   /* free pages inside the files; each reuses only its own */
+    uint64_t reusable_bytes;   /* free pages that occupy disk space inside the files */
     uint64_t map_used_percent; /* of the environment that is closest to its maximum size */
 };
 /* Blocks. After an error, `usage` covers only some of the environments. */

@@ -16,6 +16,16 @@ struct disk_reserve;
 
 enum block_class { BLOCKS_64K = 0, BLOCKS_256K = 1, BLOCK_CLASSES = 2 };
 
+/* Returns a block environment's free pages to the file system; see store_space.c. */
+struct space_return {
+    struct store_work work; /* must be first */
+    struct lmdb_env *env;
+    atomic_bool queued;
+    /* The rest belongs to the thread that set `queued`, and then to the writer. */
+    uint64_t wanted_bytes;
+    uint64_t kept_pages; /* free pages that the last attempt could not return */
+};
+
 struct store {
     char *dir;
     int lock_fd; /* holds the lock on DATA/lock */
@@ -42,11 +52,15 @@ struct store {
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
     struct intent_log *intents;          /* intent_log.h */
+    struct space_return returns[BLOCK_CLASSES];
     struct open_table *open;             /* rowsets being written: rowset_open.h */
     struct rowset_cache *cache;          /* rowset_cache.h */
     pthread_mutex_t drop_lock;           /* serializes drops, and holds against drops */
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
+
+/* Replaces the map sizes of store->options that are 0. `files` are the names of all environments, meta first. */
+void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES]);
 
 /* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);

@@ -97,7 +97,8 @@ static int available_space(struct store_writer *writer, uint64_t write_bytes, ui
         return err;
     uint64_t left = pages->map + pages->usable - pages->last;
     *available = left > reserve ? (left - reserve) * env->page_bytes : 0;
-    uint64_t reusable = pages->usable - pages->fragmented + pages->spare;
+    uint64_t reusable =
+        pages->usable - MIN(pages->usable, pages->fragmented + pages->holes) + pages->spare;
     if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN)
         growth += (reusable - RESERVE_PAGES_MIN) * env->page_bytes;
     if (growth < *available)

@@ -110,34 +110,39 @@ def test_snapshot_install_survives_kills(cluster):
     assert any("raft restored" in node.log() for node in c.coordinators)
 
 
-def test_voter_below_disk_reserve_blocks_loads(cluster):
+def test_loads_need_a_majority_with_disk_space(cluster):
     c = cluster(3, 1)
     create_schema(c)
     if shutil.disk_usage(c.top).free > 999 << 30:
         pytest.skip("free space exceeds the largest disk reserve")
-    low_on_space = c.follower()
-    opened = c.load_ok("t", b"1\n", {"label": "opened", "two_phase_commit": "true"})["TxnId"]
-    low_on_space.stop()
-    low_on_space.set_option("disk_reserve_bytes", "1000g")
-    low_on_space.start()
+    opened = c.precommit("t", b"1\n", {"label": "opened"})
+
+    def restart(node, reserve):
+        node.stop()
+        node.set_option("disk_reserve_bytes", reserve)
+        node.start()
 
     def refused():
         response = c.load("t", b"2\n", {"label": f"late-{time.monotonic_ns()}"})
-        return response["Status"] != "Success" and response
+        return response["Status"] != "Success" and response["Message"]
 
-    response = wait_until("loads are refused", refused)
-    assert "space" in response["Message"], response
-    c.commit(opened)
-    # It must not become the leader either.
-    request(c.address(), "POST", f"/api/coordinators/transfer?id={low_on_space.id}")
-    c.leader(other_than=low_on_space)
-    low_on_space.stop()
-    low_on_space.set_option("disk_reserve_bytes", "1m")
-    low_on_space.start()
+    first, second, third = c.coordinators
+    restart(first, "1000g")
+    wait_until("the leader knows", lambda: c.members()[first.id]["disk"] != "free")
+    # It does not stay the leader.
+    request(c.address(), "POST", f"/api/coordinators/transfer?id={first.id}")
+    c.leader(other_than=first)
+    wait_until("loads work", lambda: not refused())
+
+    restart(second, "1000g")
+    names = f"no space left on coordinator 1 ({first.http}), coordinator 2 ({second.http});"
+    wait_until("loads are refused", lambda: names in (refused() or ""))
+    wait_until(f"{third} leads", lambda: c.leader() is third)
+    wait_until("it refuses too", lambda: names in (refused() or ""))
+    assert names in c.sql("CREATE DATABASE e", fails=True)
+    wait_until("commits still work", lambda: c.end_txn(opened, "commit")["status"] == "Success")
+    restart(second, "1m")
     wait_until("loads work again", lambda: not refused())
-    # A dead voter does not block loads.
-    low_on_space.kill()
-    c.load_ok("t", b"3\n", {"label": "without-it"})
 
 
 def remount(disk):

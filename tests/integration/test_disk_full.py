@@ -3,11 +3,14 @@
 """Participants with full disks reject loads with a clear error, keep serving everything else (also
 after kill -9), and accept loads again once space is free."""
 
+import base64
+import itertools
 import os
 import shutil
 
 import pytest
 
+import background
 import faults
 from tide import request, wait_until
 
@@ -181,6 +184,94 @@ def test_one_disk_full(cluster):
     c.wait_repaired()
     c.wait_equal_tablets()
     assert count_rows_at(node, "t") == rows
+
+
+def share_disk(coordinator, participant, size):
+    """Puts both on one small disk, with the default reserves."""
+    for node in (coordinator, participant):
+        node.stop()
+        node.set_option("disk_reserve_bytes", 0)
+    disk = faults.LoopDisk(coordinator, size)
+    disk.add(participant)
+    for node in (coordinator, participant):
+        node.start()
+    return disk
+
+
+def load_random(c, table, label):
+    """Loads 3 MiB that do not compress."""
+    body = b"".join(b"%d,%s\n" % (i, base64.b64encode(os.urandom(30000))) for i in range(100))
+    return c.load(table, body, {"column_separator": ",", "label": label})
+
+
+@pytest.mark.slow
+def test_full_host_does_not_stop_loads(cluster):
+    c = cluster(3, 3, participant=["heartbeat_ms=200"])
+    coordinator, participant = c.coordinators[0], c.participants[0]
+    disk = share_disk(coordinator, participant, 160 * MIB)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.create_table("big", "k INT, v STRING")
+    c.make_leader(coordinator)
+    with background.Loads(c, "t") as loads:
+        # The participant stops long before the coordinator is at risk.
+        for i in itertools.count():
+            assert load_random(c, "big", f"big{i}")["Status"] == "Success" and i < 100
+            if (
+                c.leader().metric("tidegate_replicas_behind") > 0
+                and free_bytes(participant) < 64 * MIB
+            ):
+                break
+        loads.wait_progress()
+        assert free_bytes(participant) > 24 * MIB
+        assert c.members()[coordinator.id]["disk"] == "free"
+        # Another program takes the rest.
+        wait_until(
+            "the others know", lambda: disk.fill() or c.members()[coordinator.id]["disk"] == "full"
+        )
+        c.leader(other_than=coordinator)
+        loads.wait_progress(30)
+        # Deleting the table frees the disk for both nodes.
+        purge(c, "big")
+        wait_until(
+            "the coordinator has space", lambda: c.members()[coordinator.id]["disk"] == "free"
+        )
+        disk.free()
+        loads.wait_progress()
+    assert coordinator.alive() and participant.alive()
+    assert not [r for r in loads.failed.values() if "no space left" in r["Message"]]
+    loads.verify(allow_failed=True)  # an election may abort a load
+    c.wait_repaired()
+    c.wait_equal_states()
+
+
+def test_purge_ends_outage_of_only_host(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=100"])
+    coordinator, participant = c.nodes()
+    disk = share_disk(coordinator, participant, 200 * MIB)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.create_table("big", "k INT, v STRING")
+    for i in itertools.count():
+        if (response := load_random(c, "big", f"big{i}"))["Status"] != "Success":
+            break
+    assert "disk full: no space left on participant 1" in response["Message"]
+
+    def refused():
+        """Another program leaves less than the coordinator's reserve of 16 MiB."""
+        with open(disk.filler, "ab") as file:
+            file.write(bytes(max(0, free_bytes(coordinator) - 10 * MIB)))
+        message = c.load("big", b"1\tx\n")["Message"]
+        return f"no space left on coordinator 1 ({coordinator.http})" in message
+
+    wait_until("the coordinator refuses loads", refused)
+    purge(c, "big")
+    c.load_eventually("t", b"2\n", {"label": "again"})
+    assert c.scan("t") == [["2"]]
+
+
+def purge(c, table):
+    c.sql(f"DROP TABLE {table}", "d")
 
 
 def count_rows_at(node, table):

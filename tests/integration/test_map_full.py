@@ -5,6 +5,8 @@ space freed by PURGE TABLE is reused while the scan is open."""
 
 import http.client
 import os
+import re
+import shutil
 import socket
 from pathlib import Path
 
@@ -146,3 +148,26 @@ def test_full_map_is_reported_and_can_be_raised(cluster):
     c.load_eventually("t", batch(loads, range(KEYS)), {**commas, "label": "after"})
     assert len(c.scan("t")) == (loads + 1) * KEYS
     wait_until("the new limit is reported", lambda: 0 < used_percent() < 20)
+
+
+@pytest.mark.unsanitized  # sanitizers need terabytes of address space
+def test_map_size_follows_disk_and_address_space(cluster):
+    c = cluster(1, 1)
+    node = c.participants[0]
+
+    def maps():
+        text = Path(f"/proc/{node.pid}/maps").read_text()
+        ranges = re.findall(r"^(\w+)-(\w+) .*/data\.mdb$", text, re.MULTILINE)
+        assert len(ranges) == 3
+        return [int(end, 16) - int(begin, 16) for begin, end in ranges]
+
+    assert min(maps()) >= min(2 * shutil.disk_usage(node.data).total, 16 << 40)
+    limited = ("prlimit", f"--as={64 << 30}")
+    node.stop()
+    node.start(prefix=limited)
+    assert 4 << 30 < min(maps()) and sum(maps()) < 33 << 30
+    node.stop()
+    node.set_option("blocks_map_bytes", "256g")
+    node.start(prefix=limited, wait=False)
+    assert node.wait_exit() > 0
+    assert "lower meta_map_bytes and blocks_map_bytes" in node.log()

@@ -81,6 +81,11 @@ class LoopDisk:
         node.set_option("data_dir", node.data)
         self.sync()
 
+    def add(self, node):
+        """Moves another stopped node to the same file system."""
+        node.data = shutil.copytree(node.data, os.path.join(self.path, node.name))
+        node.set_option("data_dir", node.data)
+
     def sync(self):
         subprocess.run(["sync", "--file-system", self.path], check=True)
 

@@ -102,6 +102,7 @@ static void choose_options(struct sim_participant *participant)
     o->publish_timeout_ms = SIM_WAIT_VISIBLE_MS;
     o->meta_map_bytes = 48 << 20;
     o->blocks_map_bytes = 96 << 20;
+    o->disk_reserve_bytes = 256 << 20;
     /* A cache hides corruption and premature deletion of small rowsets. */
     o->cache_bytes = sim_world_chance(world, 500) ? 1 << 20 : 0;
     o->clone_bytes_per_s = o->scrub_bytes_per_s = 0;

@@ -76,8 +76,8 @@ static void guard_recv_entries(struct raft_guard *guard, struct raft_message *me
     /* A log that ends with an entry of the sender's term is a prefix of the sender's log. */
     guard->conflict = args->n_entries > 0 && args->prev_log_index < raft_last_index(raft) &&
                       args->term > guard->appended_term;
-    if (guard->conflict && raft->legacy.snapshot_taking) {
-        /* T1: drop the message. The leader resends the entries. */
+    if (guard->conflict && (raft->legacy.snapshot_taking || guard->disk_is_full)) {
+        /* T1, T3: drop the message. The leader resends the entries. */
         raft_free(args->entries[0].batch);
         raft_free(args->entries);
     } else {

@@ -24,6 +24,7 @@ struct raft_guard {
     unsigned puts;                              /* snapshot writes in flight */
     unsigned truncations;    /* appends in flight that may be preceded by a truncation */
     bool conflict;           /* the message being delivered may truncate the log */
+    bool disk_is_full;       /* set by the owner: there is no space for a copy of a segment */
     raft_term appended_term; /* of the last entry appended since startup, or 0 */
     raft_io_tick_cb tick;
     raft_io_recv_cb recv;

@@ -146,13 +146,14 @@ static void test_disk_status_expires(void **state)
 {
     struct peer_table peers = peers_of(2);
     struct msg_status_reply status = {.coordinator = 3, .wall_us = WALL, .disk = STATUS_DISK_LOW};
+    enum status_disk disk;
 
     (void)state;
-    record_status(&peers, 2, 0, 5);
-    assert_null(peer_table_find_low_disk(&peers, 5));
+    assert_false(peer_table_disk(&peers, 3, 5, &disk));
     peer_table_update(&peers, &status, 5);
-    assert_int_equal(peer_table_find_low_disk(&peers, 5)->id, 3);
-    assert_null(peer_table_find_low_disk(&peers, 6 + PEER_FRESH_MS * 1000));
+    assert_true(peer_table_disk(&peers, 3, 5, &disk));
+    assert_int_equal(disk, STATUS_DISK_LOW);
+    assert_false(peer_table_disk(&peers, 3, 6 + PEER_FRESH_MS * 1000, &disk));
 }
 
 int main(void)

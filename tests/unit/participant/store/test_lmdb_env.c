@@ -49,6 +49,7 @@ static void put_all(void)
 {
     static uint8_t value[VALUE_BYTES];
     struct lmdb_txn txn;
+    memset(value, 'v', sizeof value);
     assert_int_equal(lmdb_txn_write(&env, &txn), 0);
     for (uint8_t i = 0; i < VALUES; i++)
         lmdb_txn_put(&txn, db, slice_of(&i, 1), slice_of(value, sizeof value));
@@ -87,6 +88,46 @@ static void test_freed_pages_usable_after_next_commit(void **state)
     uint64_t last = pages.last;
     put_all();
     assert_true(pages_now().last <= last + 8);
+}
+
+static void check_all(struct lmdb_txn *txn)
+{
+    struct slice value;
+    for (uint8_t i = 0; i < VALUES; i++) {
+        assert_true(lmdb_txn_get(txn, db, slice_of(&i, 1), &value));
+        assert_int_equal(value.len, VALUE_BYTES);
+        assert_null(memchr(value.data, 0, value.len));
+    }
+}
+
+static void test_holes_replace_only_usable_pages(void **state)
+{
+    enum { ALL_BYTES = VALUES * VALUE_BYTES };
+    struct lmdb_txn reader;
+    (void)state;
+    env.is_sparse = true;
+    put_all();
+    assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+    put_all();
+    assert_int_equal(lmdb_env_advance(&env), 0);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    check_all(&reader);
+    lmdb_txn_abort(&reader);
+
+    assert_in_range(lmdb_env_punch_holes(&env, ALL_BYTES / 4), ALL_BYTES / 4, ALL_BYTES / 2 + 4096);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) > ALL_BYTES / 3);
+    assert_int_equal(lmdb_env_punch_holes(&env, MAP_BYTES), 0);
+    const struct lmdb_pages pages = pages_now();
+    assert_true(pages.holes * env.page_bytes > ALL_BYTES / 10 * 9);
+    assert_true(lmdb_pages_on_disk(&pages) < 32);
+
+    /* The holes are reused, and the pages that the last commit freed are kept for the one before. */
+    put_all();
+    assert_true(pages_now().last <= pages.last + 32);
+    assert_true(lmdb_env_punch_holes(&env, MAP_BYTES) < VALUE_BYTES);
+    assert_int_equal(lmdb_txn_read(&env, &reader), 0);
+    check_all(&reader);
+    lmdb_txn_abort(&reader);
 }
 
 static void test_reader_pins_pages(void **state)
@@ -270,6 +311,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_freed_pages_usable_after_next_commit),
+        TEST(test_holes_replace_only_usable_pages),
         TEST(test_reader_pins_pages),
         TEST(test_unwritten_free_pages_are_not_corruption),
         TEST(test_missing_used_page_is_corruption),

@@ -456,6 +456,22 @@ static void test_truncation_during_snapshot(void **state)
     assert_int_equal(raft_last_index(&f.raft), 8);
 }
 
+static void test_truncation_waits_for_space(void **state)
+{
+    (void)state;
+    start_snapshot();
+    drain();
+    append(1, 5, 2, 5);
+    run_until(f.response.last_log_index == 7);
+    f.guard.disk_is_full = true;
+    append(2, 6, 2, 5);
+    assert_false(raft_guard_is_writing(&f.guard));
+    assert_int_equal(raft_last_index(&f.raft), 7);
+    f.guard.disk_is_full = false;
+    append(2, 6, 2, 5); /* the leader's retry */
+    run_until(f.response.last_log_index == 8);
+}
+
 static void test_snapshot_waits_for_truncation(void **state)
 {
     (void)state;
@@ -621,6 +637,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_close_during_snapshot_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_change_during_snapshot_read, setup, teardown),
         cmocka_unit_test_setup_teardown(test_truncation_during_snapshot, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_truncation_waits_for_space, setup, teardown),
         cmocka_unit_test_setup_teardown(test_snapshot_waits_for_truncation, setup, teardown),
         cmocka_unit_test_setup_teardown(test_close_during_truncation_and_install, setup, teardown),
         cmocka_unit_test_setup_teardown(test_append_before_snapshot, setup, teardown),

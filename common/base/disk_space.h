@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The size of a file system, and the space that nodes leave free on it by default. */
+#ifndef TG_COMMON_BASE_DISK_SPACE_H
+#define TG_COMMON_BASE_DISK_SPACE_H
+
+#include <stdint.h>
+
+/* Of the file system that holds `dir`; 0 if unknown. */
+uint64_t disk_total_bytes(const char *dir);
+
+/* A participant's reserve is four times a coordinator's, so on a shared disk it stops writing first, and
+ * not even its deletions take the last quarter of the coordinator's (see participant/store/disk_reserve.h). */
+uint64_t disk_coordinator_reserve(uint64_t total_bytes);
+uint64_t disk_participant_reserve(uint64_t total_bytes);
+
+#endif
