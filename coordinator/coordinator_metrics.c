@@ -56,14 +56,35 @@ static void count_tablets(struct coordinator *c, bool leads)
         c->counted = c->counting;
 }
 
+static void update_alarms(struct coordinator *c, const struct raft_node_stats *raft)
+{
+    struct dispatch *dispatch = &c->core.dispatch;
+    const uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
+
+    if (now_ms < c->vitals_due_ms || dispatch->txns == NULL)
+        return;
+    const struct txn_manager_stats loads = txn_manager_stats(dispatch->txns);
+    struct vital_signs signs = {.snapshots_refused = raft->snapshots_refused,
+                                .delayed_loads = loads.delayed + loads.refused,
+                                .archive_failures = c->core.context.counters.archive_failures,
+                                .mismatches = c->core.context.counters.mismatches,
+                                .term = raft->term,
+                                .longest_turn_us = loop_longest_turn_us(c->loop),
+                                .disk_free_bytes = raft->disk_free_bytes,
+                                .disk_reserve_bytes = raft->disk_reserve_bytes};
+    vital_signs_read_metrics(&signs, clock_wall_us(dispatch->clock));
+    dispatch->alarms = vitals_update(&c->vitals, &signs, now_ms);
+    c->vitals_due_ms = now_ms + 1000;
+}
+
 void coordinator_metrics_tick(struct coordinator *c)
 {
     struct raft_node_stats raft;
 
-    if (c->count_next == 0)
-        return;
     raft_node_stats(c->raft, &raft);
-    count_tablets(c, raft.is_leader);
+    update_alarms(c, &raft);
+    if (c->count_next != 0)
+        count_tablets(c, raft.is_leader);
 }
 
 static void set_health_metrics(const struct coordinator *c, const struct state *state, bool leads)

@@ -3,6 +3,7 @@
 #ifndef TG_COORDINATOR_COORDINATOR_PARTS_H
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
+#include "common/base/vitals.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
@@ -58,6 +59,8 @@ struct coordinator {
     struct loop_timer *tick;
     struct tablet_counts counted, counting; /* by the last complete pass, and the current one */
     table_id count_next; /* where the current pass continues; 0 if there is none */
+    struct vitals vitals;
+    uint64_t vitals_due_ms;
 
     bool stopping;
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */
@@ -69,7 +72,7 @@ struct coordinator {
 
 /* coordinator_metrics.c: runs on the loop before each GET /metrics, so it must not block. */
 void coordinator_metrics_refresh(void *coordinator);
-/* Continues the count of tablets that a refresh could not finish, if any. */
+/* Updates the alarms, and continues the count of tablets that a refresh could not finish, if any. */
 void coordinator_metrics_tick(struct coordinator *c);
 /* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);

@@ -63,6 +63,8 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     }
     message->disk_free_bytes += atomic_load(&core->heartbeat.reusable_bytes);
     atomic_store(&core->heartbeat.disk_free_bytes, message->disk_free_bytes);
+    message->disk_reserve_bytes = core->heartbeat.disk_reserve_bytes;
+    message->alarms = atomic_load(&core->heartbeat.alarms);
     if (err == 0)
         compactor_report(core->compactor, message);
     indexer_report(core->indexer, message);
@@ -195,6 +197,7 @@ static int open_store(struct participant_core *core, struct tg_errmsg *msg)
     struct store_options options = participant_store_options(core->env.options);
 
     options.memory = core->env.memory;
+    core->heartbeat.disk_reserve_bytes = options.disk_reserve_bytes;
     int err = store_open(core->env.options->data_dir, &options, &core->store, msg);
     if (err == 0) {
         static const char *const entries[] = {"lock",         "reserve",        "meta",

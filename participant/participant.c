@@ -17,6 +17,7 @@
 #include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
+#include "common/base/vitals.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
@@ -29,7 +30,7 @@
 #include "participant/task/kafka/kafka_source.h"
 #include "participant/task/object/object_source.h"
 
-enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_CHECK_MS = 1000 };
+enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CHECK_MS = 1000 };
 
 struct participant {
     const struct participant_options *options;
@@ -49,8 +50,9 @@ struct participant {
     struct api api;
     struct api_load load;
     struct user_sync user_sync;
+    struct vitals vitals;
     struct clock_watch clock_watch;
-    struct loop_timer *clock_timer;
+    struct loop_timer *check_timer;
     struct loop_work closing;
     int status;
 };
@@ -93,15 +95,40 @@ static void fenced(void *data, int err, const char *reason)
 }
 
 /* Only displayed times depend on the wall clock, so a jump is just logged. */
-static void check_clock(void *data)
+static void check_clock(struct participant *p)
 {
-    struct participant *p = data;
     struct clock *clock = clock_system();
     int64_t jump =
         clock_watch_sample(&p->clock_watch, clock_wall_us(clock), clock_monotonic_us(clock));
 
     if (jump != 0)
         log_warn("participant", "clock jumped ms=%" PRId64, jump / 1000);
+}
+
+static void update_alarms(struct participant *p)
+{
+    struct compactor_stats compaction;
+    struct scrubber_state scrub;
+
+    compactor_stats(p->core.compactor, &compaction);
+    scrubber_get_state(p->core.scrubber, &scrub);
+    struct vital_signs signs = {.compaction_failures = compaction.failures,
+                                .corruptions = scrub.corrupt,
+                                .longest_turn_us = loop_longest_turn_us(p->loop),
+                                .disk_free_bytes = atomic_load(&p->core.heartbeat.disk_free_bytes),
+                                .map_used_percent =
+                                    atomic_load(&p->core.heartbeat.map_used_percent)};
+    if (signs.disk_free_bytes > 0) /* otherwise it has not been measured */
+        signs.disk_reserve_bytes = p->core.heartbeat.disk_reserve_bytes;
+    vital_signs_read_metrics(&signs, clock_wall_us(clock_system()));
+    atomic_store(&p->core.heartbeat.alarms,
+                 vitals_update(&p->vitals, &signs, clock_monotonic_ms(clock_system())));
+}
+
+static void check_self(void *data)
+{
+    check_clock(data);
+    update_alarms(data);
 }
 
 /* ---- startup ---- */
@@ -444,8 +471,8 @@ static void stop(void *data)
 
     if (participant_core_is_stopping(&p->core))
         return;
-    loop_timer_close(p->clock_timer);
-    p->clock_timer = NULL;
+    loop_timer_close(p->check_timer);
+    p->check_timer = NULL;
     log_info("participant", "stopping");
     task_service_stop(p->tasks);
     sql_service_stop(p->sql);
@@ -500,8 +527,8 @@ int participant_run(const struct participant_options *options)
                   log_quote(msg.text));
         return 1; /* nothing was served, so no cleanup is needed */
     }
-    p.clock_timer = loop_timer_open(p.loop, check_clock, &p);
-    loop_timer_start(p.clock_timer, CLOCK_CHECK_MS, CLOCK_CHECK_MS);
+    p.check_timer = loop_timer_open(p.loop, check_self, &p);
+    loop_timer_start(p.check_timer, CHECK_MS, CHECK_MS);
     loop_run(p.loop);
     close_rest(&p);
     log_info("participant", "stopped");

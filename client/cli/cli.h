@@ -7,6 +7,7 @@
 #include "common/operation/operation.h"
 
 int cli_cluster(int argc, char **argv);
+int cli_status(int argc, char **argv);
 int cli_cert(int argc, char **argv);
 int cli_coordinator(int argc, char **argv);
 int cli_node(int argc, char **argv);

@@ -26,6 +26,8 @@ static void print_list(const struct json_value *data)
            "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "DISK");
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &member)) {
+        const struct slice disk = member_text(member, "disk");
+
         printf("%-4" PRIu64, client_json_uint(member, "id"));
         print_text(member, "http", width);
         print_text(member, "standing", 9);
@@ -35,9 +37,70 @@ static void print_list(const struct json_value *data)
                json_value_bool(json_value_get(member, "leads")) ? "yes" : "-",
                client_json_uint(member, "log_index"));
         print_text(member, "clock_ahead_us", 16);
-        print_text(member, "disk", 7);
-        putchar('\n');
+        printf(" %s\n", slice_equal_str(disk, "free")      ? "ok"
+                        : slice_equal_str(disk, "reserve") ? "low"
+                                                           : "full");
     }
+}
+
+/* The coordinators of GET /api/cluster, which needs no leader. */
+static void print_local_list(const struct json_value *members)
+{
+    const int width = table_column_width(members, "http", 21);
+    const struct json_value *member;
+    struct json_iter iter;
+
+    printf("%-4s %-*s %-6s %-8s %-14s %s\n", "ID", width, "HTTP", "ALIVE", "TERM", "APPLIED INDEX",
+           "DISK");
+    for (json_iter_init(&iter, members); json_iter_element(&iter, &member);) {
+        printf("%-4" PRIu64, client_json_uint(member, "id"));
+        print_text(member, "http", width);
+        if (!json_value_bool(json_value_get(member, "alive")))
+            puts(" no");
+        else
+            printf(" %-6s %-8.*s %-14.*s %s\n", "yes", MEMBER(member, "term"),
+                   MEMBER(member, "applied_index"),
+                   json_value_bool(json_value_get(member, "disk_full")) ? "low" : "ok");
+    }
+}
+
+/* Whether there is a leader, or an election that is worth waiting for. */
+static bool may_have_leader(const struct json_value *members)
+{
+    const struct json_value *member;
+    struct json_iter iter;
+    unsigned count = 0, alive = 0;
+
+    for (json_iter_init(&iter, members); json_iter_element(&iter, &member); count++) {
+        if (json_value_bool(json_value_get(member, "leads")))
+            return true;
+        alive += json_value_bool(json_value_get(member, "alive"));
+    }
+    return 2 * alive > count;
+}
+
+static int list(struct client *client)
+{
+    struct tg_errmsg msg = {{0}};
+    struct json_doc *local = NULL, *doc = NULL;
+    const struct json_value *data = NULL;
+
+    if (client_call(client, "GET", "/api/cluster", &local, &data, &msg) != 0) {
+        json_doc_close(local);
+        return cli_failed(&msg);
+    }
+    const struct json_value *members = json_value_get(data, "coordinators");
+    const int err =
+        may_have_leader(members)
+            ? coordinator_admin(client, "list", NULL, &doc, &data, &msg)
+            : tg_fail(&msg, TG_QUORUM, "there is no leader; start a majority of the coordinators");
+    if (err == 0)
+        print_list(data);
+    else if (err == TG_QUORUM || err == TG_REFUSED)
+        print_local_list(members);
+    json_doc_close(doc);
+    json_doc_close(local);
+    return err == 0 ? CLI_OK : cli_failed(&msg);
 }
 
 static int run(struct client *client, const char *verb, const char *id, uint64_t wait_s)
@@ -49,8 +112,6 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
 
     uint64_t leader = err == 0 ? client_json_uint(data, "leader") : 0;
 
-    if (err == 0 && strcmp(verb, "list") == 0)
-        print_list(data);
     json_doc_close(doc);
     if (err == 0)
         err = coordinator_admin_wait(client, verb, id, leader, wait_s * 1000, &msg);
@@ -103,7 +164,7 @@ int cli_coordinator(int argc, char **argv)
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
-    rc = run(client, verb, id, connect.timeout_s);
+    rc = strcmp(verb, "list") == 0 ? list(client) : run(client, verb, id, connect.timeout_s);
     client_close(client);
     return rc;
 }

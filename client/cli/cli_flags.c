@@ -2,7 +2,9 @@
 /* Flag parsing for the subcommands. */
 #include "client/cli/cli_flags.h"
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/secret.h"
+#include "common/base/time_text.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -60,6 +62,25 @@ static const struct cli_flag *find_letter(const struct cli_usage *usage, char le
     return NULL;
 }
 
+/* Returns `text` unless it is a relative time. The result lasts as long as argv. */
+static const char *absolute_time(const char *text, size_t flag_index)
+{
+    static char times[CLI_FLAGS_MAX][TIME_TEXT_SIZE];
+    static const char units[] = "smhd";
+    static const uint64_t unit_s[] = {1, 60, 3600, 86400};
+    const char *number = text + (text[0] == '-');
+    const size_t digits = strspn(number, "0123456789");
+    const char *unit = number[digits] != '\0' ? strchr(units, number[digits]) : NULL;
+
+    if (digits == 0 || digits > 8 || unit == NULL ||
+        (number[digits + 1] != '\0' && strcmp(number + digits + 1, " ago") != 0))
+        return text;
+    const uint64_t ago_us = strtoull(number, NULL, 10) * unit_s[unit - units] * 1000000;
+    const uint64_t now_us = clock_wall_us(clock_system());
+    time_text_print(now_us > ago_us ? now_us - ago_us : 0, times[flag_index]);
+    return times[flag_index];
+}
+
 static int set(const struct cli_usage *usage, const struct cli_flag *flag, const char *value)
 {
     struct string_list *list = flag->into;
@@ -67,12 +88,14 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
 
     switch (flag->kind) {
     case CLI_TEXT:
+    case CLI_TIME:
         /* These come from an unset variable, or from a command that printed several results. */
         if (value[strspn(value, " \t")] == '\0')
             return cli_usage_error(usage, "--%s is empty; give it a value or omit it", flag->name);
         if (strpbrk(value, "\r\n") != NULL)
             return cli_usage_error(usage, "--%s must be one line", flag->name);
-        *(const char **)flag->into = value;
+        *(const char **)flag->into =
+            flag->kind == CLI_TIME ? absolute_time(value, (size_t)(flag - usage->flags)) : value;
         return CLI_OK;
     case CLI_ANY_TEXT:
         *(const char **)flag->into = value;

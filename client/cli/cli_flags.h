@@ -12,6 +12,7 @@
 enum cli_flag_kind {
     CLI_TEXT,     /* const char **; one line that is not blank */
     CLI_ANY_TEXT, /* const char ** */
+    CLI_TIME,     /* like CLI_TEXT, but "10m", "-10m" or "10m ago" becomes that time in RFC 3339 */
     CLI_SECRET,   /* char[max]; the value is overwritten in argv */
     CLI_UINT,     /* uint64_t *, up to max */
     CLI_BOOL,     /* bool *, takes no value */

@@ -299,7 +299,9 @@ static void add_flags(struct request *request, const struct operation *op)
         TG_CHECK(++request->parameter_count < CLI_FLAGS_MAX);
         request->flags[i] =
             (struct cli_flag){.name = op_spell(p, OP_FLAGS, request->given[i].name) + strlen("--"),
-                              .kind = p->type == OP_SWITCH ? CLI_BOOL : CLI_TEXT,
+                              .kind = p->type == OP_SWITCH ? CLI_BOOL
+                                      : p->type == OP_TIME ? CLI_TIME
+                                                           : CLI_TEXT,
                               .into = p->type == OP_SWITCH ? (void *)&request->given[i].is_set
                                                            : &request->given[i].text,
                               .value = p->flag.value,

@@ -48,16 +48,16 @@ struct read_flags {
 #define POINT_FLAGS(read)                                                                         \
     {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},                    \
     {"savepoint", 0, CLI_TEXT, &(read).savepoint, 0, "NAME", "as of that savepoint"},             \
-    {"as-of", 'a', CLI_TEXT, &(read).as_of, 0, "TIME",                                            \
-     "as of that time: microseconds since the epoch, or 2026-01-31T12:00:00+01:00"},              \
+    {"as-of", 'a', CLI_TIME, &(read).as_of, 0, "TIME",                                            \
+     "as of that time: 2026-01-31T12:00:00+01:00, microseconds, or 10m ago (s, m, h, d)"},       \
     {"deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted"},  \
     {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},      \
     {"key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"}
 /* clang-format on */
 
 #define FEED_FLAGS(read)                                                                      \
-    {"after", 0, CLI_TEXT, &(read).after, 0, "BOUND", "version or time (default earliest)"},  \
-        {"until", 0, CLI_TEXT, &(read).until, 0, "BOUND", "version or time (default now)"},   \
+    {"after", 0, CLI_TIME, &(read).after, 0, "BOUND", "version or time (default earliest)"},  \
+        {"until", 0, CLI_TIME, &(read).until, 0, "BOUND", "version or time (default now)"},   \
         {"token", 0, CLI_TEXT, &(read).token, 0, "TEXT", "resume from a continuation token"}, \
     {                                                                                         \
         "before", 0, CLI_BOOL, &(read).before, 0, NULL, "also print the old row of an update" \

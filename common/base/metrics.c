@@ -189,6 +189,29 @@ int64_t metric_value(const struct metric *metric)
     return atomic_load_explicit(&metric->value, memory_order_relaxed);
 }
 
+struct metrics_summary metrics_summarize(const char *name, const char *labels, uint64_t bound)
+{
+    struct metrics_summary summary = {.min = INT64_MAX};
+
+    for (size_t i = 0, count = atomic_load(&slot_count); i < count; i++) {
+        const struct metric *metric = slots[i];
+
+        if (strcmp(metric->name, name) != 0 ||
+            (labels != NULL && strcmp(metric->labels, labels) != 0))
+            continue;
+        const int64_t value = metric_value(metric);
+        uint64_t below = 0;
+        summary.sum += value;
+        summary.min = value < summary.min ? value : summary.min;
+        if (metric->buckets == NULL)
+            continue;
+        for (size_t b = 0; b < metric->buckets->count && metric->buckets->bounds[b] <= bound; b++)
+            below += atomic_load_explicit(&metric->in_bucket[b], memory_order_relaxed);
+        summary.above += (uint64_t)value > below ? (uint64_t)value - below : 0;
+    }
+    return summary;
+}
+
 /* The name with its labels; extra is one more label or "". */
 static void print_name(const struct metric *metric, const char *suffix, const char *extra,
                        struct buf *out)

@@ -61,6 +61,14 @@ void metrics_set_counter(const char *name, const char *help, uint64_t total);
 /* A counter's or gauge's value; a histogram's number of observations. */
 int64_t metric_value(const struct metric *metric);
 
+struct metrics_summary {
+    int64_t sum;    /* of the metric_value()s */
+    int64_t min;    /* likewise; INT64_MAX if there is none */
+    uint64_t above; /* observations greater than `bound`, which must be that of a bucket */
+};
+/* Summarizes the series of that name. If `labels` is not NULL, only that with these labels, as printed. */
+struct metrics_summary metrics_summarize(const char *name, const char *labels, uint64_t bound);
+
 /* Appends all metrics, grouped by name, in registration order. */
 void metrics_print(struct buf *out);
 

@@ -85,7 +85,9 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     F(ADDED(UINT(uint64_t)), read_epoch)                                                  \
     F(ADDED(LIST(RECORD(read_pin), pin_count, HEARTBEAT_PINS_MAX)), pins)                 \
     /* The state of the replicas in `tablets`, in any order. */                           \
-    F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)
+    F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
+    F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
+    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/vitals.h */
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \

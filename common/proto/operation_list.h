@@ -92,7 +92,7 @@ OPERATION(RESTORE, 19, step, op_restore, .level = 1, .need = PRIV_LOAD | PRIV_AL
         {"savepoint", "SAVEPOINT", OP_TEXT, .max = NAME_BYTES - 1, .rule = OP_ONE_OF,
          .flag = {"NAME", "the version of this savepoint"}},
         {"as_of", "TIME", OP_TIME, .rule = OP_ONE_OF,
-         .flag = {"TIME", "the version at this RFC 3339 time"}},
+         .flag = {"TIME", "the version at this RFC 3339 time, or as of 10m ago (s, m, h, d)"}},
         {"if_version", "IF_VERSION", VERSION_NUMBER,
          .flag = {"N", "fail unless this is the latest version"}},
         {"force", "FORCE", OP_SWITCH,
@@ -390,6 +390,14 @@ OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .level = 1, .need = PRIV_AD
     .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
 
 /* ---- Statements of Doris, with its names for the columns ---- */
+
+/* GET /api/status also works without a leader, so it has a route of its own. */
+OPERATION(STATUS, 80, lister, op_status, .level = 2, .need = NEED_LOGIN,
+    .sql = {.keywords = "SHOW CLUSTER STATUS", .operands = ""},
+    .columns = {
+        {"Problem", NULL, RESULT_TEXT}, {"Severity", NULL, RESULT_TEXT},
+        {"Tables", NULL, RESULT_TEXT}, {"Nodes", NULL, RESULT_TEXT}, {"Reason", NULL, RESULT_TEXT},
+        {"Action", NULL, RESULT_TEXT}})
 
 OPERATION(SHOW_BACKENDS, 28, lister, op_show_backends, .level = 1, .need = NEED_LOGIN,
     .sql = {.keywords = "SHOW BACKENDS", .operands = ""},

@@ -112,6 +112,12 @@ static void get_cluster(void *ctx, struct http_exchange *exchange, const struct 
     api_cluster(request);
 }
 
+static void get_status(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    (void)params;
+    api_status(api_request_accept(ctx, exchange));
+}
+
 /* ---- statements ---- */
 
 static void post_query(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -243,6 +249,7 @@ static const struct http_route routes[] = {
     {"GET", "/api/health", get_health, HTTP_ANY_BODY, NEED_NOTHING},
     {"GET", "/api/backends", api_backends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
     {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY, NEED_LOGIN | DORIS},
+    {"GET", "/api/status", get_status, HTTP_NO_BODY, NEED_LOGIN},
     {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY, PRIV_ADMIN},
     {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY,
      PRIV_SELECT | VERSIONED | DORIS},

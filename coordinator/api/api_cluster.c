@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /api/cluster. It also works without a leader; "cluster" is then null. */
+/* GET /api/cluster and /api/status. Both also work without a leader; "cluster" is then null. */
 #include "coordinator/api/api_cluster.h"
 
 #include <stdlib.h>
@@ -9,6 +9,8 @@
 #include "common/base/json.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_status.h"
+#include "coordinator/status/status_report.h"
+#include "coordinator/status/status_source.h"
 
 enum { CLUSTER_STATUS_MS = 500, CLUSTER_LEADER_MS = 1500 };
 
@@ -43,6 +45,8 @@ static void print_coordinator(const struct dispatch_peer *peer, const struct sta
         json_member_uint(out, "term", probe->status.term);
         json_member_uint(out, "applied_index", probe->status.applied_index);
         json_member_str(out, "cluster_uuid", probe->status.cluster_uuid);
+        json_member_bool(out, "disk_full", probe->status.disk != STATUS_DISK_OK);
+        json_member_uint(out, "disk_free_bytes", probe->status.disk_free_bytes);
     }
     json_writer_object_end(out);
 }
@@ -151,4 +155,45 @@ void api_cluster(struct api_request *request)
     msg_query_encode(&message, &header);
     leader_client_call(link->client, MSG_QUERY, &header, CLUSTER_LEADER_MS, CLUSTER_LEADER_MS,
                        on_cluster, gather);
+}
+
+static void respond_local_status(struct api_request *request)
+{
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    json_writer_init(&out, &json, 0);
+    status_print(status_source_facts(request->frontend->link->dispatch->status),
+                 &frontend_state(request->frontend)->users, request->user.user, &out);
+    api_respond_json(request, &json);
+}
+
+static void on_leader_status(void *data, const struct rpc_reply *response)
+{
+    struct api_request *request = data;
+    struct msg_query_reply reply = {0};
+    const bool is_wanted = request->exchange != NULL;
+
+    if (is_wanted && response->err == 0 && msg_query_reply_decode(response->header, &reply) == 0)
+        api_respond_data(request, buf_slice(&reply.data));
+    else if (is_wanted && request->frontend->link->dispatch->status != NULL)
+        respond_local_status(request);
+    else if (is_wanted)
+        api_respond_failure(request, TG_CLOSED, "this coordinator is stopping");
+    msg_query_reply_close(&reply);
+    api_request_unref(request);
+}
+
+void api_status(struct api_request *request)
+{
+    struct msg_query message = {.kind = QUERY_STATUS};
+    struct buf header = BUF_INIT;
+
+    if (!api_request_check_params(request) ||
+        !api_request_copy_name(request, message.user, sizeof message.user, request->user.user))
+        return;
+    api_request_ref(request);
+    msg_query_encode(&message, &header);
+    leader_client_call(request->frontend->link->client, MSG_QUERY, &header, CLUSTER_LEADER_MS,
+                       CLUSTER_LEADER_MS, on_leader_status, request);
 }

@@ -6,5 +6,7 @@
 #include "coordinator/api/api_request.h"
 
 void api_cluster(struct api_request *request);
+/* GET /api/status: the leader's answer, or else this coordinator's. */
+void api_status(struct api_request *request);
 
 #endif

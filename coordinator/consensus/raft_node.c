@@ -673,4 +673,5 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->disk = node->local_disk;
     stats->stalls = node->stalls;
     stats->disk_free_bytes = node->disk_free_bytes;
+    stats->disk_reserve_bytes = node->options.disk_reserve_bytes;
 }

@@ -94,7 +94,7 @@ struct raft_node_stats {
     uint64_t append_ms;      /* age of the oldest local log write in flight, or 0 */
     enum proposer_disk disk; /* local disk */
     uint64_t stalls;         /* event loop stalls longer than a heartbeat */
-    uint64_t disk_free_bytes;
+    uint64_t disk_free_bytes, disk_reserve_bytes;
 };
 void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats);
 

@@ -111,6 +111,8 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
     dispatch->members = members_calls_open(env->consensus, env->network, env->clock,
                                            core->options.self, &core->peers.table);
     dispatch->txns = txn_manager_open(env->consensus, &core->health, env->archive, env->clock);
+    core->status = (struct status_source){.context = &core->context, .jobs = &dispatch->jobs};
+    dispatch->status = &core->status;
     core_peers_open(core);
     core->running = true;
 }
@@ -118,6 +120,7 @@ void coordinator_core_open(struct coordinator_core *core, const struct coordinat
 void coordinator_core_stop(struct coordinator_core *core)
 {
     core->running = false;
+    core->dispatch.status = NULL;
     query_waits_end(&core->waits);
     each_daemon(core, daemon_close);
     memset(core->daemons, 0, sizeof core->daemons);
@@ -130,6 +133,7 @@ void coordinator_core_close(struct coordinator_core *core)
 {
     TG_CHECK(!core->running);
     members_calls_close(core->dispatch.members);
+    status_source_close(&core->status);
     health_close(&core->health);
 }
 
@@ -203,6 +207,10 @@ void coordinator_core_tick(struct coordinator_core *core)
         core_peers_refresh(core); /* may stop the core */
     if (!core->running)
         return;
+    core->status.disk = core->dispatch.disk;
+    core->status.disk_free_bytes = core->dispatch.disk_free_bytes;
+    core->status.alarms = core->dispatch.alarms;
+    status_source_tick(&core->status);
     core_peers_tick(core);
     each_daemon(core, daemon_tick);
     run_waits(core);

@@ -18,6 +18,7 @@
 #include "coordinator/daemon/daemon.h"
 #include "coordinator/health/peer_watch.h"
 #include "coordinator/rpc/dispatch.h"
+#include "coordinator/status/status_source.h"
 
 enum { COORDINATOR_TICK_MS = 50, COORDINATOR_DAEMONS_MAX = 24 };
 
@@ -45,7 +46,7 @@ struct coordinator_env {
 };
 
 /* Must not move after init. The owner may read it, and sets the fields of `dispatch` that describe the
- * process: workers, in_cluster, the disk and mysql_port. */
+ * process: workers, in_cluster, the disk, alarms and mysql_port. */
 struct coordinator_core {
     struct coordinator_core_options options;
     struct coordinator_env env;
@@ -56,6 +57,7 @@ struct coordinator_core {
     struct query_growth growth;
     struct daemon_context context;
     struct daemon *daemons[COORDINATOR_DAEMONS_MAX]; /* ends with NULL */
+    struct status_source status;
     struct clock_watch clock_watch;
     uint64_t leader_seen; /* last leader logged */
 

@@ -141,6 +141,8 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     bool was_low = is_disk_low(node);
     node->disk_free_bytes = message->disk_free_bytes;
     node->disk_total_bytes = message->disk_total_bytes;
+    node->disk_reserve_bytes = message->disk_reserve_bytes;
+    node->alarms = message->alarms;
     if (!was_low && is_disk_low(node))
         log_warn("moves", "target_excluded node=%u reason=%s", node->node, log_quote(DISK_LOW));
     return 0;

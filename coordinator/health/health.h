@@ -35,6 +35,8 @@ struct health_node {
     table_id offered;    /* the last table that it was asked to rebucket */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
+    uint64_t disk_reserve_bytes; /* 0 if it does not say */
+    uint32_t alarms;
     uint64_t excluded_until_ms; /* receives no new replicas until then */
     uint64_t exclusion_ms;      /* length of the last exclusion; 0 after a successful repair */
     char exclusion_reason[HEALTH_REASON_BYTES];

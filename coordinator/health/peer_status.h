@@ -35,6 +35,7 @@ struct peer_status {
     uint64_t applied_us; /* the timestamp of its state */
     enum status_disk disk;
     uint64_t disk_free_bytes;
+    uint32_t alarms;
     uint16_t mysql_port;
     uint32_t feature_level;
 };

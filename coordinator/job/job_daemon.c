@@ -164,6 +164,24 @@ const struct daemon_type job_daemon = {
 
 enum series { ROWS, ERROR_ROWS, FAILURES, LAG, RETRYING, PAUSED, SERIES_COUNT };
 
+uint64_t job_total_lag(const struct load_job *job, const struct job_planner *planner)
+{
+    uint64_t total = 0;
+
+    for (uint32_t i = 0; i < job->cursor_count; i++) {
+        const int64_t lag = job_planner_lag(planner, &job->cursors[i]);
+        total += (uint64_t)MAX(lag, 0);
+    }
+    return total;
+}
+
+bool job_failed_recently(const struct load_job *ended, uint64_t elapsed_ms)
+{
+    enum { RECENT_MS = 3600 * 1000 };
+
+    return ended->failed && elapsed_ms < ended->changed_elapsed_ms + RECENT_MS;
+}
+
 static uint64_t measure(enum series series, const struct load_job *job,
                         const struct job_planner *planner)
 {
@@ -173,11 +191,7 @@ static uint64_t measure(enum series series, const struct load_job *job,
                          [RETRYING] = planner->error[0] != '\0',
                          [PAUSED] = job->failed};
 
-    for (uint32_t i = 0; series == LAG && i < job->cursor_count; i++) {
-        const int64_t lag = job_planner_lag(planner, &job->cursors[i]);
-        values[LAG] += (uint64_t)MAX(lag, 0);
-    }
-    return values[series];
+    return series == LAG ? job_total_lag(job, planner) : values[series];
 }
 
 static void print_header(const char *name, const char *type, const char *help, struct buf *out)
@@ -187,7 +201,6 @@ static void print_header(const char *name, const char *type, const char *help, s
 
 void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
 {
-    enum { RECENT_MS = 3600 * 1000 };
     static const struct {
         const char *name, *type, *help;
     } table[] = {
@@ -216,8 +229,7 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     for (uint32_t i = 0; i < jobs->count; i++)
         running += jobs->list[i].kind == BROKER_LOAD;
     for (uint32_t i = 0; i < jobs->ended_count; i++)
-        failed +=
-            jobs->ended[i].failed && elapsed_ms < jobs->ended[i].changed_elapsed_ms + RECENT_MS;
+        failed += job_failed_recently(&jobs->ended[i], elapsed_ms);
     print_header("tidegate_broker_loads", "gauge", "Broker Loads that are pending or loading", out);
     buf_printf(out, "tidegate_broker_loads %u\n", running);
     print_header("tidegate_load_jobs_failed", "gauge",

@@ -166,9 +166,9 @@ static int start(struct query_call *call, const struct msg_query *message, struc
         query_list(call, query_list_information);
     } else if (kind == QUERY_USERS) {
         query_poll_users(call, &message->poll);
-    } else if (kind == QUERY_HEALTH) {
-        /* It needs no login, and a barrier would write to the log. Liveness is not in the log. */
-        call->print = query_print_health;
+    } else if (kind == QUERY_HEALTH || kind == QUERY_STATUS) {
+        /* A barrier would write to the log, which may be what fails. Liveness is not in the log. */
+        call->print = kind == QUERY_HEALTH ? query_print_health : query_print_status;
         query_finish(call);
     } else if (kind == QUERY_CANCEL) {
         query_search_label(call, cancel);

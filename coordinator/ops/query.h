@@ -29,6 +29,8 @@ struct query_growth {
     uint64_t in_flight;
 };
 
+struct status_source;
+
 struct query_context {
     struct consensus *consensus;
     const struct health *health;
@@ -44,6 +46,7 @@ struct query_context {
     const struct daemon *repairs, *publisher; /* if NULL, query_declare_lost fails */
     const struct peer_table *peers;           /* may be NULL */
     struct daemon *const *jobs;               /* may be NULL, and *jobs becomes NULL at shutdown */
+    struct status_source *status;             /* if NULL, QUERY_STATUS fails */
 };
 
 /* Called exactly once, possibly before query_run returns. On success, header is an encoded

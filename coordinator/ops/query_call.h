@@ -179,6 +179,7 @@ query_printer query_print_schema;
 query_printer query_print_count;
 query_printer query_print_health;
 query_printer query_print_cluster;
+query_printer query_print_status;
 
 query_lister query_list_grants;
 query_lister query_list_jobs;

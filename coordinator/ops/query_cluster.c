@@ -1,6 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/health and the leader's part of /api/cluster. */
+/* /api/health, the status, and the leader's part of /api/cluster. */
 #include "coordinator/ops/query_call.h"
+#include "coordinator/status/status_report.h"
+#include "coordinator/status/status_source.h"
+
+int query_print_status(const struct query_call *call, struct json_writer *out,
+                       struct tg_errmsg *msg)
+{
+    if (call->context.status == NULL)
+        return tg_fail(msg, TG_UNSUPPORTED, "this coordinator has no status");
+    status_print(status_source_facts(call->context.status), &query_state(call)->users, call->user,
+                 out);
+    return 0;
+}
+
+int op_status(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    if (call->context.status == NULL)
+        return tg_fail(msg, TG_UNSUPPORTED, "this coordinator has no status");
+    status_list(status_source_facts(call->context.status), &query_state(call)->users, call->user,
+                out);
+    return 0;
+}
 
 static bool is_alive(const struct query_call *call, const struct participant_info *participant)
 {

@@ -2,6 +2,7 @@
 /* /api/_tables: the size and replica health of each table. _replication: the number of its replicas. */
 #include <string.h>
 
+#include "coordinator/health/table_health.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/replication.h"
 
@@ -40,8 +41,11 @@ static void print_replicas(const struct query_call *call, const struct table *ta
 }
 
 static void print_table(const struct query_call *call, const struct database *db,
-                        const struct table *table, struct json_writer *out)
+                        const struct table *table, const struct participant_sets *sets,
+                        struct json_writer *out)
 {
+    const struct table_health health = table_health_of(table, sets);
+
     json_writer_object(out);
     json_member_str(out, "db", db->name);
     json_member_str(out, "table", table->name);
@@ -53,12 +57,16 @@ static void print_table(const struct query_call *call, const struct database *db
     json_member_uint(out, "tablets", table->tablet_count);
     json_member_uint(out, "replication", table->replication);
     print_replicas(call, table, out);
+    json_member_uint(out, "tablets_without_quorum", health.without_quorum.tablets);
+    json_member_uint(out, "tablets_unreadable", health.unreadable.tablets);
     json_writer_object_end(out);
 }
 
 int op_tables(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct catalog *catalog = &query_state(call)->catalog;
+    const struct participant_sets sets = participant_sets_of(
+        call->context.health, &query_state(call)->participants, query_now_ms(call));
     uint64_t count = 0;
 
     json_writer_object(out);
@@ -70,7 +78,7 @@ int op_tables(const struct query_call *call, struct json_writer *out, struct tg_
             bool wanted = call->table[0] == '\0' || strcmp(call->table, table->name) == 0;
 
             if (wanted && query_may_see(call, db->name, table->name) && count++ < QUERY_ROWS_MAX)
-                print_table(call, db, table, out);
+                print_table(call, db, table, &sets, out);
         }
     }
     json_writer_array_end(out);

@@ -75,6 +75,7 @@ static void handle_status(struct dispatch_request *request)
     reply->wall_us = clock_wall_us(dispatch->clock);
     reply->disk = dispatch->disk;
     reply->disk_free_bytes = dispatch->disk_free_bytes;
+    reply->alarms = dispatch->alarms;
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);
@@ -129,6 +130,7 @@ static struct query_context context_of(const struct dispatch *dispatch)
                                   .workers = dispatch->workers,
                                   .growth = dispatch->growth,
                                   .jobs = &dispatch->jobs,
+                                  .status = dispatch->status,
                                   .repairs = dispatch->repairs,
                                   .publisher = dispatch->publisher,
                                   .peers = dispatch->peer_status,

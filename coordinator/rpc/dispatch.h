@@ -56,6 +56,8 @@ struct dispatch {
     bool in_cluster;               /* the data directory belongs to a cluster */
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
+    uint32_t alarms;              /* see common/base/vitals.h */
+    struct status_source *status; /* NULL disables the status */
     uint64_t self;
     uint64_t changelog_keep_ms;  /* see struct daemon_options */
     uint32_t recycle_bin_keep_s; /* likewise */

@@ -1405,6 +1405,30 @@ paths:
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
+  /api/status:
+    get:
+      operationId: getStatus
+      tags: [Cluster]
+      summary: Say whether loads and reads work, what is wrong, and what to do
+      description: >-
+        Also works without a leader. A user without ADMIN_PRIV gets only the problems of the tables
+        that they may see, and outages of the whole cluster.
+      x-requires: [LOGIN]
+      responses:
+        '200':
+          description: Success if `code` is 0, whatever the status
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/Status'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
   /api/cluster:
     get:
       operationId: getCluster
@@ -2404,6 +2428,8 @@ components:
         replicas_behind: {type: integer, format: int64}
         replicas_offline: {type: integer, format: int64}
         tablets_low: {type: integer, format: int64, description: Under-replicated}
+        tablets_without_quorum: {type: integer, format: int64, description: Their loads fail}
+        tablets_unreadable: {type: integer, format: int64}
         tablets_changing: {type: integer, format: int64, description: Yet to follow a change of replication_num}
     Replication:
       type: object
@@ -2506,6 +2532,60 @@ components:
       properties:
         columnNames: {type: array, items: {type: string}}
         rows: {type: array, items: {type: array, items: {type: string}}}
+    Status:
+      type: object
+      properties:
+        status: {type: string, enum: [ok, warning, critical]}
+        loads: {$ref: '#/components/schemas/Verdict'}
+        reads: {$ref: '#/components/schemas/Verdict'}
+        answered_by: {type: integer, format: int64}
+        leader: {type: integer, format: int64, description: 0 if there is none}
+        problems: {type: array, items: {$ref: '#/components/schemas/Problem'}}
+        coordinators: {type: array, items: {$ref: '#/components/schemas/NodeCondition'}}
+        participants:
+          description: Empty unless the leader answered
+          type: array
+          items: {$ref: '#/components/schemas/NodeCondition'}
+    Verdict:
+      description: '`partial` means failing for some tables'
+      type: string
+      enum: [working, partial, failing, unknown]
+    NodeCondition:
+      type: object
+      properties:
+        id: {type: integer, format: int64}
+        http: {type: string}
+        alive: {type: boolean}
+        disk_full: {type: boolean, description: Below its reserve}
+        disk_free_bytes: {type: integer, format: int64}
+    Problem:
+      type: object
+      properties:
+        name: {type: string, description: 'Stable, such as `no_leader`'}
+        severity: {type: string, enum: [warning, critical]}
+        reason: {type: string}
+        action: {type: string}
+        documentation: {type: string, description: A page in docs/operate}
+        alert: {type: string, description: Its counterpart in monitoring/alerts.yml}
+        nodes:
+          type: array
+          items:
+            type: object
+            properties:
+              role: {type: string, enum: [coordinator, participant]}
+              id: {type: integer, format: int64}
+              http: {type: string}
+              condition: {type: string, enum: [running, down, full, lagging]}
+        tables:
+          description: At most 20
+          type: array
+          items:
+            type: object
+            properties:
+              db: {type: string}
+              table: {type: string}
+              name: {type: string, description: Of the transaction or job that has the problem}
+        tables_left_off: {type: integer, format: int64}
     Cluster:
       type: object
       properties:
@@ -2524,6 +2604,8 @@ components:
         term: {type: integer, format: int64}
         applied_index: {type: integer, format: int64}
         cluster_uuid: {type: string}
+        disk_full: {type: boolean, description: Below its reserve}
+        disk_free_bytes: {type: integer, format: int64}
     LeaderStatus:
       description: Null without a leader
       type: [object, 'null']

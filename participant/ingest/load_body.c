@@ -384,6 +384,7 @@ static int open_output(struct load_pipeline *pipeline)
     struct replicator_options options = {.calls = pipeline->context->calls,
                                          .clock = pipeline->context->clock,
                                          .plan = &pipeline->plan,
+                                         .table = pipeline->request->table,
                                          .node = pipeline->node,
                                          .epoch = pipeline->epoch,
                                          .holds_pieces = pipeline->on_loop,

@@ -299,37 +299,55 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
     return healthy;
 }
 
+/* Says why the replicas that do not count have failed. Requires the lock. */
+static void describe_replicas(const struct replicator *r, uint32_t bucket, char *out, size_t size)
+{
+    const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
+    bool any_full = false;
+
+    out[0] = '\0';
+    for (uint32_t i = 0; i < tablet->replica_count; i++) {
+        const struct link *link = &r->shared->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
+        const size_t len = strlen(out);
+        const char *comma = len > 0 ? ", " : "";
+
+        if (!counts_for_quorum(tablet, i)) {
+            if (tablet->replicas[i] != 0)
+                snprintf(out + len, size - len, "%sparticipant %u is lagging", comma,
+                         tablet->replicas[i]);
+            continue;
+        }
+        if (link->err == TG_NOSPACE)
+            snprintf(out + len, size - len, "%s%s on participant %u", comma,
+                     any_full ? "and" : "disk full: no space left", link->node);
+        else if (link->err != 0)
+            snprintf(out + len, size - len, "%sparticipant %u: %s", comma, link->node,
+                     tg_strerror(link->err));
+        any_full |= link->err == TG_NOSPACE;
+    }
+    const size_t len = strlen(out);
+    snprintf(out + len, size - len, "%s",
+             any_full  ? "; add disk space, drop a table, or delete old versions with tidegate "
+                         "clean; if its disk has "
+                         "room, raise blocks_map_bytes and meta_map_bytes"
+             : len > 0 ? "; see tidegate status"
+                       : "see tidegate status");
+}
+
 /* Fails with Doris's message for a lost quorum. Requires the lock. */
 static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_only,
                      struct tg_errmsg *msg)
 {
-    char reason[256];
-    const struct link *first = NULL;
+    char reason[320];
 
-    /* Prefer reporting a full disk, which the operator can act on. */
-    for (uint32_t i = 0; i < r->shared->link_count; i++) {
-        const struct link *link = &r->shared->links[i];
-        if (link->err != 0 &&
-            (first == NULL || (link->err == TG_NOSPACE && first->err != link->err)))
-            first = link;
-    }
-    int err = first != NULL ? first->err : 0;
-    if (err == TG_NOSPACE)
-        snprintf(reason, sizeof reason,
-                 "disk full: %s on participant %u; add disk space, drop a table, or delete "
-                 "old versions with tidegate clean; if its disk has room, raise blocks_map_bytes "
-                 "and meta_map_bytes",
-                 tg_strerror(err), first->node);
-    else
-        snprintf(reason, sizeof reason, "%s",
-                 err != 0 ? tg_strerror(err) : "its other replicas are lagging");
+    describe_replicas(r, bucket, reason, sizeof reason);
     return tg_fail(msg, TG_QUORUM,
                    DORIS_INTERNAL "Failed to commit txn %llu, cause tablet %llu succ replica num "
-                                  "%u < load required replica num %u. table %llu (%s)",
+                                  "%u < load required replica num %u. table %s (%s)",
                    (unsigned long long)r->options.plan->txn,
                    (unsigned long long)r->options.plan->tablets[bucket].tablet,
                    count_healthy(r, bucket, sealed_only), quorum_of(r, bucket),
-                   (unsigned long long)r->options.plan->table, reason);
+                   r->options.table != NULL ? r->options.table : "", reason);
 }
 
 /* Fails if a written tablet can no longer reach its quorum. Requires the lock. */

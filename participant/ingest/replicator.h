@@ -29,7 +29,8 @@ struct replicator_options {
     const struct load_calls *calls;
     struct clock *clock;
     const struct msg_txn_begin_reply *plan;
-    node_id node; /* the local node */
+    const char *table; /* its name, for errors */
+    node_id node;      /* the local node */
     uint64_t epoch;
     uint64_t backlog_bytes; /* 0: REPLICATOR_BACKLOG_BYTES */
     uint64_t poll_ms;       /* 0: REPLICATOR_POLL_MS */

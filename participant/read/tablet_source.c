@@ -286,6 +286,7 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
     struct tg_errmsg expired = {{0}};
     bool is_expired = false;
     const bool is_repeated = source->awaits_bind;
+    node_id node = 0;
     int err = TG_UNREACHABLE;
 
     source->awaits_bind = false;
@@ -295,14 +296,14 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
     if (source->done)
         return 0;
     if (source->tablet->ready == 0)
-        return tg_fail(msg, TG_UNREACHABLE, "tablet %lu has no up-to-date replica",
+        return tg_fail(msg, TG_UNREACHABLE,
+                       "tablet %lu has no up-to-date replica; see tidegate status",
                        source->tablet->tablet);
     if (!source->begun)
         source->replica = first_replica(source);
     source->begun = true;
     for (uint8_t tried = 0; tried < source->tablet->ready; tried++) {
-        node_id node = source->tablet->replicas[source->replica];
-
+        node = source->tablet->replicas[source->replica];
         if (node != self && source->context->peers == NULL)
             return TG_UNREACHABLE;
         reason.text[0] = 0;
@@ -335,8 +336,13 @@ static int next_from_any(struct tablet_source *source, uint32_t max, struct vect
         return tg_fail(msg, TG_EXPIRED, "%s", expired.text);
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))
         err = TG_UNREACHABLE;
-    return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet,
-                   reason.text[0] != 0 ? reason.text : tg_strerror(err));
+    const char *text = reason.text[0] != 0 ? reason.text : tg_strerror(err);
+    if (err != TG_UNREACHABLE)
+        return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet, text);
+    return tg_fail(
+        msg, err,
+        "tablet %lu: %s; no replica could be read, the last on participant %u; see tidegate status",
+        source->tablet->tablet, text, node);
 }
 
 /* The leader holds a read only briefly, because it does not know which tablets the read needs. */

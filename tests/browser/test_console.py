@@ -138,6 +138,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     assert f"http://{c.address()}/ui" in output
     page = console(c)
     expect(page.get_by_text("All live")).to_have_count(2)
+    refresh_until(page, "Loads and reads work.")
     plotted = (
         "cs => cs.filter(c => Chart.getChart(c).data.datasets[0].data.some(p => p.y > 0)).length"
     )
@@ -170,9 +171,10 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     sees(page, "All live")
     c.participants[2].kill()
     refresh_until(page, "no response from participant 3")
+    refresh_until(page, "participant_down")
     for node in c.coordinators[1:]:
         node.kill()
-    refresh_until(page, "No leader responds")
+    refresh_until(page, "No coordinator leads")
 
 
 def test_values_are_exact_and_inert(c, console):
@@ -313,7 +315,7 @@ def test_empty_pages_and_an_outage(c, console):
         sees(page, text)
     c.coordinators[0].kill()
     refresh_until(page, "No response from")
-    expect(page.locator(".stale")).to_contain_text("d.t")
+    expect(page.locator(".card .stale")).to_contain_text("d.t")
     c.coordinators[0].start()
     refresh_until(page, "the error is gone", lambda: page.get_by_role("alert").count() == 0)
 

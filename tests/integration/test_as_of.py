@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Reads of earlier versions, and the order of the change feed."""
 
+import re
 import time
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timezone
 
 import pytest
 
@@ -45,6 +47,11 @@ def test_timestamp_selects_one_version(c):
     response = get(c, f"times/_scan?as_of={second + 3600 * 10**6}")
     assert response.status == 400 and "future" in response.text()
     assert get(c, "times/_scan?version=3").status == 404
+    scan = "tidegate", "scan", "d.times", "--url", c.address(), "--as-of"
+    assert tide.run(*scan, "0s ago").count("\n") == 2
+    asked = re.search(r"did not exist at (\S+)Z", tide.run(*scan, "-48h", status=1))[1]
+    age = datetime.now(timezone.utc) - datetime.fromisoformat(asked + "+00:00")
+    assert age.days == 2
 
 
 def test_latest_reads_write_no_log_entries(c):

@@ -93,6 +93,7 @@ def test_awkward_files(tool):
         ("new", "# exported today\nk,v\n1,2\n", "title or comment"),
         ("new", "sep=;\nk;v\n1;2\n", "title or comment"),
         ("new", "[[1,2],[3,4]]", "not objects"),
+        ("new", b"PAR1\x15\x04\x15\x10\x00", "Parquet format"),
     ]:
         assert message in tool.load(table, content, "--create", status=1)
 

@@ -25,6 +25,91 @@ def test_alerts_have_tests_and_runbook_entries():
     assert re.findall(r'alertname="(\w+)', (MONITORING / "alerts_test.yml").read_text()) == names
 
 
+def test_every_alert_has_a_problem_in_the_status():
+    source = (tide.SOURCE / "coordinator/status/problem_list.h").read_text()
+    alerts = set(re.findall(r'^PROBLEM\(.*"(\w+)",$', source, re.M))
+    assert alerts == set(re.findall(r"alert: (\w+)", ALERTS))
+    for page, anchor in re.findall(r'"(\w+\.md)#?([\w-]*)"\)$', source, re.M):
+        headings = re.findall(r"^#+ (.*)", (tide.SOURCE / "docs/operate" / page).read_text(), re.M)
+        assert anchor in ["", *(heading.lower().replace(" ", "-") for heading in headings)]
+
+
+@pytest.mark.slow
+def test_status_follows_the_cluster(cluster):
+    c = cluster(3, 3, coordinator=["participant_lease_ms=1000"], participant=["heartbeat_ms=100"])
+    c.sql("CREATE DATABASE d")
+    for table in "t", "secret":
+        c.create_table(table, "k INT")
+    c.sql("CREATE USER u IDENTIFIED BY 'password'")
+    c.sql("GRANT SELECT_PRIV ON d.t TO u")
+    asked = c.follower()
+
+    def command(*words, status=None):
+        return tide.run("tidegate", *words, "--url", asked.http, status=status)
+
+    def wait_status(verdicts, problem, *flags):
+        """Returns the problem. On a busy machine, there may be others."""
+
+        def found():
+            output = command("status", "--json", *flags)
+            data = json.loads(output) if output.startswith("{") else {}
+            matches = (data.get("loads"), data.get("reads")) == verdicts
+            return matches and next((p for p in data["problems"] if p["name"] == problem), None)
+
+        return tide.wait_until(problem, found)
+
+    def tables(problem):
+        return {table["table"] for table in problem["tables"] if table["db"] == "d"}
+
+    def nodes(problem):
+        return {node["id"]: node["condition"] for node in problem["nodes"]}
+
+    def exits_with(status):
+        argv = [f"{tide.BIN}/tidegate", "status", "--url", asked.http]
+        tide.wait_until(status, lambda: subprocess.run(argv, check=False).returncode == status)
+
+    exits_with(0)
+    c.create_table("alone", "k INT", buckets=3, replicas=1)
+    assert tables(wait_status(("working", "working"), "single_replica")) == {"alone"}
+    exits_with(4)
+
+    _, second, third = c.participants
+    second.kill()
+    assert tables(wait_status(("partial", "partial"), "tables_unreadable")) == {"alone"}
+    third.stop()
+    third.set_option("disk_reserve_bytes", "1024g")
+    third.start()
+    expected = {second.id: "down", third.id: "full"}
+    if shutil.disk_usage(c.top).free < 1 << 40:  # the largest reserve
+        outage = ("failing", "partial"), "tables_without_quorum"
+        tide.wait_until("the causes are named", lambda: nodes(wait_status(*outage)) == expected)
+        assert tables(wait_status(*outage)) == {"t", "secret"}
+        login = "--user", "u", "--password", "password"
+        assert tables(wait_status(("failing", "working"), outage[1], *login)) == {"t"}
+        tide.wait_until("SQL agrees", lambda: outage[1] in str(c.sql("SHOW CLUSTER STATUS")))
+        causes = "participant 2", "no space left on participant 3", "table t ("
+        tide.wait_until(
+            "the load's error names them",
+            lambda: all(
+                cause in c.load("t", "1\n", node=c.participants[0].http)["Message"]
+                for cause in causes
+            ),
+        )
+    exits_with(1)
+
+    others = [node for node in c.coordinators if node is not asked]
+    for node in others:
+        node.kill()
+    down = {node.id: "down" for node in others}
+    outage = ("failing", "failing"), "no_leader"
+    tide.wait_until("both are missed", lambda: nodes(wait_status(*outage)) == down)
+    assert "answered without the leader" in command("status", status=1)
+    listing = command("coordinator", "list", status=1)
+    assert re.search(rf"{asked.http} +yes", listing) and re.search(
+        rf"{others[0].http} +no", listing
+    )
+
+
 def test_metrics_follow_the_cluster(cluster):
     c = cluster(1, 3)
     leader, (first, second, third) = c.leader(), c.participants

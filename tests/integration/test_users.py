@@ -89,7 +89,7 @@ def c(cluster):
 # segment; "*" means that the privilege is needed on the whole database.
 ROUTES = {
     "public": "/ /ui/ metrics bootstrap health _load_error_log",
-    "login": "backends frontends query ui _whoami _tables _transactions _load_errors "
+    "login": "backends frontends status query ui _whoami _tables _transactions _load_errors "
     "GET:_recycle_bin",
     "any": "_schema _timeline get_load_state enable_light_schema_change GET:_savepoint GET:_hold "
     "GET:_replication",
@@ -107,6 +107,7 @@ ROUTES = {
 STATEMENTS = {
     "DDL_SHOW_DATABASES": ("login", "SHOW DATABASES"),
     "QUERY_SHOW_BACKENDS": ("login", "SHOW BACKENDS"),
+    "QUERY_STATUS": ("login", "SHOW CLUSTER STATUS"),
     "QUERY_SHOW_FRONTENDS": ("login", "SHOW FRONTENDS"),
     "STATEMENT_SHOW_VARIABLES": ("login", "SHOW VARIABLES"),
     "STATEMENT_SHOW_WARNINGS": ("login", "SHOW WARNINGS"),

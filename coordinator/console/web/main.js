@@ -4,6 +4,7 @@ import { empty, h, notice, tab } from "./dom.js";
 import { failedLoadsPage } from "./failed_loads.js";
 import { jobsPage } from "./jobs.js";
 import { overviewPage } from "./overview.js";
+import { statusBanner } from "./status.js";
 import { tablePage } from "./table.js";
 import { tablesPage } from "./tables.js";
 import { transactionsPage } from "./transactions.js";
@@ -39,12 +40,13 @@ async function show(view, previous) {
   document.getElementById("session").textContent = `${user} · coordinator ${coordinator} · UTC`;
   document.title = `${view.path.slice(1, 3).join(".") || page?.title || "Not found"} · Tidegate`;
 
+  const banner = statusBanner(view);
   const content = pages.includes(page)
     ? page.render(view)
     : empty(page ? "This page needs ADMIN_PRIV" : "No such page", "Choose one of the pages above.");
   await Promise.race([view.loaded(), new Promise((resolve) => setTimeout(resolve, SWAP_MS))]);
   if (view.signal.aborted) return;
-  replaceContent(main, h("div", content));
+  replaceContent(main, h("div", banner, content));
   if (String(view.path) !== String(previous?.path)) scrollTo(0, 0);
   await view.loaded();
   if (!view.signal.aborted) main.querySelector(".details")?.scrollIntoView({ block: "nearest" });

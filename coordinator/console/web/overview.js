@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The health of nodes and replicas, and the load charts.
 import { loadCharts } from "./charts.js";
-import { badge, card, grid, h, heading, link, muted, notice, stat } from "./dom.js";
+import { badge, card, grid, h, heading, link, muted, stat } from "./dom.js";
 import { bytes, count, duration, plural } from "./format.js";
 import { stuckReason } from "./transactions.js";
 import { pageHref } from "./url.js";
@@ -60,12 +60,7 @@ function jobHealth(jobs) {
 
 function summary(status) {
   const { coordinators, nodes, transactions, transactions_left_off, jobs } = status;
-  if (!nodes) {
-    return notice(
-      "bad",
-      "No leader responds. Loads and reads need a majority of the coordinators.",
-    );
-  }
+  if (!nodes) return null; // the banner says why
   const stuck = transactions.filter(stuckReason).length;
   const live = nodes.filter((node) => node.alive);
   return h(
@@ -104,6 +99,11 @@ function disk({ disk_free_bytes: free, disk_total_bytes: total }) {
   return total > 0 && [h("meter", meter), `${bytes(free)} free`];
 }
 
+const freeSpace = (node) => [
+  node.disk_full && [badge("bad", "Full"), " "],
+  `${bytes(node.disk_free_bytes)} free`,
+];
+
 const PARTICIPANT_COLUMNS = [
   ["ID", (node) => node.id],
   ["Address", (node) => [node.http, node.zone && muted(` · ${node.zone}`)]],
@@ -121,6 +121,7 @@ const COORDINATOR_COLUMNS = [
   ["Role", (node) => node.alive && (node.leads ? badge("info", "Leader") : "Follower")],
   ["Term", (node) => node.term, "number"],
   ["Applied log index", (node) => node.alive && count(node.applied_index), "number"],
+  ["Disk", (node) => node.alive && freeSpace(node), "number"],
 ];
 
 const nodeCards = ({ coordinators, nodes }) => [

@@ -11,8 +11,11 @@ export const tableLink = (table, params) => link(tableHref(table, params), fullN
 export const storedSize = (table) =>
   `${table.unreported_replicas > 0 ? "≥ " : ""}${bytes(table.stored_bytes)}`;
 
-export function replicaBadge({ replicas_offline: offline, replicas_behind: lagging, tablets_low }) {
-  if (offline > 0) return badge("bad", `${count(offline)} offline`);
+export function replicaBadge(table) {
+  const { replicas_offline: offline, replicas_behind: lagging, tablets_low } = table;
+  if (table.tablets_unreadable > 0) return badge("bad", "Loads and reads fail");
+  if (table.tablets_without_quorum > 0) return badge("bad", "No quorum: loads fail");
+  if (offline > 0) return badge("warn", `${count(offline)} offline`);
   if (lagging > 0) return badge("warn", `${count(lagging)} lagging`);
   return tablets_low > 0 ? badge("warn", "Under-replicated") : badge("good", "Healthy");
 }

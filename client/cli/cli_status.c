@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate status: prints the response of GET /api/status. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
+
+enum { STATUS_WARNINGS = 4 /* the exit status if all problems are warnings */ };
+
+static void print_verdict(const char *title, const struct json_value *data, const char *key)
+{
+    if (slice_equal_str(member_text(data, key), "partial"))
+        printf("%-14sfailing for some tables\n", title);
+    else
+        printf("%-14s%.*s\n", title, MEMBER(data, key));
+}
+
+static void print_liveness(const char *title, const struct json_value *nodes)
+{
+    const struct json_value *node;
+    struct json_iter iter;
+    unsigned count = 0, alive = 0;
+
+    for (json_iter_init(&iter, nodes); json_iter_element(&iter, &node); count++)
+        alive += json_value_bool(json_value_get(node, "alive"));
+    printf("%-14s%u of %u running", title, alive, count);
+}
+
+static void print_problem(const struct json_value *problem)
+{
+    const uint64_t left_off = client_json_uint(problem, "tables_left_off");
+    const struct json_value *item;
+    struct json_iter iter;
+    unsigned count = 0;
+
+    printf("\n%.*s: %.*s\n  %.*s\n", MEMBER(problem, "severity"), MEMBER(problem, "name"),
+           MEMBER(problem, "reason"));
+    for (json_iter_init(&iter, json_value_get(problem, "tables")); json_iter_element(&iter, &item);
+         count++) {
+        printf("%s%.*s.%.*s", count == 0 ? "  Tables: " : ", ", MEMBER(item, "db"),
+               MEMBER(item, "table"));
+        if (json_value_get(item, "name") != NULL)
+            printf(" (%.*s)", MEMBER(item, "name"));
+    }
+    if (left_off > 0)
+        printf(" and %" PRIu64 " more", left_off);
+    if (count > 0)
+        putchar('\n');
+    count = 0;
+    for (json_iter_init(&iter, json_value_get(problem, "nodes")); json_iter_element(&iter, &item);
+         count++)
+        printf("  %-8s%.*s %.*s (%.*s, %.*s)\n", count == 0 ? "Nodes:" : "", MEMBER(item, "role"),
+               MEMBER(item, "id"), MEMBER(item, "http"), MEMBER(item, "condition"));
+    printf("  To do:  %.*s\n  See:    docs/operate/%.*s\n", MEMBER(problem, "action"),
+           MEMBER(problem, "documentation"));
+}
+
+static void print_status(const struct json_value *data)
+{
+    const uint64_t leader = client_json_uint(data, "leader");
+    const struct json_value *problem;
+    struct json_iter iter;
+
+    print_verdict("Loads:", data, "loads");
+    print_verdict("Reads:", data, "reads");
+    print_liveness("Coordinators:", json_value_get(data, "coordinators"));
+    if (leader != 0)
+        printf(", coordinator %" PRIu64 " leads\n", leader);
+    else
+        puts(", none leads");
+    if (leader == client_json_uint(data, "answered_by")) {
+        print_liveness("Participants:", json_value_get(data, "participants"));
+        putchar('\n');
+    } else {
+        printf("Participants: unknown; coordinator %.*s answered without the leader\n",
+               MEMBER(data, "answered_by"));
+    }
+    for (json_iter_init(&iter, json_value_get(data, "problems"));
+         json_iter_element(&iter, &problem);)
+        print_problem(problem);
+    if (slice_equal_str(member_text(data, "status"), "ok"))
+        puts("\nNo problems.");
+}
+
+int cli_status(int argc, char **argv)
+{
+    struct cli_connect connect = CLI_CONNECT_INIT;
+    bool json = false;
+    const struct cli_flag flags[] = {
+        {"json", 0, CLI_BOOL, &json, 0, NULL, "print the status as JSON"},
+        CLI_CONNECT_TABLE(connect)};
+    const struct cli_usage usage = {"tidegate status [--json]",
+                                    "Says whether loads and reads work, what is wrong, and what to "
+                                    "do. It needs only one coordinator.\n"
+                                    "The exit status is 0 if all is well, 4 if there are only "
+                                    "warnings, and 1 if a problem is critical\n"
+                                    "or no coordinator answers.",
+                                    flags, sizeof flags / sizeof flags[0]};
+    struct tg_errmsg msg = {{0}};
+    struct json_doc *doc = NULL;
+    const struct json_value *data = NULL;
+    struct client *client;
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
+
+    if (rc == CLI_OK && args.count > 0)
+        rc = cli_usage_error(&usage, "unexpected argument '%s'", args.items[0]);
+    if (rc != CLI_OK || (rc = cli_connect(&connect, &client)) != CLI_OK)
+        return rc;
+    int err = client_call(client, "GET", "/api/status", &doc, &data, &msg);
+    if (err == 0 && json)
+        err = cli_print_json(data, &msg);
+    else if (err == 0)
+        print_status(data);
+    if (err != 0)
+        rc = cli_failed(&msg);
+    else if (!slice_equal_str(member_text(data, "status"), "ok"))
+        rc = slice_equal_str(member_text(data, "status"), "warning") ? STATUS_WARNINGS : CLI_FAILED;
+    json_doc_close(doc);
+    client_close(client);
+    return rc;
+}

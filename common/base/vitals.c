@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The periods are mostly shorter than those of the alerts: an operator who has just repaired something
+ * wants to see that it worked. */
+#include "common/base/vitals.h"
+
+#include <sys/param.h>
+
+#include "common/base/metrics.h"
+
+enum {
+    MINUTE_MS = 60 * 1000,
+    REMEMBER_MS = 6 * 60 * MINUTE_MS, /* for events that point to a defect */
+    SLOW_COMMIT_US = 500 * 1000,
+    SLOW_TURN_US = 100 * 1000,
+    SLOW_LOOP_MINUTES = 10,
+    CERTIFICATE_WARNING_S = 30 * 86400
+};
+
+/* The signs of at least that long ago, or else the oldest. */
+static const struct vital_signs *ago(const struct vitals *vitals, uint64_t minutes)
+{
+    return &vitals->minutes[(vitals->count - 1 - MIN(minutes, vitals->count - 1)) % VITALS_MINUTES];
+}
+
+/* Counts the minutes in which the term changed, so a node that catches up with many terms counts one. */
+static unsigned count_elections(const struct vitals *vitals, unsigned minutes)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < minutes; i++)
+        count += ago(vitals, i)->term != ago(vitals, i + 1)->term;
+    return count;
+}
+
+static bool loop_is_slow(const struct vitals *vitals, const struct vital_signs *now)
+{
+    bool slow = vitals->count > SLOW_LOOP_MINUTES && now->longest_turn_us > SLOW_TURN_US;
+
+    for (unsigned i = 0; i < SLOW_LOOP_MINUTES; i++)
+        slow = slow && ago(vitals, i)->longest_turn_us > SLOW_TURN_US;
+    return slow;
+}
+
+/* Compaction stops at two reserves. Otherwise, whether four more hours like the last would fill it. */
+static bool disk_is_filling(const struct vitals *vitals, const struct vital_signs *now)
+{
+    const uint64_t before = ago(vitals, 60)->disk_free_bytes, free_bytes = now->disk_free_bytes;
+
+    if (now->disk_reserve_bytes == 0)
+        return false;
+    return free_bytes / 2 < now->disk_reserve_bytes ||
+           (vitals->count > 60 && before > free_bytes && before - free_bytes > free_bytes / 4);
+}
+
+static bool remember(uint64_t *until_ms, bool happened, uint64_t now_ms)
+{
+    if (happened)
+        *until_ms = now_ms + REMEMBER_MS;
+    return now_ms < *until_ms;
+}
+
+static uint32_t when(bool condition, enum alarm alarm)
+{
+    return condition ? (uint32_t)alarm : 0;
+}
+
+uint32_t vitals_update(struct vitals *vitals, const struct vital_signs *now, uint64_t now_ms)
+{
+    if (now_ms >= vitals->next_ms) {
+        vitals->minutes[vitals->count++ % VITALS_MINUTES] = *now;
+        vitals->next_ms = now_ms + MINUTE_MS;
+    }
+#define INCREASE(name, minutes) (now->name - ago(vitals, minutes)->name)
+#define HAPPENED(name, until)   remember(&vitals->until, now->name > vitals->last.name, now_ms)
+    const uint64_t slow = INCREASE(slow_commits, 5), failed = INCREASE(failed_loads, 1);
+    uint32_t alarms = when(count_elections(vitals, 15) > 5, ALARM_FREQUENT_ELECTIONS);
+
+    alarms |= when(slow >= 10 && 100 * slow > INCREASE(commits, 5), ALARM_SLOW_COMMITS);
+    alarms |= when(loop_is_slow(vitals, now), ALARM_SLOW_LOOP);
+    alarms |= when(HAPPENED(snapshots_refused, snapshots_until_ms), ALARM_SNAPSHOTS_REFUSED);
+    alarms |= when(failed >= 5 && 20 * failed > INCREASE(loads, 1), ALARM_LOADS_FAILING);
+    alarms |= when(INCREASE(delayed_loads, 1) > 0, ALARM_LOADS_DELAYED);
+    alarms |= when(disk_is_filling(vitals, now), ALARM_DISK_FILLING);
+    alarms |= when(now->map_used_percent > 60, ALARM_STORE_NEAR_LIMIT);
+    alarms |= when(now->map_used_percent >= 95, ALARM_STORE_FULL);
+    alarms |= when(INCREASE(compaction_failures, 2) >= 2, ALARM_COMPACTION_FAILING);
+    alarms |= when(INCREASE(archive_failures, 2) >= 2, ALARM_ARCHIVE_FAILING);
+    alarms |= when(HAPPENED(corruptions, corruption_until_ms), ALARM_CORRUPTION);
+    alarms |= when(HAPPENED(mismatches, mismatch_until_ms), ALARM_MISMATCH);
+    alarms |= when(now->certificate_expires_soon, ALARM_CERTIFICATE_EXPIRING);
+    alarms |= when(now->certificate_refused, ALARM_CERTIFICATE_REFUSED);
+    alarms |= when(INCREASE(login_failures, 1) >= 10, ALARM_LOGINS_FAILING);
+#undef INCREASE
+#undef HAPPENED
+    vitals->last = *now;
+    return alarms;
+}
+
+static uint64_t sum_of(const char *name, const char *labels)
+{
+    return (uint64_t)metrics_summarize(name, labels, 0).sum;
+}
+
+void vital_signs_read_metrics(struct vital_signs *signs, uint64_t wall_us)
+{
+    const struct metrics_summary commits =
+        metrics_summarize("tidegate_raft_commit_duration_seconds", NULL, SLOW_COMMIT_US);
+    const int64_t expiry_s =
+        metrics_summarize("tidegate_tls_certificate_expiry_timestamp_seconds", NULL, 0).min;
+
+    signs->commits = (uint64_t)commits.sum;
+    signs->slow_commits = commits.above;
+    signs->loads = sum_of("tidegate_loads_total", NULL);
+    signs->failed_loads = sum_of("tidegate_loads_total", "status=\"fail\"") +
+                          sum_of("tidegate_loads_total", "status=\"publish_timeout\"");
+    signs->login_failures = sum_of("tidegate_login_failures_total", NULL);
+    signs->certificate_expires_soon =
+        expiry_s < (int64_t)(wall_us / 1000000) + CERTIFICATE_WARNING_S;
+    signs->certificate_refused =
+        metrics_summarize("tidegate_tls_last_reload_successful", NULL, 0).min == 0;
+}

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The problems that the status reports, the most urgent first.
+ *
+ *     PROBLEM(name, severity, alarm, alert, reason, action, page of the documentation)
+ *
+ * Scripts rely on the names. OUTAGE is for the whole cluster, CRITICAL for some tables; clients see both as
+ * "critical". A node that raises the alarm has the problem. The alert is its counterpart in
+ * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
+ * transaction or job, and {participant} for the first participant. Each user of this list defines
+ * PROBLEM and includes the file, which therefore has no guard. */
+#ifndef PROBLEM
+#define PROBLEM(...)
+#endif
+/* clang-format off */
+
+PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
+    "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
+    "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them.",
+    "runbook.md#coordinator-down")
+PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
+    "No majority of the coordinators is running and has disk space, so new loads are refused.",
+    "Add disk space or delete files on these hosts. Start the coordinators that are down.",
+    "runbook.md#disk-full")
+PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
+    "No participant is running, so nothing can be loaded or read.",
+    "Start the participants. If they are running, their logs say why they cannot register.",
+    "runbook.md#participant-down")
+PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
+    "The metadata has reached state_memory_max, so new loads are refused.",
+    "Raise state_memory_max on every coordinator, shorten retention, or remove tables and partitions.",
+    "monitoring.md#tidegatestatenearlimit")
+PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
+    "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
+    "Start the participants that are down. Only if the data is gone for good: tidegate declare-lost {db} {table}",
+    "runbook.md#lost-data")
+PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
+    "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
+    "Start the participants that are down, and make room on those that are full. Lagging replicas then catch up by themselves.",
+    "runbook.md#participant-down")
+PROBLEM(publish_stuck, CRITICAL, 0, "TidegatePublishStuck",
+    "Replicas have not bound these commits for over a minute, so reads may fail.",
+    "Look for participants that are down, or whose disks are full or hang. Publishing resumes when they recover.",
+    "monitoring.md#tidegatepublishstuck")
+PROBLEM(replicas_differ, CRITICAL, 0, "TidegateReplicasDiffer",
+    "Replicas of these tables return different rows, and no majority agrees.",
+    "Keep the logs, find the participant with the wrong rows, and rejoin it with an empty directory.",
+    "runbook.md#replicas-differ")
+PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
+    "The leader did not report the status. It is busy, has just failed, or runs an older version.",
+    "Try again, or ask it directly: tidegate status --url ADDRESS",
+    "runbook.md#coordinator-down")
+PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
+    "These coordinators do not respond. Loads and reads need a majority of the coordinators.",
+    "Start them; the end of the log says why one stopped. If its disk is lost, drop it and add one with a new ID.",
+    "runbook.md#coordinator-down")
+PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
+    "These participants do not respond.",
+    "Start them; the end of the log says why one stopped. If its disk is lost, start it with --rejoin. If it is gone for good: tidegate node drop {participant}",
+    "runbook.md#participant-down")
+PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
+    "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
+    "Add disk space, remove tables, or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "runbook.md#disk-full")
+PROBLEM(disk_filling, WARNING, ALARM_DISK_FILLING, "TidegateDiskFilling",
+    "These nodes have less than twice disk_reserve_bytes free, or will run out of space within four hours.",
+    "Add disk space, remove tables, or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "runbook.md#disk-full")
+PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLimit",
+    "A file of these participants uses over 60% of its maximum size. Compaction may stop at 75%, and loads near 100%.",
+    "Raise or remove meta_map_bytes and blocks_map_bytes, and restart the participant.",
+    "runbook.md#file-size-limit")
+PROBLEM(coordinator_lagging, WARNING, 0, "",
+    "These coordinators are over five seconds behind the leader's log, so commits may depend on all others.",
+    "Check their disks and logs. One that has just started catches up by itself.",
+    "runbook.md#coordinator-down")
+PROBLEM(clock_skew, WARNING, 0, "",
+    "The clocks of these coordinators differ from that of the one that answered by over half a second.",
+    "Synchronize the clocks, for example with chrony. A coordinator whose clock is ahead does not lead.",
+    "runbook.md#coordinator-down")
+PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
+    "Some tablets of these tables have fewer usable replicas than replication_num. Loads and reads work.",
+    "Start the participants that are down, and make room on those that are full. Repair is automatic: tidegate node list",
+    "monitoring.md#tidegatetabletsunderreplicated")
+PROBLEM(single_replica, WARNING, 0, "",
+    "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
+    "Add replicas, up to the number of participants: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"3\")",
+    "operations.md")
+PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
+    "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
+    "Keep the logs. Those of this coordinator name the tablet and the participants.",
+    "runbook.md#replicas-differ")
+PROBLEM(corruption_found, WARNING, ALARM_CORRUPTION, "TidegateCorruptionFound",
+    "The scrubber found corrupt data on these participants in the last six hours. Other replicas repair it.",
+    "Check the kernel log and the disk. If it happens again, use tidegate node decommission.",
+    "monitoring.md#tidegatecorruptionfound")
+PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsRefused",
+    "These coordinators could not restore their own snapshots, so their logs grow.",
+    "Take a backup, and report the log line \"refused a snapshot\" as a bug.",
+    "monitoring.md#tidegatesnapshotsrefused")
+PROBLEM(state_near_limit, WARNING, 0, "TidegateStateNearLimit",
+    "The metadata uses over 80% of state_memory_max. At the limit, new loads are refused.",
+    "Raise state_memory_max on every coordinator, shorten retention, or remove tables and partitions.",
+    "monitoring.md#tidegatestatenearlimit")
+PROBLEM(tablets_near_limit, WARNING, 0, "TidegateTabletsNearLimit",
+    "The cluster has over 80% of max_tablets. At the limit, no table or partition is added.",
+    "Remove tables and old partitions, give new ones fewer buckets, or raise max_tablets.",
+    "monitoring.md#tidegatetabletsnearlimit")
+PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
+    "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",
+    "Bring back the participants that hold the archive, or make room on them.",
+    "runbook.md#archive-full-or-lost")
+PROBLEM(compaction_failing, WARNING, ALARM_COMPACTION_FAILING, "TidegateCompactionFailing",
+    "Compaction failed on these participants in the last minutes, so reads get slower.",
+    "Their logs have the cause, usually a lack of disk space.",
+    "monitoring.md#tidegatecompactionfailing")
+PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
+    "Over 5% of the loads that these participants received in the last two minutes failed.",
+    "The console at /ui and GET /api/_load_errors list the failed loads with their reasons.",
+    "monitoring.md#tidegateloadsfailing")
+PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
+    "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",
+    "Send fewer and larger loads, or add participants.",
+    "tuning.md#back-pressure")
+PROBLEM(transaction_stuck, WARNING, 0, "TidegateTransactionStuck",
+    "These transactions have been open for over 30 minutes.",
+    "Restart the job that owns each. Only if no job will commit it: tidegate txn abort --db {db} --txn {name}",
+    "monitoring.md#tidegatetransactionstuck")
+PROBLEM(routine_load_paused, WARNING, 0, "TidegateRoutineLoadPaused",
+    "An error has paused these Routine Loads.",
+    "SHOW ROUTINE LOAD FOR {db}.{name} has the reason. Correct it, then: RESUME ROUTINE LOAD FOR {db}.{name}",
+    "monitoring.md#tidegateroutineloadpaused")
+PROBLEM(routine_load_retrying, WARNING, 0, "TidegateRoutineLoadRetrying",
+    "The tasks of these Routine Loads fail and are retried.",
+    "OtherMsg has the last error: SHOW ROUTINE LOAD FOR {db}.{name}",
+    "monitoring.md#tidegateroutineloadretrying")
+PROBLEM(routine_load_lagging, WARNING, 0, "TidegateRoutineLoadLagging",
+    "These Routine Loads are over a million messages behind.",
+    "Raise their desired_concurrent_number, or add participants.",
+    "monitoring.md#tidegateroutineloadlagging")
+PROBLEM(load_job_failed, WARNING, 0, "TidegateLoadJobFailed",
+    "An error cancelled these load jobs in the last hour.",
+    "SHOW LOAD FROM {db} or SHOW ALL ROUTINE LOAD has the reason.",
+    "monitoring.md#tidegateloadjobfailed")
+PROBLEM(frequent_elections, WARNING, ALARM_FREQUENT_ELECTIONS, "TidegateFrequentElections",
+    "The leader changed more than five times in 15 minutes. Each election delays commits.",
+    "Give the coordinators their own disks or more CPU. On a slow network, raise election_timeout_ms.",
+    "monitoring.md#tidegatefrequentelections")
+PROBLEM(slow_commits, WARNING, ALARM_SLOW_COMMITS, "TidegateSlowRaftCommits",
+    "Over 1% of the Raft commits of the last five minutes took more than 500 ms.",
+    "Check the coordinators' disks. If the leader's is slow: tidegate coordinator transfer",
+    "monitoring.md#tidegateslowraftcommits")
+PROBLEM(event_loop_slow, WARNING, ALARM_SLOW_LOOP, "TidegateEventLoopSlow",
+    "The event loops of these nodes have repeatedly been blocked for over 100 ms.",
+    "Check for swapping, CPU throttling, and a blocked pipe or disk behind the log output.",
+    "monitoring.md#tidegateeventloopslow")
+PROBLEM(certificate_expiring, WARNING, ALARM_CERTIFICATE_EXPIRING, "TidegateCertificateExpiring",
+    "A certificate of these nodes has expired, or will within 30 days. Nodes and clients then refuse to connect.",
+    "Renew it, and send the nodes SIGHUP (systemctl reload).",
+    "tls.md")
+PROBLEM(certificate_reload_failed, WARNING, ALARM_CERTIFICATE_REFUSED, "TidegateCertificateReloadFailed",
+    "These nodes could not load their new certificates. They use the old ones, but would not start again.",
+    "Their logs say what is wrong. Correct the files, and send the nodes SIGHUP (systemctl reload).",
+    "monitoring.md#tidegatecertificatereloadfailed")
+PROBLEM(logins_failing, WARNING, ALARM_LOGINS_FAILING, "TidegateLoginsFailing",
+    "Logins on these nodes kept failing in the last two minutes.",
+    "Their logs name the user and the address. Either a client has an old password, or someone is guessing.",
+    "security.md")

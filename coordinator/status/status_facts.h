@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What one coordinator knows about the cluster at one moment. It refers to nothing, so it stays valid when
+ * the state changes. Only the leader knows about participants, tables, transactions and jobs. */
+#ifndef TG_COORDINATOR_STATUS_STATUS_FACTS_H
+#define TG_COORDINATOR_STATUS_STATUS_FACTS_H
+
+#include "common/proto/msg_status.h"
+#include "coordinator/health/table_health.h"
+
+struct node_facts {
+    uint64_t id;
+    char http[ADDRESS_BYTES];
+    bool is_online; /* if not, the rest is unknown */
+    bool is_full;   /* below its disk reserve */
+    uint64_t disk_free_bytes;
+    uint32_t alarms; /* enum alarm */
+    /* Coordinators only. */
+    bool votes, is_lagging, has_wrong_clock;
+};
+
+/* A table, transaction or job that has some defect. */
+struct object_facts {
+    char db[NAME_BYTES], table[NAME_BYTES];
+    bool is_for_admins; /* it is internal, or has other tables too */
+    /* Tables only. */
+    struct table_health health;
+    bool has_one_replica;
+    /* Transactions and jobs only. */
+    char *name; /* owned: an id or a name */
+    uint64_t open_s, unpublished_s;
+    bool is_paused, is_retrying, has_failed;
+    uint64_t lag; /* in messages */
+};
+
+/* Less than this is no defect. */
+enum { STATUS_OPEN_S = 1800, STATUS_UNPUBLISHED_S = 60, STATUS_LAG = 1000000 };
+
+struct status_facts {
+    uint64_t self, leader; /* 0 if there is none */
+    uint32_t coordinator_count, participant_count;
+    struct node_facts coordinators[2 * COORDINATORS_MAX];
+    struct node_facts participants[NODES_MAX];
+    bool is_state_full;
+    uint64_t state_bytes, state_bytes_max;
+    uint64_t tablets, tablets_max;
+    uint64_t user_tables; /* including those without a defect */
+    size_t object_count;
+    struct object_facts *objects; /* owned */
+};
+
+#endif
