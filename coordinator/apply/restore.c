@@ -46,7 +46,8 @@ static int check_precommitted(const struct state *state, const struct table *tab
                    table->name, txn->id, narrows ? "columns" : "partitions", parent);
 }
 
-static int check_limits(const struct state *state, const struct table *table, version_t parent, struct tg_errmsg *msg)
+static int check_limits(const struct state *state, const struct table *table, version_t parent,
+                        struct tg_errmsg *msg)
 {
     const struct hidden_loads *hidden = &table->retention.hidden;
 

@@ -241,7 +241,7 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(ADDED(UINT(version_t)), unpublished)                                                   \
     F(ADDED(RECORD(recycled)), recycled)                                                     \
     F(ADDED(LIST(RECORD(recycled_partition), recycled_partition_count, PARTITIONS_MAX)),     \
-      recycled_partitions) \
+      recycled_partitions)                                                                   \
     F(ADDED(BOOL), replication_grows)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 

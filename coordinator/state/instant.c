@@ -192,7 +192,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_CLUSTERING] = "clustering",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
-[INSTANT_AUDIT] = "audit",
+                                                          [INSTANT_AUDIT] = "audit",
                                                           [INSTANT_COMMIT] = "commit",
                                                           [INSTANT_REVERT] = "revert"};
 

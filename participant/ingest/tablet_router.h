@@ -45,9 +45,9 @@ struct tablet_router {
     tablet_router_emit *emit;
     void *ctx;
     version_t unless_after; /* for the rowsets' metadata; set it before the first row */
-    size_t memory;       /* bytes in the tablets' memtables */
-    size_t memory_limit; /* of the last batch */
-    uint64_t rows;       /* added so far */
+    size_t memory;          /* bytes in the tablets' memtables */
+    size_t memory_limit;    /* of the last batch */
+    uint64_t rows;          /* added so far */
     /* The caller may lower it; more tablets must share a block, or fail with TG_LIMIT. */
     uint32_t outputs_max;
     uint32_t bucket_count;

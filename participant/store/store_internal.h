@@ -51,7 +51,7 @@ struct store {
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
-    struct intent_log *intents;          /* intent_log.h */
+    struct intent_log *intents; /* intent_log.h */
     struct space_return returns[BLOCK_CLASSES];
     struct open_table *open;             /* rowsets being written: rowset_open.h */
     struct rowset_cache *cache;          /* rowset_cache.h */

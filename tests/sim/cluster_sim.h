@@ -108,9 +108,9 @@ struct cluster_sim_result {
     uint64_t comparisons; /* of the replicas of a tablet */
     uint64_t moved_back;  /* replicas that were live again when the order to delete them arrived */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
-    uint64_t raising, lowering;          /* tablets seen while their replication was changing */
-    uint64_t archived, archive_reads;    /* transactions evicted; reads of the archive store */
-    uint64_t archive_table_reads;        /* that found rows in the product's table */
+    uint64_t raising, lowering;       /* tablets seen while their replication was changing */
+    uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
+    uint64_t archive_table_reads;     /* that found rows in the product's table */
     uint64_t archive_deletions, archive_table_deletions; /* rows; requests that succeeded */
     uint64_t job_messages, jobs_retried; /* checked; Broker Loads that needed several attempts */
     /* Faults aimed at a visible version that no replica has bound. */
