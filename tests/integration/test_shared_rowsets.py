@@ -111,9 +111,10 @@ def test_only_a_shared_block_keeps_many_tablets_on_the_loop(cluster):
         return node.metric("tidegate_loads_on_loop_total") > before
 
     assert not any(on_loop("k,unused") for _ in range(3))  # the defaults are too large to share
+    c.wait_published()
     assert blocks(node) == 0
     wait_until("a body arrives in time for the loop", lambda: on_loop("k,v"))
-    assert blocks(node) > 0
+    wait_until("the block has left the intent log", lambda: blocks(node) > 0)
 
 
 @pytest.mark.slow

@@ -77,17 +77,18 @@ static bool tap_replicate(struct sim_participant *participant, struct rpc_reques
     return true;
 }
 
-/* MUTANT_FAKES_CLONE: reports the source's state without copying anything. */
-static struct msg_clone_reply fake_clone(const struct sim_participant *source,
-                                         const struct msg_clone *message)
+/* MUTANT_FAKES_CLONE: reports the source's state without copying anything. Fails if the source lacks the
+ * version, because its own clone was faked. */
+static bool fake_clone(const struct sim_participant *source, const struct msg_clone *message,
+                       struct msg_clone_reply *reply)
 {
     struct version_map map;
-    struct msg_clone_reply reply = {.state = CLONE_DONE, .verified = message->verify_to};
+    *reply = (struct msg_clone_reply){.state = CLONE_DONE, .verified = message->verify_to};
     tablet_set_snapshot(source->core.tablets, message->tablet, &map);
-    reply.bound = version_map_last(&map);
-    TG_CHECK(version_map_chain(&map, message->verify_to, &reply.chain) == 0);
+    reply->bound = version_map_last(&map);
+    const int err = version_map_chain(&map, message->verify_to, &reply->chain);
     version_map_close(&map);
-    return reply;
+    return err == 0;
 }
 
 static bool tap_clone(struct sim_participant *participant, struct rpc_request *request,
@@ -96,8 +97,9 @@ static bool tap_clone(struct sim_participant *participant, struct rpc_request *r
     struct msg_clone message;
     TG_CHECK(msg_clone_decode(buf_slice(header), &message) == 0);
     const struct sim_participant *source = &participant->all[message.source - 1];
-    if (is_mutant(participant, MUTANT_FAKES_CLONE) && source->up && chance(participant, 500)) {
-        const struct msg_clone_reply reply = fake_clone(source, &message);
+    struct msg_clone_reply reply;
+    if (is_mutant(participant, MUTANT_FAKES_CLONE) && source->up && chance(participant, 500) &&
+        fake_clone(source, &message, &reply)) {
         struct buf response = BUF_INIT;
         msg_clone_reply_encode(&reply, &response);
         rpc_request_reply_take(request, 0, &response, NULL);
