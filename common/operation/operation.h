@@ -61,10 +61,10 @@ struct operation {
     /* The feature level that it needs. Both the coordinator that has the connection and the leader
      * check it, because either may be too old to know the operation. */
     uint32_t level;
-    uint32_t need;     /* on its {table} or {db}; see common/access/users.h */
-    bool writes_rows;  /* a MySQL client would expect ROLLBACK to undo it */
-    bool is_unaudited; /* programs request it too often for the audit trail */
-    bool has_rpc;      /* an RPC_OPERATION; only its path may have {parameter}s */
+    uint32_t need;       /* on its {table} or {db}; see common/access/users.h */
+    bool writes_rows;    /* a MySQL client would expect ROLLBACK to undo it */
+    bool handler_audits; /* it is in the audit trail only if its handler says so */
+    bool has_rpc;        /* an RPC_OPERATION; only its path may have {parameter}s */
 
     const char *method, *path, *other_path;
     bool takes_body;       /* instead of parameters; the handler finds it in call->text */

@@ -157,7 +157,7 @@ OPERATION(SAVEPOINT_LIST, 15, step, op_list_savepoints, .level = 1, .need = NEED
     .list = "savepoints", .columns = SAVEPOINT_COLUMNS)
 
 OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
-    .method = "POST", .path = "/api/{db}/{table}/_hold", .is_unaudited = true,
+    .method = "POST", .path = "/api/{db}/{table}/_hold", .handler_audits = true,
     .sql = {.keywords = "CREATE HOLD", .operands = "{name} ON {table}"},
     .command = "hold create",
     .help = {"create|drop|list DB.TABLE [NAME]",
@@ -173,7 +173,7 @@ OPERATION(HOLD_SET, 16, step, op_set_hold, .level = 1, .need = PRIV_SELECT,
     .columns = HOLD_COLUMNS)
 
 OPERATION(HOLD_DROP, 17, step, op_drop_hold, .level = 1, .need = PRIV_SELECT,
-    .method = "DELETE", .path = "/api/{db}/{table}/_hold",
+    .method = "DELETE", .path = "/api/{db}/{table}/_hold", .handler_audits = true,
     .sql = {.keywords = "DROP HOLD", .operands = "{name} ON {table}"},
     .command = "hold drop",
     .parameters = {NAME_PARAMETER},

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/ops/query_note.h"
+#include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
 
 struct query_call *query_open(const struct query_context *context, query_done *done, void *data)
@@ -105,7 +106,7 @@ static void on_submitted(struct consensus_request *request, int err,
 void query_submit(struct query_call *call, struct command *command)
 {
     memcpy(command->user, call->user, sizeof command->user);
-    if (call->args.op == NULL || !call->args.op->is_unaudited)
+    if (call->is_change)
         describe(call, command_type_name(command->type));
     if (query_state(call)->feature_level >= 2)
         command->note = call->note;
@@ -142,7 +143,6 @@ static void query_free(struct query_call *call)
     msg_declare_lost_reply_close(&call->lost);
     buf_close(&call->draft.response);
     buf_close(&call->text);
-    buf_close(&call->reply);
     free(call);
 }
 
@@ -161,40 +161,15 @@ void query_fail(struct query_call *call, int err, const char *error)
     query_free(call);
 }
 
-static void send_reply(struct query_call *call)
-{
-    call->done(call->data, 0, "", buf_slice(&call->reply));
-    query_free(call);
-}
-
-/* The change is made, so only an error that the next leader can make up for is passed on. */
-static void on_recorded(struct consensus_request *request, int err,
-                        const struct apply_result *result)
-{
-    struct query_call *call = request->data;
-
-    (void)result;
-    if (err == TG_NOT_LEADER || err == TG_UNKNOWN_OUTCOME) {
-        query_fail(call, err, "");
-        return;
-    }
-    if (!call->is_logged)
-        audit_note_log(&call->note, call->user, 0);
-    send_reply(call);
-}
-
 void query_respond_record(struct query_call *call, record_type *type, const void *reply)
 {
-    record_encode(type, reply, &call->reply);
-    TG_CHECK_MEMORY(call->reply.err == 0);
-    if (call->is_change && call->args.op != NULL && call->submitted == NULL &&
-        query_state(call)->feature_level >= 2) {
-        /* The operation made its change without a command of its own, as by a load. */
-        call->request.done = on_recorded;
-        query_submit(call, &(struct command){.type = COMMAND_AUDIT, .audit.key = call->key});
-    } else {
-        send_reply(call);
-    }
+    struct buf header = BUF_INIT;
+
+    record_encode(type, reply, &header);
+    TG_CHECK_MEMORY(header.err == 0);
+    call->done(call->data, 0, "", buf_slice(&header));
+    buf_close(&header);
+    query_free(call);
 }
 
 /* Takes ownership of data. */
@@ -386,9 +361,7 @@ static void check_label_access(void *data, int err, const char *error, const str
 {
     struct query_call *call = data;
 
-    /* A later transaction with the label may have committed, and have been deleted first. */
-    if (txn != NULL && txn->state == TXN_ABORTED &&
-        txn->visible_us <= query_state(call)->timeline.expired_us)
+    if (txn != NULL && archive_abort_is_stale(query_state(call), txn))
         txn = NULL;
     if (err == 0 && txn != NULL && !txn_allows(query_state(call), txn, call->user, PRIV_ALL))
         query_fail(

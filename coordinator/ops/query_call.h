@@ -55,12 +55,11 @@ struct query_call {
         bool is_recount;  /* the participant was asked about the committed revert */
     } revert;
     /* For the audit trail. */
-    bool is_change;         /* set by query_begin_change */
-    bool is_logged;         /* the outcome of a command is */
+    bool is_change;         /* its commands carry a note, and a refusal is logged */
+    bool is_logged;         /* a command took effect or may have, so a failure is no refusal */
     struct audit_note note; /* of the last command; an RPC_OPERATION sets it itself */
     void (*submitted)(struct consensus_request *request, int err,
                       const struct apply_result *result);
-    struct buf reply; /* held back until the change is recorded; owned */
     struct msg_node_admin node_admin;
     struct msg_declare_lost_reply lost; /* owned */
     uint32_t lost_proposed;
@@ -118,8 +117,9 @@ txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
-/* Marks the call as one that asks for a change, so that its outcome is recorded or logged. Returns
- * TG_BUSY if the audit trail can take no more of this user's events. */
+/* Marks the call as one that asks for a change, so that its commands are recorded and a refusal is logged.
+ * A change without a command of its own must first propose COMMAND_AUDIT. Returns TG_BUSY if the audit trail
+ * can take no more of this user's events. */
 int query_begin_change(struct query_call *call, struct tg_errmsg *msg);
 /* The same for an RPC_OPERATION, which only administrators may request. */
 void query_begin_rpc(struct query_call *call, const struct requester *requester);

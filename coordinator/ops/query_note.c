@@ -19,7 +19,7 @@ bool note_is_change(const struct op_args *args)
     for (const struct op_parameter *p = op->parameters; p->name != NULL; p++)
         if (strcmp(p->name, "dry_run") == 0 && args->values[p - op->parameters].number != 0)
             return false;
-    return !op->is_unaudited && op->method != NULL && strcmp(op->method, "GET") != 0;
+    return !op->handler_audits && op->method != NULL && strcmp(op->method, "GET") != 0;
 }
 
 /* Closes `detail`. */

@@ -99,12 +99,24 @@ static int show(struct query_call *call, query_lister *list, struct tg_errmsg *m
     return err;
 }
 
+/* Consumers renew their own holds all the time, as scans do the ones that they share. */
+static bool changes_hold_of_another(const struct query_call *call, enum command_type type)
+{
+    const struct hold *hold = hold_find(&table_of(call)->retention, query_arg(call, "name")->text);
+
+    return hold != NULL && strcmp(hold->user, call->user) != 0 &&
+           (type == COMMAND_HOLD_DROP ||
+            (type == COMMAND_HOLD_SET && !hold_is_for_scans(hold->name)));
+}
+
 /* version may be NULL. */
 static int keep(struct query_call *call, struct command *command, const struct op_value *version,
                 query_lister *list, struct tg_errmsg *msg)
 {
     int err = find_table(call, msg);
 
+    if (err == 0 && changes_hold_of_another(call, command->type))
+        err = query_begin_change(call, msg);
     if (err != 0)
         return err;
     command->keep.table = call->draft.table;

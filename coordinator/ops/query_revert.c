@@ -183,9 +183,15 @@ static int start(struct query_call *call, struct tg_errmsg *msg)
     const bool is_running = txn != NULL && txn->state == TXN_PREPARE && !is_dry_run(call);
 
     call->revert.is_repeated = revert != NULL || is_running;
-    if (!is_running)
+    if (is_running) {
+        respond(call, table, NULL);
+    } else if (revert == NULL && !is_dry_run(call) && !audit_note_is_set(&call->note)) {
+        /* Recorded first, because the participant may commit it after this call has failed. */
+        query_propose(call, &(struct command){.type = COMMAND_AUDIT, .audit.key = call->key},
+                      start);
+    } else {
         return ask(call, table, on_reply, msg);
-    respond(call, table, NULL);
+    }
     return 0;
 }
 

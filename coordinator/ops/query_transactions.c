@@ -96,7 +96,8 @@ static bool filter_matches(const struct query_call *call, const struct txn *txn)
     case DDL_FILTER_ID:
         return txn->db == call->search.db;
     case DDL_FILTER_LABEL:
-        return strcmp(txn->label, ddl->pattern) == 0;
+        return strcmp(txn->label, ddl->pattern) == 0 &&
+               !archive_abort_is_stale(query_state(call), txn);
     case DDL_FILTER_LIKE:
         return like_matches(ddl->pattern, txn->label, false);
     case DDL_FILTER_STATUS:

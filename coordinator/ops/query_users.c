@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "coordinator/ops/query_call.h"
@@ -98,8 +99,33 @@ static int on_changed(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
+enum { PASSWORD_INTERVAL_MS = 60 * 1000, PASSWORD_BURST = 10 };
+
+/* Changing one's own password needs no privilege, and adds an event to the audit trail. The limit is the
+ * generic cell rate algorithm (ITU-T I.371). */
+static bool admit_own_password(const struct query_call *call)
+{
+    const struct users *users = &query_state(call)->users;
+    const struct user *user = users_find(users, call->user);
+    const uint64_t now_ms = query_now_ms(call);
+
+    if (call->context.waits == NULL || user == NULL ||
+        users_allow(users, call->user, PRIV_ADMIN, "", ""))
+        return true;
+    uint64_t *due_ms = &call->context.waits->password_due_ms[user - users->list];
+    if (*due_ms > now_ms + (PASSWORD_BURST - 1) * PASSWORD_INTERVAL_MS)
+        return false;
+    *due_ms = MAX(*due_ms, now_ms) + PASSWORD_INTERVAL_MS;
+    return true;
+}
+
 void query_change_user(struct query_call *call)
 {
+    if (!admit_own_password(call)) {
+        query_fail(call, TG_LIMIT,
+                   "could not set the password: it was changed too often; retry in a minute");
+        return;
+    }
     query_propose(
         call,
         &(struct command){.type = COMMAND_USER_CHANGE, .user_change = {call->key, call->ddl.user}},

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 
+#include "common/access/users.h"
 #include "common/proto/msg_query.h"
 
 enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a committed statement succeeds anyway */
@@ -24,6 +25,7 @@ struct query_waits {
     /* These cover the current leadership. */
     uint64_t first_poll_ms;
     struct users_lease leases[USERS_LEASES_MAX];
+    uint64_t password_due_ms[USERS_MAX]; /* by position in the table of users; see query_users.c */
 };
 
 /* Completes the queries that are done or have timed out. Call after every applied batch and

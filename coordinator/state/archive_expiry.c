@@ -76,6 +76,11 @@ bool archive_page_has_expired(const struct state *state, const struct timeline_p
                           : timeline_page_visit(page, visit_expired, &state));
 }
 
+bool archive_abort_is_stale(const struct state *state, const struct txn *txn)
+{
+    return txn->state == TXN_ABORTED && txn->visible_us <= state->timeline.expired_us;
+}
+
 /* Connectors take "is already" for a known outcome, and "not found" for nothing left to abort. */
 int archive_check_missing(const struct state *state, txn_id id, struct tg_errmsg *msg)
 {

@@ -20,6 +20,10 @@ bool archive_instant_has_expired(const struct state *state, const struct instant
 /* Whether all instants of the page have. That of a table may be empty, as a reference is. */
 bool archive_page_has_expired(const struct state *state, const struct timeline_page *page);
 
+/* Whether the transaction is aborted, and so old that a later one with its label may have committed and been
+ * deleted. It then says nothing about the label. */
+bool archive_abort_is_stale(const struct state *state, const struct txn *txn);
+
 /* For a transaction that is neither in memory nor in the archive. Returns TG_EXPIRED if its record may
  * have been deleted, and otherwise 0. */
 int archive_check_missing(const struct state *state, txn_id id, struct tg_errmsg *msg);

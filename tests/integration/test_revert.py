@@ -223,6 +223,8 @@ def test_forms_and_repetition(c):
     assert command("--version", "2") == (
         f"COMPLETED: version 5 already reverts version 2; to undo, revert version 5\n{counts}"
     )
+    events = c.status("/api/_audit?object=d.forms")["events"]
+    assert [e["detail"] for e in events if e["action"] == "revert"] == ["label=bad wait_ms=0"]
     assert c.sql("REVERT TABLE d.forms VERSION 5")["data"][0][1:6] == [7, 5, "false", 1, 1]
     assert "to revert it again, revert version 7" in refusal(c, "forms", "label=bad", 409)
     assert c.load("forms", b"", {"label": "bad"})["Status"] == "Label Already Exists"

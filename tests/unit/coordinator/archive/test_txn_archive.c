@@ -862,6 +862,36 @@ static void test_deleted_commit_does_not_appear_aborted(void **state)
         end_day(f);
     assert_int_equal(query(f, QUERY_LOAD_STATE, "a"), 0);
     assert_true(responded(f, "UNKNOWN"));
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label = 'a'"), 0);
+    assert_false(responded(f, "ABORTED"));
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE id = 1"), 0);
+    assert_true(responded(f, "ABORTED"));
+}
+
+static void test_recycle_bin_keeps_records(void **state)
+{
+    struct fixture *f = *state;
+    const struct command drop = {.type = COMMAND_DROP_DB,
+                                 .name = {.db = "d", .force = true, .recycle_s = UINT32_MAX}};
+    const struct command recover = {.type = COMMAND_RECYCLE_RECOVER,
+                                    .user = "root",
+                                    .recycled = {.kind = RECYCLE_DATABASE, .db = "d"}};
+
+    keep_for_days(f, 1);
+    const txn_id id = load(f, "kept", "commit");
+    for (int i = 0; i < 200; i++) /* so that its instant is in the archive */
+        load(f, "aborted", "abort");
+    end_day(f);
+    assert_int_equal(fake_consensus_do(f->scene.fake, &drop).err, 0);
+    fake_clock_advance_ms(&f->scene.clock, UINT64_C(3) * DAY_MS);
+    run_once(f, &expiry_daemon);
+    assert_true(f->state->txns.expired > id && f->archive.deleted_rows > 0);
+
+    assert_int_equal(fake_consensus_do(f->scene.fake, &recover).err, 0);
+    two_phase(f, "commit", id, "", ++f->next_key);
+    assert_true(responded(f, "is already visible"));
+    assert_int_equal(timeline(f, "t", "action=deltacommit"), 0);
+    assert_true(responded(f, "\"kept\""));
 }
 
 static void test_default_period(void **state)
@@ -905,6 +935,7 @@ int main(void)
         TEST(test_retained_versions_keep_their_records),
         TEST(test_deleted_transaction_is_expired),
         TEST(test_deleted_commit_does_not_appear_aborted),
+        TEST(test_recycle_bin_keeps_records),
         cmocka_unit_test(test_default_period),
         TEST(test_plan),
         TEST(test_lagging_archive_delays_then_refuses),

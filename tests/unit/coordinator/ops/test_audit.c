@@ -25,6 +25,7 @@ static struct {
     struct state *state;
     struct memory_archive archive;
     struct health health;
+    struct query_waits waits;
     struct query_context context;
     struct daemon *daemon;
     const char *user;
@@ -50,16 +51,18 @@ static int setup(void **unused)
     state_builder_participants(&b, 1, 3);
     state_builder_db(&b, "d");
     state_builder_table(
-        &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 1, .replication = 3});
+        &b, &(struct state_builder_table){.db = "d", .table = "t", .buckets = 2, .replication = 3});
     coordinator_scene_open_with(&f.scene, &b);
     f.state = fake_consensus_state(f.scene.fake);
     f.state->feature_level = 2;
     f.user = "root";
     memory_archive_init(&f.archive);
+    health_init(&f.health, 60000, clock_monotonic_ms(&f.scene.clock.clock));
     f.context = (struct query_context){.consensus = f.scene.consensus,
                                        .health = &f.health,
                                        .clock = &f.scene.clock.clock,
-                                       .archive = &f.archive.store};
+                                       .archive = &f.archive.store,
+                                       .recycle_bin_keep_s = 3600};
     f.scene.context.archive = &f.archive.store;
     f.scene.context.health = &f.health;
     f.scene.context.options.timeline_sealed_bytes = 1;
@@ -75,6 +78,7 @@ static int teardown(void **unused)
     log_set_sink(NULL, NULL);
     daemon_close(f.daemon);
     memory_archive_close(&f.archive);
+    health_close(&f.health);
     coordinator_scene_close(&f.scene);
     buf_close(&f.response);
     buf_close(&f.log);
@@ -163,12 +167,20 @@ static void test_each_change_is_one_event_without_secrets(void **unused)
         {"STOP ROUTINE LOAD FOR j", EVENT("load_job_control", "d", "STOP ROUTINE LOAD FOR j")},
         {"CREATE SAVEPOINT s ON t", EVENT("savepoint_create", "d.t", "name=s")},
         {"CREATE HOLD h ON t", NULL},
+        {"DROP HOLD h ON t", NULL},
         {"CLEAN TABLE t DRY_RUN", NULL},
+        {"ALTER TABLE t SET ('replication_num'='2')", "\"detail\":\"ALTER TABLE t SET ('repl"},
         {"SHOW TABLES", NULL},
         {"SET GLOBAL time_zone = 'UTC'",
          EVENT("set_time_zone", "", "SET GLOBAL time_zone = 'UTC'")},
         {"DROP TABLE d.t FORCE", EVENT("drop_table", "d.t", "DROP TABLE d.t FORCE")},
-        {"DROP TABLE IF EXISTS t", NULL}};
+        {"DROP TABLE IF EXISTS t", NULL},
+        {"RECOVER TABLE t AS u", EVENT("recover_table", "d.t", "as=u")},
+        {"DROP TABLE u", EVENT("drop_table", "d.u", "DROP TABLE u")},
+        {"PURGE TABLE u", EVENT("purge_table", "d.u", "")},
+        {"DROP DATABASE e", EVENT("drop_db", "e", "DROP DATABASE e")},
+        {"RECOVER DATABASE e", EVENT("recover_database", "e", "")},
+        {"PURGE CATALOG RECYCLE BIN", EVENT("purge_all", "", "")}};
     struct buf snapshot = BUF_INIT;
     unsigned expected = 0;
 
@@ -228,24 +240,87 @@ static void test_level_1_only_logs(void **unused)
     assert_null(timeline_log(&f.state->timeline, TIMELINE_AUDIT));
 }
 
-static void test_an_operation_without_a_command_is_recorded(void **unused)
+static struct {
+    rpc_done *done;
+    void *data;
+} participant;
+
+static void call_participant(struct network *network, struct network_node to, uint16_t type,
+                             struct buf *header, uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    struct msg_query_reply reply = {0};
+    (void)network, (void)to, (void)type, (void)timeout_ms;
+    buf_close(header);
+    participant.done = done;
+    participant.data = data;
+}
+
+/* The participant may commit it although the leader never hears from it again. */
+static void test_a_revert_is_recorded_before_it_can_commit(void **unused)
+{
+    static const char *const statements[] = {"REVERT TABLE t VERSION 1 DRY_RUN",
+                                             "REVERT TABLE t VERSION 1"};
+    struct network network = {.call = call_participant};
 
     (void)unused;
-    for (int attempt = 0; attempt < 2; attempt++) {
-        struct query_call *call = query_open(&f.context, on_done, NULL);
-
-        op_args_init(&call->args, operation_of_kind(QUERY_COMPACT), OP_URL);
-        call->key.request = 77;
-        assert_int_equal(query_begin_change(call, NULL), 0);
-        f.err = 1;
-        query_respond_record(call, msg_query_reply_record, &reply);
-        assert_int_equal(f.err, 1);
-        fake_consensus_run(f.scene.fake);
-        assert_int_equal(f.err, 0);
+    f.context.network = &network;
+    coordinator_scene_commit_visibly(&f.scene);
+    coordinator_scene_load(&f.scene, 1, "bad", LOAD_FINISH_COMMIT);
+    assert_int_equal(run(QUERY_STATEMENT, "REVERT TABLE t VERSION 9"), TG_NOT_YET);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(run(QUERY_STATEMENT, statements[i]), 1);
+        const unsigned recorded = count_events("");
+        participant.done(participant.data, &(struct rpc_reply){.err = TG_TIMEOUT, .message = ""});
+        assert_int_equal(recorded, i);
     }
-    assert_int_equal(count_of(events(""), "\"action\":\"compact\""), 1);
+    assert_non_null(strstr(events(""), EVENT("revert", "d.t", "version=1")));
+}
+
+/* A short TTL ends a hold as surely as a drop. Any reader could fill the trail with holds of its own. */
+static void test_only_holds_of_others_are_recorded(void **unused)
+{
+    static const char *const own[] = {"CREATE HOLD h ON t", "DROP HOLD h ON t",
+                                      "CREATE HOLD h ON t", "CREATE HOLD `scan:0` ON t"};
+
+    (void)unused;
+    sql("CREATE USER ann IDENTIFIED BY 'x'");
+    sql("GRANT SELECT_PRIV ON d.t TO ann");
+    f.user = "ann";
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
+        sql(own[i]);
+    f.user = "root";
+    sql("CREATE HOLD `scan:0` ON t");
+    assert_int_equal(count_events("object=d.t"), 0);
+    sql("CREATE HOLD h ON t TTL 1");
+    assert_non_null(strstr(events("limit=1"), EVENT("hold_set", "d.t", "name=h ttl=1")));
+    sql("DROP HOLD h ON t");
+    sql("DROP HOLD `scan:0` ON t");
+    assert_int_equal(count_events("object=d.t"), 3);
+}
+
+static int set_password(const char *user, const char *statement)
+{
+    f.user = user;
+    f.context.waits = &f.waits;
+    run(QUERY_STATEMENT, statement);
+    query_waits_run(&f.waits, UINT64_MAX);
+    return f.err;
+}
+
+static void test_a_user_without_privileges_cannot_flood(void **unused)
+{
+    const char *own = "SET PASSWORD = PASSWORD('y')";
+
+    (void)unused;
+    sql("CREATE USER ann IDENTIFIED BY 'x'");
+    sql("CREATE USER bob IDENTIFIED BY 'x'");
+    for (int i = 0; i < 12; i++)
+        assert_int_equal(set_password("ann", own), i < 10 ? 0 : TG_LIMIT);
+    assert_int_equal(set_password("bob", own), 0);
+    assert_int_equal(set_password("root", "SET PASSWORD FOR ann = PASSWORD('z')"), 0);
+    assert_int_equal(count_events("by=ann"), 10);
+    fake_clock_advance_ms(&f.scene.clock, 60000);
+    assert_int_equal(set_password("ann", own), 0);
+    assert_int_equal(set_password("ann", own), TG_LIMIT);
 }
 
 static void flood(unsigned count, const char *detail)
@@ -313,7 +388,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_a_refusal_is_only_logged, setup, teardown),
         cmocka_unit_test_setup_teardown(test_level_1_only_logs, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_an_operation_without_a_command_is_recorded, setup,
+        cmocka_unit_test_setup_teardown(test_a_revert_is_recorded_before_it_can_commit, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_only_holds_of_others_are_recorded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_user_without_privileges_cannot_flood, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_events_outlive_their_table_and_a_flood, setup,
                                         teardown),
