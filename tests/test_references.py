@@ -56,3 +56,12 @@ def test_reliability_document():
                 missing.append(span)
     assert not missing, " ".join(missing)
     assert [name for name in POINTS if f"`{name}`" not in text] == []
+
+
+def test_every_rule_lists_its_tests():
+    def rules(page, heading):
+        section = (tide.SOURCE / "docs/internals" / page).read_text().split(heading)[1]
+        return [int(n) for n in re.findall(r"^(\d+)\. ", section.split("\n#")[0], re.M)]
+
+    defined = rules("transactions.md", "\n## Rules")
+    assert rules("reliability.md", "\n### Protocol rules") == defined == sorted(set(defined)) != []

@@ -58,9 +58,9 @@ const uint64_t *rowset_reader_filter(const struct rowset_reader *reader);
 /* Takes ownership of a complete filter, allocated with malloc. */
 void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter);
 
-/* Returns block `index`; that of a shared rowset also has other tablets' rows. *bytes is valid until `scratch` is reused or the reader is closed. The
- * bytes are unverified; block_open checks their checksum. Errors: TG_CORRUPT (missing or short
- * extent), TG_NOT_FOUND (dropped meanwhile), TG_NOMEM, TG_IO. */
+/* Returns block `index`; that of a shared rowset also has other tablets' rows. *bytes is valid until
+ * `scratch` is reused or the reader is closed. The bytes are unverified; block_open checks their checksum.
+ * Errors: TG_CORRUPT (missing or short extent), TG_NOT_FOUND (dropped meanwhile), TG_NOMEM, TG_IO. */
 int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch,
                         struct slice *bytes);
 /* The same, for callers that interleave several sequences on one reader. */

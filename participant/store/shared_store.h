@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the block that the rowsets of a small load share (rowset.h), once for all local tablets. See
- * "Shared rowsets" in docs/internals/storage.md. These functions block. */
+ * "Shared rowsets" in docs/internals/storage.md. These functions block, and are thread-safe. A cursor or a binder
+ * belongs to one thread. */
 #ifndef TG_PARTICIPANT_STORE_SHARED_STORE_H
 #define TG_PARTICIPANT_STORE_SHARED_STORE_H
 
@@ -100,7 +101,8 @@ struct shared_seal {
     struct shared_state state;
     struct buf value; /* empty if the content is not at hand */
 };
-/* `tablets` are in the order of the ranges. Needs no transaction. Errors: TG_INVALID, TG_NOMEM. Close the seal in any case. */
+/* `tablets` are in the order of the ranges. Needs no transaction. Close the seal in any case.
+ * Errors: TG_INVALID, TG_NOMEM. */
 int shared_seal_init(struct shared_seal *seal, const struct rowset_meta *meta, struct slice content,
                      const tablet_id *tablets, uint32_t count);
 void shared_seal_close(struct shared_seal *seal);

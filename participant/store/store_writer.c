@@ -1,5 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An environment's writer thread, with group commit. */
+/* An environment's writer thread, with group commit.
+ *
+ * Deferred work items are seals that the intent log has already acknowledged. The invariant: they commit in
+ * order, all or none, and before any later work item that has `needs_deferred`. If they fail, they stay queued and
+ * other work goes ahead, since that may free the space they need. A crash loses the queue; the log replays it. */
 #include "participant/store/store_writer.h"
 
 #include <pthread.h>
@@ -138,7 +142,8 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
     return err;
 }
 
-/* Publishes what the work items will leave. Returns what they may take without that of deferred ones. */
+/* Sets spare_bytes to the space that remains after these work items. Returns `available`, less what is set
+ * aside for deferred ones. */
 static uint64_t share_space(struct store_writer *writer, const struct store_work *list,
                             uint64_t available)
 {
