@@ -76,13 +76,11 @@ struct txn {
     uint64_t begin_us, precommit_us, commit_us,
         visible_us; /* visible_us is the time of completion or abort */
     char *reason;   /* of an abort, or of the failed load: owned; NULL if none */
-    uint32_t load_count;
-    struct txn_load *loads; /* in order of load_no; owned */
-    uint32_t table_count;
-    struct txn_table_ref *tables; /* in the order of their first loads; owned */
-    uint32_t publish_count;
+    bool confirmed; /* VISIBLE and bound by every awaited replica */
+    uint32_t load_count, table_count, publish_count;
+    struct txn_load *loads;             /* in order of load_no; owned */
+    struct txn_table_ref *tables;       /* in the order of their first loads; owned */
     struct txn_publish_tablet *publish; /* owned; freed once complete */
-    bool confirmed;                     /* VISIBLE and bound by every awaited replica */
     struct txn *older_label;            /* older transaction with the same (database, label) */
     struct txn *newer_label;            /* the next newer one, NULL for the newest */
     struct txn *prev, *next;            /* the open, publishing or finished list */

@@ -91,6 +91,7 @@ def test_reads_of_the_tail(cluster):
     c.end_txn(c.precommit("dup8", b"".join(b"%d\t1\tx\t1\n" % k for k in range(9))), "abort")
     wait_until("the aborted load is deleted", lambda: blocks(node) == 4 * len(MODELS))
     c.sql("DROP DATABASE d FORCE")
+    c.sql("PURGE DATABASE d")
     wait_until("all blocks are deleted", lambda: not any(map(blocks, c.participants)))
 
 

@@ -36,6 +36,12 @@ struct cluster_sim_options {
     unsigned mutant;    /* 0, or a deliberate bug that the checks must detect */
 };
 
+/* Whether replication_num changes. A table may then have one replica, so no data is wiped or corrupted. */
+static inline bool sim_seed_changes_replication(uint64_t seed)
+{
+    return seed % 17 >= 14 && seed % 4 != 2;
+}
+
 enum cluster_sim_mutant {
     MUTANT_NONE = 0,
     MUTANT_SKIPS_BIND,       /* a participant reports BOUND without binding */

@@ -84,10 +84,9 @@ static inline bool sim_net_has_archive_table(const struct sim_net *net)
     return net->options->seed % 23 % 3 == 1 && !sim_net_loses_copies(net);
 }
 
-/* Whether replication_num changes. A table may then have one replica, so no data is wiped or corrupted. */
 static inline bool sim_net_changes_replication(const struct sim_net *net)
 {
-    return net->options->seed % 17 >= 14 && net->options->seed % 4 != 2;
+    return sim_seed_changes_replication(net->options->seed);
 }
 
 /* Whether this run restores tables. */

@@ -127,9 +127,11 @@ static void test_replication_changes(void **state)
 {
     (void)state;
     uint64_t raising = 0, lowering = 0;
-    for (uint64_t seed = 31; seed <= 33; seed++) {
+    for (uint64_t seed = 1; seed <= 200 && (raising == 0 || lowering == 0); seed++) {
         struct cluster_sim_options options = {
             .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .inject_faults = true};
+        if (!sim_seed_changes_replication(seed))
+            continue;
         struct cluster_sim_result result;
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')

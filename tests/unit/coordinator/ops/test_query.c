@@ -523,7 +523,7 @@ static void test_timeline_filters(void **state)
     expect_error(f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
                  "invalid action 'delta'; expected one of commit, deltacommit, rollback, clean, "
                  "savepoint, restore, "
-                 "compaction, logcompaction, clustering, replacecommit, indexing, archive");
+                 "compaction, logcompaction, clustering, replacecommit, indexing, archive, revert");
     expect_error(
         f, QUERY_TIMELINE, "t", "", "from=yesterday", TG_INVALID,
         "parameter from: time 'yesterday' is neither RFC 3339 (2026-01-31T12:00:00.123456Z) "

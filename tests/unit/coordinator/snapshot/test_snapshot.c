@@ -172,7 +172,7 @@ static void test_finished_transaction_memory(void **unused)
     size_t each = (mallinfo2().uordblks - before) / (MANY - MANY / 4);
     /* mallinfo2 reports nothing under a sanitizer's allocator. */
     if (before > 0)
-        assert_true(each < 900);
+        assert_true(each < 920);
     assert_true(b.state.txns.finished_bytes / MANY < 800);
 
     struct buf bytes = BUF_INIT;

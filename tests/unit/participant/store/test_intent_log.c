@@ -445,13 +445,16 @@ static void test_failed_commit_is_repeated(void **state)
 static void test_starts_although_replay_does_not_fit(void **state)
 {
     struct fixture *fixture = *state;
-    enum { COUNT = 40 };
+    enum { COUNT = 80 };
     const uint64_t map_bytes = fixture->options.meta_map_bytes;
     enum rowset_presence presence;
     struct digest digest;
+    fixture->options.intent_log_bytes = 4 << 20; /* a ring that is half full is committed */
+    fixture_reopen(fixture);
+    reach_level(fixture, 2);
     for (txn_id txn = 1; txn <= COUNT; txn++)
         assert_int_equal(load(fixture, txn, ROWSET_INLINE_BYTES_MAX), 0);
-    fixture->options.meta_map_bytes = 512 << 10;
+    fixture->options.meta_map_bytes = 1 << 20;
     crash(fixture);
     reach_level(fixture, 2);
     assert_int_equal(rowset_drop_tablet(fixture->store, TABLET + 1), 0);
