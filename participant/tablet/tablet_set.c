@@ -645,6 +645,17 @@ static int edit_manifest(struct tablet_set *set, const struct tablet_commit *com
     return record->err;
 }
 
+/* Manifests without new parts may use the reserves, so they get a commit of their own if the others do not fit. */
+static int commit_without_parts(struct store *store, struct stored_manifest *stored, size_t count)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (stored[i].parts.len == 0)
+            stored[kept++] = stored[i];
+    return kept > 0 && kept < count ? run_store_commit(store, stored, kept) : TG_NOSPACE;
+}
+
 void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits, uint32_t count)
 {
     struct {
@@ -665,9 +676,14 @@ void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits
     }
     if (err == 0 && stored_count > 0)
         err = run_store_commit(set->store, stored, stored_count);
-    for (uint32_t i = 0; i < count; i++)
+    const int err_without_parts =
+        err == TG_NOSPACE ? commit_without_parts(set->store, stored, stored_count) : err;
+    for (uint32_t i = 0; i < count; i++) {
         if (commits[i].err == 0)
-            commits[i].err = err != 0 ? err : install(set, commits[i].state, edited[i].manifest);
+            commits[i].err = commits[i].edit->deferred.len > 0 ? err : err_without_parts;
+        if (commits[i].err == 0)
+            commits[i].err = install(set, commits[i].state, edited[i].manifest);
+    }
     pthread_mutex_unlock(&set->commit_lock);
     for (uint32_t i = 0; i < count; i++) {
         buf_close(&edited[i].record);

@@ -95,7 +95,8 @@ struct tablet_commit {
     int err; /* the result */
 };
 enum { TABLET_COMMITS_MAX = 128 };
-/* The same for different tablets, in one transaction. An edit that is refused does not affect the others. */
+/* The same for different tablets, in one transaction. An edit that is refused does not affect the others,
+ * nor does a lack of space for new parts affect the edits that have none. */
 void tablet_set_commit_all(struct tablet_set *set, struct tablet_commit *commits, uint32_t count);
 /* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
  * changelog. Once it is trimmed that is impossible, and the tablet becomes suspect instead. No I/O. */

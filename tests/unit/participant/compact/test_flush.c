@@ -244,6 +244,35 @@ static void test_failed_flushes_leave_the_others_of_their_commit(void **state)
     assert_int_equal(stored_parts(), 1);
 }
 
+/* A manifest without a new part may use the reserves, as it would in a commit of its own. */
+static void test_full_disk_fails_only_flushes_with_parts(void **state)
+{
+    const struct manifest_edit edits[] = {
+        {.loss_generation = 1, .deferred = slice_of("", (size_t)1 << 30)}, /* never read */
+        {.loss_generation = 1}};
+    struct tablet_state states[2];
+    struct tablet_commit commits[2];
+
+    (void)state;
+    open_world(false, false, 1);
+    for (tablet_id i = 0; i < 2; i++) {
+        load_tablet(TABLET + i, FIXTURE_TABLE, 1);
+        tablet_set_state(local->tablets, TABLET + i, &states[i]);
+        commits[i] = (struct tablet_commit){&states[i], &edits[i], 0};
+    }
+    tablet_set_commit_all(local->tablets, commits, 2);
+    for (tablet_id i = 0; i < 2; i++) {
+        assert_int_equal(commits[i].err, i == 0 ? TG_NOSPACE : 0);
+        tablet_state_close(&states[i]);
+    }
+    restart(first);
+    for (tablet_id i = 0; i < 2; i++) {
+        tablet_set_state(local->tablets, TABLET + i, &states[i]);
+        assert_int_equal(states[i].manifest->loss_generation, i);
+        tablet_state_close(&states[i]);
+    }
+}
+
 /* Encodes the last `count` rows of the model between one row of each neighbour of TABLET. */
 static void encode_shared(uint32_t count, struct rowset_writer *writer, struct buf *content)
 {
@@ -370,6 +399,7 @@ int main(void)
         cmocka_unit_test_teardown(test_tablets_with_long_tails_join_a_flush, close_world),
         cmocka_unit_test_teardown(test_failed_flushes_leave_the_others_of_their_commit,
                                   close_world),
+        cmocka_unit_test_teardown(test_full_disk_fails_only_flushes_with_parts, close_world),
         cmocka_unit_test(test_shared_blocks_are_decoded_once),
     };
 
