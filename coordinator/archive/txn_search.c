@@ -433,7 +433,7 @@ static void finish_scan(struct search *s)
  * same groups again and again. */
 static bool should_fetch(const struct search *s)
 {
-    return s->scan.end ||
+    return s->scan.end || s->wanted_count >= TXN_SEARCH_REFERENCES_MAX ||
            (s->query.kind == TXN_SEARCH_LABEL && s->count + s->wanted_count >= s->query.limit);
 }
 

@@ -10,8 +10,9 @@
 #include "coordinator/state/state.h"
 
 enum {
-    TXN_SEARCH_SCAN_MAX = 200000, /* archived records that one scan examines */
-    TXN_SEARCH_ANY = '?'          /* in a prefix, matches any character; no label contains it */
+    TXN_SEARCH_SCAN_MAX = 200000,      /* archived records that one scan examines */
+    TXN_SEARCH_REFERENCES_MAX = 16384, /* that a search collects before it fetches their records */
+    TXN_SEARCH_ANY = '?' /* in a prefix, matches any character; no label contains it */
 };
 
 enum txn_search_kind {

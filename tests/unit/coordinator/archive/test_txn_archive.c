@@ -425,6 +425,29 @@ static void test_prefix_search_reads_each_record_once(void **state)
     assert_int_equal(f->archive.reads, 7 + 5 + 1); /* it stops once it has enough */
 }
 
+static void test_prefix_search_holds_few_references(void **state)
+{
+    enum { PAGES = TXN_SEARCH_REFERENCES_MAX / ARCHIVE_RANGE_ROWS_MAX };
+    struct fixture *f = *state;
+    struct txn_query search = {.kind = TXN_SEARCH_PREFIX, .limit = 10};
+
+    for (unsigned i = 0; i < (PAGES + 2) * ARCHIVE_RANGE_ROWS_MAX; i++) {
+        char label[32];
+
+        snprintf(label, sizeof label, "%08x", i * 2654435761u);
+        two_phase(f, "begin", 0, label, f->next_key++);
+        two_phase(f, "abort", i + 1, "", f->next_key++);
+        search.db = txn_table_find(&f->state->txns, i + 1)->db;
+        if (i % ARCHIVE_RANGE_ROWS_MAX == ARCHIVE_RANGE_ROWS_MAX - 1)
+            archive_all(f);
+    }
+    f->archive.reads = 0;
+    txn_search(&f->archive.store, f->state, &search, on_searched, f);
+    assert_int_equal(await(f), 0);
+    assert_true(responded(f, "found"));
+    assert_int_equal(f->archive.reads, PAGES + 1);
+}
+
 static void ask_wide(struct fixture *f)
 {
     assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label = 'wide'"), 0);
@@ -921,6 +944,7 @@ int main(void)
         TEST(test_missing_record_does_not_free_its_label),
         TEST(test_records_far_apart_are_fetched_separately),
         TEST(test_prefix_search_reads_each_record_once),
+        TEST(test_prefix_search_holds_few_references),
         TEST(test_listings_page_through_the_archive),
         LEVEL_1_TEST(test_transactions_with_many_loads),
         TEST(test_eviction_waits_for_the_put),
