@@ -3,6 +3,7 @@
 #include "common/base/thread_pool.h"
 
 #include <sched.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -35,6 +36,7 @@ struct thread_pool {
     struct thread_pool_user *users; /* those other than user 0 */
     struct thread_pool_user nobody;
     unsigned blocked;
+    unsigned sleeping;
     unsigned threads;
     bool closing;
     /* Each exiting worker joins its predecessor and thread_pool_close joins the last one, so no
@@ -42,11 +44,13 @@ struct thread_pool {
     struct worker *last_exited;
 };
 
+static _Thread_local struct thread_pool *own_pool; /* of a worker */
+
 static unsigned thread_limit(const struct thread_pool *pool)
 {
-    unsigned spares = pool->options.spares_max;
+    const unsigned spares = pool->options.spares_max, waiting = pool->blocked + pool->sleeping;
 
-    return pool->options.threads_max + (pool->blocked < spares ? pool->blocked : spares);
+    return pool->options.threads_max + (waiting < spares ? waiting : spares);
 }
 
 /* The next five functions are called with the lock held. */
@@ -154,7 +158,7 @@ static void run_item(struct thread_pool *pool, struct thread_pool_item *item)
 static void *worker_main(void *data)
 {
     struct worker *self = data;
-    struct thread_pool *pool = self->pool;
+    struct thread_pool *pool = own_pool = self->pool;
 
     pthread_mutex_lock(&pool->lock);
     for (;;) {
@@ -320,6 +324,23 @@ void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)
     pool->blocked = blocked ? pool->blocked + 1 : pool->blocked - 1;
     (void)grow(pool, pool->items); /* without a spare, queued work items only wait longer */
     pthread_mutex_unlock(&pool->lock);
+}
+
+static void set_sleeping(struct thread_pool *pool, bool sleeping)
+{
+    if (pool == NULL)
+        return;
+    pthread_mutex_lock(&pool->lock);
+    pool->sleeping = sleeping ? pool->sleeping + 1 : pool->sleeping - 1;
+    (void)grow(pool, pool->items);
+    pthread_mutex_unlock(&pool->lock);
+}
+
+void thread_pool_sleep(unsigned ms)
+{
+    set_sleeping(own_pool, true);
+    usleep(ms * 1000);
+    set_sleeping(own_pool, false);
 }
 
 unsigned thread_pool_threads(struct thread_pool *pool)

@@ -5,7 +5,7 @@
  * If work items name their users, the next to run is the oldest work item of the user who runs the fewest, and both
  * the threads and the queue have the reserve of fair_share.h.
  *
- * All functions are thread-safe, and only thread_pool_close blocks. */
+ * All functions are thread-safe, and only thread_pool_close and thread_pool_sleep block. */
 #ifndef TG_COMMON_BASE_THREAD_POOL_H
 #define TG_COMMON_BASE_THREAD_POOL_H
 
@@ -68,6 +68,8 @@ bool thread_pool_withdraw(struct thread_pool *pool, struct thread_pool_item *ite
 /* A running work item calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked);
+/* Sleeps for less than a second. If the caller is a work item, a spare thread of its pool may take its place. */
+void thread_pool_sleep(unsigned ms);
 /* The threads that exist now, running or idle. */
 unsigned thread_pool_threads(struct thread_pool *pool);
 /* True if work items are waiting although every thread, including all spares, is in use. */

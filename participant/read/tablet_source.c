@@ -4,11 +4,11 @@
 
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "common/base/check.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
+#include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "participant/block/rowset_block.h"
 #include "participant/index/tablet_scan.h"
@@ -364,7 +364,7 @@ static int next_when_bound(struct tablet_source *source, uint32_t max, struct ve
 
             until_ms = until_ms != 0 ? until_ms : now_ms + TABLE_READER_BIND_MS;
             if (now_ms < until_ms) {
-                usleep(pause_ms * 1000);
+                thread_pool_sleep(pause_ms);
                 continue;
             }
         }

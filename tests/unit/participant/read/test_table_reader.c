@@ -11,8 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/completion.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
+#include "common/base/thread_pool.h"
 #include "common/catalog/row_key.h"
 #include "tests/lib/read_node.h"
 
@@ -367,6 +369,8 @@ static void test_no_fallback_to_older_version(void **state)
 struct late_bind {
     struct fixture *fixture;
     atomic_uint refusals;
+    struct taking taking; /* by the read */
+    struct completion read;
 };
 
 static void count_refusals(void *data, enum log_level level, const char *line)
@@ -378,7 +382,15 @@ static void count_refusals(void *data, enum log_level level, const char *line)
         atomic_fetch_add(&late->refusals, 1);
 }
 
-static void *bind_late(void *data)
+static void read_early(void *data)
+{
+    struct late_bind *late = data;
+    struct tg_errmsg msg = {{0}};
+
+    completion_signal(&late->read, run(late->fixture, 0, 1, 0, ORDERED, &late->taking, &msg));
+}
+
+static void bind_late(void *data)
 {
     struct late_bind *late = data;
     struct read_table table = late->fixture->table;
@@ -387,32 +399,34 @@ static void *bind_late(void *data)
         usleep(1000);
     table.version--;
     read_table_load(&table, &(struct made_row){1, "new", false}, 1, 10, 2);
-    return NULL;
 }
 
-/* Both replicas refuse the read. Then one of them binds the version. */
+/* Both replicas refuse the read. Then one of them binds the version, on the spare thread of the read's pool. */
 static void test_read_waits_for_unpublished_version(void **state)
 {
     struct fixture *f = *state;
-    struct late_bind late = {.fixture = f};
-    struct taking t = {.rows = 0};
+    struct late_bind late = {.fixture = f, .read = COMPLETION_INIT};
+    struct thread_pool_item items[] = {{.run = read_early, .data = &late},
+                                       {.run = bind_late, .data = &late}};
     struct tg_errmsg msg = {{0}};
-    pthread_t thread;
 
     read_table_load(&f->table, &(struct made_row){1, "new", false}, 1, 10, 0);
     f->first_unpublished = 1;
     /* The few threads of small reads do not wait. */
     struct read_stats stats = {0};
     const struct table_read small = {.stats = &stats, .examined_max = 100};
-    assert_int_equal(run(f, 0, 1, 0, small, &t, &msg), TG_LIMIT);
+    assert_int_equal(run(f, 0, 1, 0, small, &late.taking, &msg), TG_LIMIT);
     log_set_sink(count_refusals, &late);
-    assert_int_equal(pthread_create(&thread, NULL, bind_late, &late), 0);
-    int err = run(f, 0, 1, 0, ORDERED, &t, &msg);
-    pthread_join(thread, NULL);
+    struct thread_pool *pool = thread_pool_open(
+        &(struct thread_pool_options){.threads_max = 1, .spares_max = 1, .queue_max = 2});
+    for (size_t i = 0; i < 2; i++)
+        assert_int_equal(thread_pool_submit(pool, &items[i]), 0);
+    int err = completion_wait(&late.read);
+    thread_pool_close(pool);
     log_set_sink(NULL, NULL);
     assert_int_equal(err, 0);
-    assert_string_equal(buf_cstr(&t.text), "1=new;");
-    buf_close(&t.text);
+    assert_string_equal(buf_cstr(&late.taking.text), "1=new;");
+    buf_close(&late.taking.text);
 }
 
 static void test_unreachable_node_failover(void **state)
