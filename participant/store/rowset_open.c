@@ -535,7 +535,7 @@ static void enforce_memory_limit(struct store *store, struct open_rowset *open)
 }
 
 int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t offset,
-                       struct slice bytes)
+                       struct slice bytes, bool stays_inline)
 {
     struct memory_account *account = memory_account_enter(NULL); /* that of a local load */
     pthread_mutex_lock(&open->lock);
@@ -549,7 +549,8 @@ int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t o
             size_t before = open->tail.len;
             open->err = append_bytes(store, open, bytes);
             count_tail(open->table, before, open->tail.len);
-            enforce_memory_limit(store, open);
+            if (!stays_inline || open->end > ROWSET_INLINE_BYTES_MAX)
+                enforce_memory_limit(store, open);
             err = open->err;
         }
     }

@@ -74,8 +74,11 @@ static int append_piece(struct store *store, const struct msg_replicate *message
             return err;
     }
     int err = open->txn == message->txn && open->table_id == message->table ? 0 : TG_INVALID;
+    /* A shared block cannot have extents. */
+    const bool is_shared = message->seal_count == 1 && rowset_is_shared(message->seals) &&
+                           message->seals->tablet == piece->tablet;
     if (err == 0)
-        err = open_rowset_append(store, open, piece->offset, bytes);
+        err = open_rowset_append(store, open, piece->offset, bytes, is_shared);
     open_rowset_release(open);
     return err;
 }

@@ -398,13 +398,13 @@ static int put_block(struct store *store, struct lmdb_txn *txn, struct shared_cu
     return err != 0 ? err : txn->err;
 }
 
+/* A clone seals many blocks of one pack in a transaction. A later one reads it again, to notice corruption. */
 int shared_seal_apply(struct store *store, struct lmdb_txn *txn, const struct shared_seal *seal)
 {
-    struct shared_cursor cursor = {0};
-    int err = put_block(store, txn, &cursor, seal);
-
-    shared_cursor_close(&cursor);
-    return err;
+    if (store->seal_cursor_txn != mdb_txn_id(txn->txn))
+        shared_cursor_close(&store->seal_cursor);
+    store->seal_cursor_txn = mdb_txn_id(txn->txn);
+    return put_block(store, txn, &store->seal_cursor, seal);
 }
 
 struct import {

@@ -52,6 +52,11 @@ struct memory_budget *store_memory(const struct store *store)
     return store->options.memory;
 }
 
+bool store_has_read_deadline(void)
+{
+    return lmdb_txn_has_deadline();
+}
+
 void store_set_read_deadline(uint64_t deadline_us)
 {
     lmdb_txn_set_deadline(deadline_us);
@@ -421,6 +426,7 @@ void store_close(struct store *store)
         return;
     stop_writers(store);
     intent_log_close(store->intents);
+    shared_cursor_close(&store->seal_cursor);
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
     rowset_cache_free(store->cache);

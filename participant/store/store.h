@@ -56,6 +56,7 @@ struct memory_budget *store_memory(const struct store *store);
  * TG_BUSY if they need a large value that is not in memory, or begin after this time on the system's
  * monotonic clock. That leaves the page faults of one B-tree lookup. */
 void store_set_read_deadline(uint64_t deadline_us);
+bool store_has_read_deadline(void);
 
 /* Drops the rowsets that a deleted corrupt record has orphaned, if that is still to be done. Does nothing
  * while the tablet lacks version records, because a repair may bind their rowsets again. Startup calls it,

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "participant/store/shared_store.h"
 #include "participant/store/store.h"
 #include "participant/store/store_writer.h"
 
@@ -52,6 +53,9 @@ struct store {
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
     struct intent_log *intents; /* intent_log.h */
+    /* Only for the meta writer; see shared_seal_apply. */
+    struct shared_cursor seal_cursor;
+    size_t seal_cursor_txn;
     struct space_return returns[BLOCK_CLASSES];
     struct open_table *open;             /* rowsets being written: rowset_open.h */
     struct rowset_cache *cache;          /* rowset_cache.h */

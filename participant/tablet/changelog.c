@@ -159,9 +159,10 @@ static int verify_shared(struct changelog_cursor *c, const struct publish_rowset
 {
     struct pack_rowset read = {0};
     int err = shared_store_read(c->state->store, &c->shared, c->state->tablet, rowset, &read);
+    const uint64_t bytes = read.content.len;
 
     record_close(pack_rowset_record, &read);
-    return err != 0 || progress(data, c->entry.bytes) ? err : TG_CANCELED;
+    return err != 0 || progress(data, bytes) ? err : TG_CANCELED;
 }
 
 int changelog_verify(struct changelog_cursor *c, uint32_t index,

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "participant/store/rowset_reader.h"
@@ -117,6 +118,9 @@ int pending_binds_extend(struct pending_binds *pending, struct store *store, tab
     const struct pending_rowset *rowsets = (const void *)found.data;
     const uint32_t count = (uint32_t)(found.len / sizeof *rowsets);
     int err = found.err;
+    if (count > 0 && store_has_read_deadline() &&
+        MAX(map->version_count, map->rowset_count) > PENDING_LOOP_VERSIONS_MAX)
+        err = TG_BUSY;
     if (err == 0 && count > 0)
         err = version_map_detach(map, count, charge);
     for (uint32_t i = 0; err == 0 && i < count; i += rowsets[i].count)

@@ -21,9 +21,12 @@ uint64_t pending_binds_set(struct pending_binds *pending, const struct publish_b
 /* Forgets the binds if they still have this number, or if it is 0. */
 void pending_binds_clear(struct pending_binds *pending, uint64_t number);
 
+enum { PENDING_LOOP_VERSIONS_MAX = 4096 };
+
 /* Replaces the snapshot `map` with one that extends toward `version`, as far as the binds continue its chain
  * and their rowsets are sealed with the right digests. Its memory is charged to `charge`. Blocks.
- * Errors: TG_NOMEM, and those of the store other than a missing or corrupt rowset. */
+ * Errors: TG_NOMEM, TG_BUSY (the thread has a read deadline, and the map has more versions or rowsets than
+ * PENDING_LOOP_VERSIONS_MAX), and those of the store other than a missing or corrupt rowset. */
 int pending_binds_extend(struct pending_binds *pending, struct store *store, tablet_id tablet,
                          version_t version, struct version_map *map, struct memory_charge *charge);
 

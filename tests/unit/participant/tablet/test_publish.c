@@ -147,6 +147,36 @@ static void test_pending_binds_are_checked_like_durable_ones(void **state)
     tablet_set_close(set);
 }
 
+static void test_event_loop_copies_no_long_map(void **state)
+{
+    enum { VERSIONS = PENDING_LOOP_VERSIONS_MAX + 1 };
+    struct fixture *fixture = *state;
+    struct tablet_set *set = open_set(fixture);
+    struct publish_rowset rowset = put(fixture, 10, 1, 1);
+    const struct publish_bind pending = publish_bind_of(1, VERSIONS + 1, VERSIONS, 10, &rowset);
+    struct version_map map, snapshot;
+    struct memory_charge charge = {0};
+
+    version_map_init(&map);
+    for (version_t v = 1; v <= VERSIONS; v++) {
+        const struct publish_bind bind = publish_bind_of(1, v, v - 1, 10, &rowset);
+        assert_int_equal(version_map_append(&map, &bind), 0);
+    }
+    version_map_snapshot(&map, &snapshot);
+    pending_binds_set(tablet_set_pending(set), &pending, 1);
+    for (int on_loop = 1; on_loop >= 0; on_loop--) {
+        store_set_read_deadline(on_loop ? UINT64_MAX : 0);
+        assert_int_equal(pending_binds_extend(tablet_set_pending(set), fixture->store, 1,
+                                              UINT64_MAX, &snapshot, &charge),
+                         on_loop ? TG_BUSY : 0);
+    }
+    assert_int_equal(version_map_last(&snapshot), VERSIONS + 1);
+    version_map_close(&snapshot);
+    version_map_close(&map);
+    memory_charge_set(&charge, 0);
+    tablet_set_close(set);
+}
+
 static void count_refusals(void *data, enum log_level level, const char *line)
 {
     unsigned *lines = data;
@@ -302,6 +332,7 @@ int main(void)
         TEST(test_publish_idempotent),
         TEST(test_status_per_bind),
         TEST(test_pending_binds_are_checked_like_durable_ones),
+        TEST(test_event_loop_copies_no_long_map),
         TEST(test_rejections_log_rate_limited),
         TEST(test_truncate_replaces_versions),
         TEST(test_dropped_tablet_rejects_binds),

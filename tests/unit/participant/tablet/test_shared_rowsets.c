@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The life of blocks that several tablets share. Rowset and transaction ids equal the version. */
 #include "common/base/completion.h"
+#include "common/base/memory_budget.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/tablet/changelog_edit.h"
+#include "tests/lib/fake_page_cache.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/tablet/publish_fixture.h"
 
@@ -49,8 +51,8 @@ static void restart(struct replica *r)
     assert_int_equal(tablet_set_open(r->fixture->store, &r->set), 0);
 }
 
-static int seal_for(const struct replica *r, rowset_id id, uint64_t seed, tablet_id *tablets,
-                    uint32_t count)
+static void start_seal(const struct replica *r, rowset_id id, uint64_t seed, tablet_id *tablets,
+                       uint32_t count, struct completion *completion)
 {
     struct buf content = BUF_INIT;
     struct rowset_meta whole, seal;
@@ -72,13 +74,20 @@ static int seal_for(const struct replica *r, rowset_id id, uint64_t seed, tablet
         .seals = &seal,
         .tablet_count = count,
         .tablets = tablets};
-    struct completion completion = COMPLETION_INIT;
+    *completion = (struct completion)COMPLETION_INIT;
     rowset_store_load(r->fixture->store, &message, buf_slice(&content), completion_signal,
-                      &completion);
-    int err = completion_wait(&completion);
+                      completion);
     rowset_meta_close(&whole);
     buf_close(&content);
-    return err;
+}
+
+static int seal_for(const struct replica *r, rowset_id id, uint64_t seed, tablet_id *tablets,
+                    uint32_t count)
+{
+    struct completion completion;
+
+    start_seal(r, id, seed, tablets, count, &completion);
+    return completion_wait(&completion);
 }
 
 static int seal(const struct replica *r, rowset_id id)
@@ -277,6 +286,23 @@ static void test_block_in_the_intent_log(void **state)
     assert_int_equal(fixture_check(a.fixture, SECOND, 2, BYTES), 0);
 }
 
+/* Loads into many tablets have taken all the memory for unsealed rowsets, so pieces are written as extents. */
+static void test_block_is_sealed_while_other_rowsets_spill(void **state)
+{
+    static struct memory_budget memory = {.limit = 16 * 64 * 1024};
+    struct buf piece = BUF_INIT;
+
+    (void)state;
+    a.fixture->options.memory = &memory;
+    restart(&a);
+    fixture_content(0, 8 * 1024, &piece);
+    for (tablet_id tablet = 100; tablet < 120; tablet++)
+        assert_int_equal(fixture_send(a.fixture, 9, 9, tablet, 0, buf_slice(&piece), NULL), 0);
+    buf_close(&piece);
+    load(&a, 1);
+    assert_int_equal(count_corrupt(&a, SECOND), 0);
+}
+
 static void test_dead_transaction_keeps_what_is_bound_or_held(void **state)
 {
     struct store *store = a.fixture->store;
@@ -350,6 +376,82 @@ static void test_blocks_are_packed_once(void **state)
     assert_int_equal(count_corrupt(&a, SECOND), 0);
     trim(&a, SECOND, LOADS, 0);
     expect_blocks(&a, 0, 0);
+}
+
+static bool add_bytes(void *data, uint64_t bytes)
+{
+    *(uint64_t *)data += bytes;
+    return true;
+}
+
+/* The rate limit of a scrub must count what is read, which is the whole block for each tablet. */
+static void test_verification_reports_whole_blocks(void **state)
+{
+    struct changelog_cursor cursor;
+    struct tablet_state first;
+    uint64_t bytes = 0;
+
+    (void)state;
+    load(&a, LOADS);
+    pack(&a, FIRST);
+    tablet_set_state(a.set, FIRST, &first);
+    changelog_open_stored(&cursor, &first, 0, UINT64_MAX);
+    while (changelog_next(&cursor))
+        assert_int_equal(changelog_verify(&cursor, 0, add_bytes, &bytes), 0);
+    assert_int_equal(changelog_close(&cursor), 0);
+    tablet_state_close(&first);
+    assert_int_equal(bytes, LOADS * BYTES);
+}
+
+struct pause {
+    struct store_work work; /* must be first */
+    struct completion began, may_end;
+};
+
+static int write_nothing(struct store_work *work, struct lmdb_txn *txn)
+{
+    (void)work;
+    return txn->err;
+}
+
+static void hold_writer(struct store_work *work, int err)
+{
+    struct pause *pause = (struct pause *)work;
+
+    completion_signal(&pause->began, err);
+    (void)completion_wait(&pause->may_end);
+}
+
+/* Returns how often the page cache was probed while the blocks were sealed in one transaction. */
+static uint64_t probes_to_clone(rowset_id first, rowset_id last)
+{
+    struct pause pause = {.work = {.apply = write_nothing, .done = hold_writer},
+                          .began = COMPLETION_INIT,
+                          .may_end = COMPLETION_INIT};
+    struct completion sealed[LOADS + 1];
+
+    assert_int_equal(store_writer_submit(a.fixture->store->meta_writer, &pause.work), 0);
+    assert_int_equal(completion_wait(&pause.began), 0);
+    for (rowset_id id = first; id <= last; id++)
+        start_seal(&a, id, id, (tablet_id[]){FOREIGN}, 1, &sealed[id]);
+    fake_page_cache_fill();
+    completion_signal(&pause.may_end, 0);
+    for (rowset_id id = first; id <= last; id++)
+        assert_int_equal(completion_wait(&sealed[id]), 0);
+    return fake_page_cache_counts().probes;
+}
+
+/* A clone seals blocks that are packed for other tablets. Loads wait while the writer verifies them. */
+static void test_seals_of_one_commit_read_a_pack_once(void **state)
+{
+    (void)state;
+    a.fixture->options.page_cache = fake_page_cache();
+    restart(&a);
+    load(&a, LOADS);
+    pack(&a, FIRST);
+    const uint64_t once = probes_to_clone(1, 1);
+    assert_true(once > 0);
+    assert_int_equal(probes_to_clone(2, LOADS), once);
 }
 
 static void receive(struct changelog_import *import, const struct manifest *manifest,
@@ -475,9 +577,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_only_sealed_tablets_are_served),
         TEST(test_block_in_the_intent_log),
+        TEST(test_block_is_sealed_while_other_rowsets_spill),
         TEST(test_dead_transaction_keeps_what_is_bound_or_held),
         TEST(test_block_goes_with_its_last_tablet),
         TEST(test_blocks_are_packed_once),
+        TEST(test_verification_reports_whole_blocks),
+        TEST(test_seals_of_one_commit_read_a_pack_once),
         TEST(test_snapshot_clones_share_blocks),
         TEST(test_sealing_again_repairs_a_block),
     };
