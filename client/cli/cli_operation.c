@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
@@ -239,7 +240,8 @@ struct request {
     struct op_args args;
 };
 
-static int send_request(struct client *client, const struct request *request)
+/* Sets *is_counting, and prints nothing, if the dry run of a revert needs another request. */
+static int send_once(struct client *client, const struct request *request, bool *is_counting)
 {
     const struct operation *op = request->args.op;
     struct buf target = BUF_INIT;
@@ -252,7 +254,11 @@ static int send_request(struct client *client, const struct request *request)
     const char *path = buf_cstr(&target);
     int err = path != NULL ? client_request(client, op->method, path, NULL, NULL, 0, &reply, &msg)
                            : tg_fail(&msg, TG_NOMEM, "out of memory");
-    if (err == 0 && (err = client_envelope(&reply, &doc, &data, &msg)) == 0) {
+    if (err == 0)
+        err = client_envelope(&reply, &doc, &data, &msg);
+    *is_counting = err == 0 && op->kind == QUERY_REVERT &&
+                   slice_equal_str(member_text(data, "state"), "COUNTING");
+    if (err == 0 && !*is_counting) {
         if (request->json || (printers[op->kind] == NULL && op->line == NULL))
             cli_print_body(&reply);
         else if (printers[op->kind] != NULL)
@@ -264,6 +270,17 @@ static int send_request(struct client *client, const struct request *request)
     http_reply_close(&reply);
     buf_close(&target);
     return err == 0 ? CLI_OK : cli_failed(&msg);
+}
+
+static int send_request(struct client *client, const struct request *request)
+{
+    enum { PAUSE_US = 50 * 1000 };
+    bool is_counting;
+    int status;
+
+    while ((status = send_once(client, request, &is_counting)) == CLI_OK && is_counting)
+        usleep(PAUSE_US);
+    return status;
 }
 
 /* What follows `name` in the operation's command: "" or a second word. NULL if it has another. */

@@ -208,7 +208,7 @@ static int find_instant(struct destination *d, const char *filter, uint64_t *ver
 
 int destination_check_loaded(struct destination *d)
 {
-    static const char *const undoing[] = {"restore", "replacecommit"};
+    static const char *const undoing[] = {"restore", "replacecommit", "revert"};
     char filter[4 * LABEL_BYTES + 16] = "label=";
     uint64_t version, loaded_us, later, later_us;
     size_t len = strlen(filter);
@@ -222,10 +222,17 @@ int destination_check_loaded(struct destination *d)
                        "label %s was used, but not by a load into this table; choose another "
                        "--label, unless the table was restored from a backup that has this input",
                        d->label);
-    for (size_t i = 0; err == 0 && loaded_us > 0 && i < 2; i++) {
-        snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
+    for (size_t i = 0; err == 0 && loaded_us > 0 && i < sizeof undoing / sizeof *undoing; i++) {
+        /* The label of a revert ends with the version that it undoes. One that failed has made none. */
+        const bool by_label = strcmp(undoing[i], "revert") == 0;
+
+        if (by_label)
+            snprintf(filter, sizeof filter, "label=revert.%%25.%" PRIu64 "&from=%" PRIu64, version,
+                     loaded_us + 1);
+        else
+            snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
         err = find_instant(d, filter, &later, &later_us);
-        if (err == 0)
+        if (err == 0 && (!by_label || later != 0))
             return tg_fail(&d->msg, TG_REFUSED,
                            "this input was loaded as version %" PRIu64 ", but version %" PRIu64
                            " (%s) may have removed its rows; to load it again, give a new --label",

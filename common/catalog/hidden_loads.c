@@ -49,6 +49,14 @@ bool hidden_loads_has(const struct hidden_loads *hidden, version_t load, version
     return false;
 }
 
+version_t hidden_loads_last(const struct hidden_loads *hidden)
+{
+    for (uint32_t i = hidden->count; i-- > 0;)
+        if (hidden->list[i].until == 0)
+            return hidden->list[i].load;
+    return 0;
+}
+
 void hidden_loads_at(const struct hidden_loads *hidden, version_t at, struct buf *loads)
 {
     for (uint32_t i = 0; i < hidden->count; i++)
@@ -102,11 +110,14 @@ static bool is_hidden_again(const struct hidden_loads *hidden, uint32_t at, vers
            !hidden_loads_has(hidden, hidden->list[at].load, UINT64_MAX);
 }
 
-void hidden_loads_restore(struct hidden_loads *hidden, version_t parent, version_t version)
+void hidden_loads_restore(struct hidden_loads *hidden, version_t parent, version_t version,
+                          version_t recoverable)
 {
     for (uint32_t i = 0; i < hidden->count; i++) {
         const struct hidden_load entry = hidden->list[i];
 
+        if (entry.load > parent && entry.load <= recoverable)
+            continue;
         if (entry.until == 0 ? entry.from < version && !hidden_loads_has(hidden, entry.load, parent)
                              : is_hidden_again(hidden, i, parent))
             hidden_loads_toggle(hidden, entry.load, version);

@@ -50,6 +50,8 @@ static inline bool version_list_overlaps(struct version_list versions, version_t
 }
 
 bool hidden_loads_has(const struct hidden_loads *hidden, version_t load, version_t at);
+/* The newest load that the latest version lacks, or 0. */
+version_t hidden_loads_last(const struct hidden_loads *hidden);
 /* Appends the loads that version `at` lacks, as ascending version_t. */
 void hidden_loads_at(const struct hidden_loads *hidden, version_t at, struct buf *loads);
 /* Whether `a` and `b`, where a <= b, lack the same loads among those up to `a`. */
@@ -62,8 +64,10 @@ void hidden_loads_copy(const struct hidden_loads *hidden, version_t first, versi
 
 /* Hides the load if it is visible, and otherwise shows it again. */
 void hidden_loads_toggle(struct hidden_loads *hidden, version_t load, version_t version);
-/* Makes `version` lack the same loads as `parent`, which is 0 for an empty table. */
-void hidden_loads_restore(struct hidden_loads *hidden, version_t parent, version_t version);
+/* Makes `version` lack the same loads as `parent`, which is 0 for an empty table. Hidden loads after `parent`
+ * and up to `recoverable` stay so: `version` does not have them, but RECOVER PARTITION may return their rows. */
+void hidden_loads_restore(struct hidden_loads *hidden, version_t parent, version_t version,
+                          version_t recoverable);
 /* How many entries that adds. */
 uint32_t hidden_loads_restored(const struct hidden_loads *hidden, version_t parent);
 /* Removes the entries that no stored version needs, and those of loads before `first_load`. */

@@ -46,14 +46,17 @@ void rebucket_swap(struct state *state, struct table *table, struct txn *txn)
     }
 }
 
+/* One that may store reverted loads is copied even if it has the right buckets, which leaves those out. */
 static const struct partition *next_source(const struct table *table,
                                            const struct table_action *action)
 {
+    const version_t reverted = hidden_loads_last(&table->retention.hidden);
+
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
-        if (partition->dropped == 0 && partition->bucket_count != action->buckets &&
-            table_action_covers(action, partition->id))
+        if (partition->dropped == 0 && table_action_covers(action, partition->id) &&
+            (partition->bucket_count != action->buckets || partition->created < reverted))
             return partition;
     }
     return NULL;

@@ -101,6 +101,18 @@ static void restore_partition(struct table *table, struct partition *partition, 
         partition->dropped = partition->changed = table->committed;
 }
 
+/* Undoing a revert of a DUPLICATE table changes rows without giving a tablet a version. Feeds and
+ * rebucketings must still see that the partition has changed. */
+static void mark_changed_since(struct table *table, version_t parent)
+{
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+
+        if (partition->changed > parent && partition_exists_at(partition, parent))
+            partition->changed = table->committed;
+    }
+}
+
 static void commit_restore(struct state *state, struct table *table, version_t parent,
                            struct apply_result *result)
 {
@@ -111,7 +123,9 @@ static void commit_restore(struct state *state, struct table *table, version_t p
     retention->restores = tg_must_reallocarray(retention->restores, retention->restore_count + 1,
                                                sizeof *retention->restores);
     retention->restores[retention->restore_count++] = (struct restore){table->committed, parent};
-    hidden_loads_restore(&retention->hidden, parent, table->committed);
+    if (!hidden_loads_agree(&retention->hidden, parent, table->committed - 1))
+        mark_changed_since(table, parent);
+    table_restore_hidden(table, parent);
     txn_report(txn, result);
     result->table = table->id;
     result->time_us = txn->commit_us;

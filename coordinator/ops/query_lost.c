@@ -2,6 +2,7 @@
 /* _declare_lost: one command for each tablet that has no healthy replica. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -31,17 +32,34 @@ static struct lost_tablet describe_loss(const struct tablet *tablet,
                                 .last_key = key_text(tablet->table, keys->to, keys->to_len)};
 }
 
+/* Tables in the recycle bin may share their names, so only a tablet's id selects one of them. */
+static const struct table *find_table(const struct catalog *catalog,
+                                      const struct msg_declare_lost *message)
+{
+    const struct tablet *tablet = catalog_tablet(catalog, message->tablet);
+    const struct database *db = catalog_database(catalog, message->db);
+
+    if (tablet != NULL && tablet->table->in_recycle_bin &&
+        strcmp(tablet->table->name, message->table) == 0 &&
+        strcmp(catalog_stored_database(catalog, tablet->table->db)->name, message->db) == 0)
+        return tablet->table;
+    return db != NULL ? catalog_table(db, message->table) : NULL;
+}
+
 /* Fills the reply with the tablets that have no healthy replica and the version each can keep. */
 static int find_lost(struct query_call *call, const struct msg_declare_lost *message,
                      struct tg_errmsg *msg)
 {
     struct msg_declare_lost_reply *reply = &call->lost;
-    const struct database *db = catalog_database(&query_state(call)->catalog, message->db);
-    const struct table *table = db != NULL ? catalog_table(db, message->table) : NULL;
+    const struct table *table = find_table(&query_state(call)->catalog, message);
     int err = 0;
 
     if (table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s", message->table);
+        return tg_fail(
+            msg, TG_NOT_FOUND,
+            "table not found, tableName=%s; if it is in the recycle bin, name one of its "
+            "tablets",
+            message->table);
     reply->tablets = tg_must_calloc(table->tablet_count, sizeof *reply->tablets);
     for (uint32_t i = 0; err == 0 && i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];

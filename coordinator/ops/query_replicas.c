@@ -25,6 +25,8 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_writer_object(out);
     json_member_uint(out, "tablet", tablet->id);
     json_member_str(out, "table", table->name);
+    if (table->in_recycle_bin)
+        json_member_bool(out, "in_recycle_bin", true);
     if (table->partitions.kind != PARTITION_NONE)
         json_member_str(out, "partition", tablet_partition(tablet)->name);
     json_member_uint(out, "bucket", tablet->bucket);
@@ -51,6 +53,15 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_writer_object_end(out);
 }
 
+static bool is_wanted(const struct query_call *call, const struct table *table)
+{
+    if (table->dropped || (call->table[0] != '\0' && strcmp(call->table, table->name) != 0))
+        return false;
+    return call->db[0] == '\0' ||
+           strcmp(call->db,
+                  catalog_stored_database(&query_state(call)->catalog, table->db)->name) == 0;
+}
+
 int op_replicas(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct catalog *catalog = &query_state(call)->catalog;
@@ -59,18 +70,14 @@ int op_replicas(const struct query_call *call, struct json_writer *out, struct t
 
     json_writer_object(out);
     json_member_array(out, "tablets");
-    for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
-        if (call->db[0] != '\0' && strcmp(call->db, db->name) != 0)
+    for (const struct table *table = catalog->tables; table != NULL && err == 0;
+         table = table->hh.next) {
+        if (!is_wanted(call, table))
             continue;
-        for (const struct table *table = db->tables; table != NULL && err == 0;
-             table = table->hh_name.next) {
-            bool wanted = call->table[0] == '\0' || strcmp(call->table, table->name) == 0;
-
-            for (uint32_t i = 0; wanted && i < table->tablet_count; i++)
-                if (count++ < QUERY_ROWS_MAX)
-                    print_tablet(table, table->tablets[i], out);
-            err = query_check_size(out->out, msg);
-        }
+        for (uint32_t i = 0; i < table->tablet_count; i++)
+            if (count++ < QUERY_ROWS_MAX)
+                print_tablet(table, table->tablets[i], out);
+        err = query_check_size(out->out, msg);
     }
     json_writer_array_end(out);
     json_member_uint(out, "tablets_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);

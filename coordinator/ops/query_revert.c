@@ -44,9 +44,10 @@ static void respond(struct query_call *call, const struct table *table,
     struct result out = {0};
 
     query_begin_result(call, &out);
-    result_text(&out, is_visible                           ? "COMPLETED"
-                      : revert == NULL && is_dry_run(call) ? "DRY_RUN"
-                                                           : "INFLIGHT");
+    if (revert == NULL && is_dry_run(call))
+        result_text(&out, counts != NULL ? "DRY_RUN" : "COUNTING");
+    else
+        result_text(&out, is_visible ? "COMPLETED" : "INFLIGHT");
     result_uint_if(&out, revert != NULL, revert != NULL ? revert->version : 0);
     result_uint(&out, call->revert.target);
     result_text(&out, call->revert.is_repeated ? "true" : "false");
@@ -87,7 +88,7 @@ static int ask(struct query_call *call, const struct table *table, rpc_done *don
 {
     const struct revert *revert = revert_of_target(table, call->revert.target);
     const struct participant_info *participant = choose_participant(call);
-    const uint64_t wait_ms = is_dry_run(call) ? OP_WAIT_MS_MAX : query_arg(call, "wait_ms")->number;
+    const uint64_t wait_ms = query_arg(call, "wait_ms")->number;
     struct msg_revert message = {.id = table->id,
                                  .version = call->revert.target,
                                  .load = revert_load(table, call->revert.target),
@@ -134,14 +135,10 @@ static int finish(struct query_call *call, const struct table *table, int err,
     }
     if (err != 0)
         return err;
-    if (!has_counts && is_dry_run(call))
-        return tg_fail(msg, TG_LIMIT,
-                       "could not count the rows of version %" PRIu64
-                       " of table %s within %d s; the revert itself has no such limit",
-                       call->revert.target, table->name, OP_WAIT_MS_MAX / 1000);
-    if (is_dry_run(call) && (err = revert_check_plan(table, &reply->plan, msg)) != 0)
+    const bool is_planned = has_counts && is_dry_run(call);
+    if (is_planned && (err = revert_check_plan(table, &reply->plan, msg)) != 0)
         return err;
-    respond(call, table, is_dry_run(call) ? reply : NULL);
+    respond(call, table, is_planned ? reply : NULL);
     return 0;
 }
 

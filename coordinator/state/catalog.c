@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <utlist.h>
 
 #include "common/base/check.h"
@@ -449,6 +450,17 @@ static void remove_superseded(version_t *list, uint32_t *count, version_t at)
     memmove(list, list + up_to - 1, *count * sizeof *list);
 }
 
+void table_restore_hidden(struct table *table, version_t parent)
+{
+    version_t recoverable = 0;
+
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++) {
+        const partition_id id = table->recycled_partitions[i].id;
+        recoverable = MAX(recoverable, partition_by_id(&table->partitions, id)->dropped - 1);
+    }
+    hidden_loads_restore(&table->retention.hidden, parent, table->committed, recoverable);
+}
+
 version_t table_add_version(struct table *table, bool truncate)
 {
     TG_CHECK(table_is_live(table) && table->visible <= table->committed);
@@ -457,7 +469,7 @@ version_t table_add_version(struct table *table, bool truncate)
         table->truncations = tg_must_reallocarray(
             table->truncations, table->truncation_count + (size_t)1, sizeof *table->truncations);
         table->truncations[table->truncation_count++] = table->committed;
-        hidden_loads_restore(&table->retention.hidden, 0, table->committed);
+        table_restore_hidden(table, 0);
     }
     return table->committed;
 }

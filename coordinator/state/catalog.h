@@ -345,6 +345,8 @@ void catalog_recover_table(struct catalog *catalog, struct table *table,
                            const char name[NAME_BYTES]);
 /* Removes the partition's entry in the recycle bin, if it has one. */
 void table_unrecycle_partition(struct table *table, partition_id partition);
+/* Makes the last committed version lack the same reverted loads as `parent`; 0 is an empty table. */
+void table_restore_hidden(struct table *table, version_t parent);
 /* Sets table->dropped; releasing the last reference then frees the table. */
 void catalog_drop_table(struct catalog *catalog, struct table *table);
 /* Frees a database whose tables are all dropped. */

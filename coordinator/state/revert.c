@@ -147,10 +147,12 @@ static int check_room(const struct table *table, version_t target, struct tg_err
                        REVERTS_MAX);
     if (load != 0 && retention->hidden.count >= HIDDEN_BY_REVERTS_MAX &&
         !hidden_loads_has(&retention->hidden, load, table->committed))
-        return tg_fail(msg, TG_REFUSED,
-                       "it still stores too many reverted loads (limit %d); rewrite it with "
-                       "`tidegate recluster --buckets`, and then clean it",
-                       HIDDEN_BY_REVERTS_MAX);
+        return tg_fail(
+            msg, TG_REFUSED,
+            "it still stores too many reverted loads (limit %d); rewrite it with "
+            "`tidegate recluster --buckets %u`, and clean it; also drop older savepoints "
+            "and purge its dropped partitions",
+            HIDDEN_BY_REVERTS_MAX, table->default_buckets);
     return 0;
 }
 

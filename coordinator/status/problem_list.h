@@ -81,6 +81,10 @@ PROBLEM(tables_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
     "Some tablets of these tables have fewer usable replicas than replication_num. Loads and reads work.",
     "Start the participants that are down, and make room on those that are full. Repair is automatic: tidegate node list",
     "monitoring.md#tidegatetabletsunderreplicated")
+PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicated",
+    "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
+    "Start the participants that are down. Purge what nobody will recover; to list it: tidegate recycle-bin",
+    "monitoring.md#tidegatetabletsunderreplicated")
 PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
     "Add replicas, up to the number of participants: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"3\")",

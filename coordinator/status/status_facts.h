@@ -24,7 +24,7 @@ struct object_facts {
     bool is_for_admins; /* it is internal, or has other tables too */
     /* Tables only. */
     struct table_health health;
-    bool has_one_replica;
+    bool has_one_replica, in_recycle_bin;
     /* Transactions and jobs only. */
     char *name; /* owned: an id or a name */
     uint64_t open_s, unpublished_s;

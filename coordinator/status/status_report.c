@@ -135,8 +135,12 @@ static void judge_object(struct report *report, const struct object_facts *objec
 {
     const struct table_health *health = &object->health;
 
-    /* A table is listed under the worst of these three. */
-    if (health->unreadable.tablets > 0)
+    /* A table is listed under the first of these that applies. */
+    if (object->in_recycle_bin)
+        add_object_if(report, health->without_quorum.tablets + health->under_replicated.tablets > 0,
+                      PROBLEM_recycle_bin_under_replicated, object,
+                      health->without_quorum.participants | health->under_replicated.participants);
+    else if (health->unreadable.tablets > 0)
         add_object_if(report, true, PROBLEM_tables_unreadable, object,
                       health->without_quorum.participants);
     else if (health->without_quorum.tablets > 0)
@@ -247,9 +251,9 @@ static void append_action(const struct report *report, enum problem_kind kind, s
 /* Why a node is listed, if the problem does not say. */
 static const char *condition_of(const struct node_facts *node, enum problem_kind kind)
 {
-    const bool is_of_replicas = kind == PROBLEM_tables_unreadable ||
-                                kind == PROBLEM_tables_without_quorum ||
-                                kind == PROBLEM_tables_under_replicated;
+    const bool is_of_replicas =
+        kind == PROBLEM_tables_unreadable || kind == PROBLEM_tables_without_quorum ||
+        kind == PROBLEM_tables_under_replicated || kind == PROBLEM_recycle_bin_under_replicated;
 
     return !node->is_online ? "down"
            : node->is_full  ? "full"

@@ -124,7 +124,7 @@ static void add_object(struct status_source *source, const struct catalog *catal
                        db_id db_of_object, const struct table *table, const char *name,
                        struct object_facts object)
 {
-    const struct database *db = catalog_database_by_id(catalog, db_of_object);
+    const struct database *db = catalog_stored_database(catalog, db_of_object);
     struct status_facts *facts = &source->facts;
 
     if (db == NULL)
@@ -135,9 +135,15 @@ static void add_object(struct status_source *source, const struct catalog *catal
     }
     memcpy(object.db, db->name, sizeof object.db);
     (void)snprintf(object.table, sizeof object.table, "%s", table != NULL ? table->name : "*");
-    object.is_for_admins |= table == NULL || db->id == SYSTEM_DB_ID;
+    object.is_for_admins |= !table_is_live(table) || db->id == SYSTEM_DB_ID;
     object.name = name != NULL ? tg_must_strdup(name) : NULL;
     facts->objects[facts->object_count++] = object;
+}
+
+static bool has_defect(const struct table_health *health)
+{
+    return health->without_quorum.tablets > 0 || health->under_replicated.tablets > 0 ||
+           health->disputed.tablets > 0;
 }
 
 static void collect_tables(struct status_source *source, const struct catalog *catalog,
@@ -150,10 +156,18 @@ static void collect_tables(struct status_source *source, const struct catalog *c
                                                                    table->replication == 1};
 
             source->facts.user_tables += db->id != SYSTEM_DB_ID;
-            if (object.has_one_replica || object.health.without_quorum.tablets > 0 ||
-                object.health.under_replicated.tablets > 0 || object.health.disputed.tablets > 0)
+            if (object.has_one_replica || has_defect(&object.health))
                 add_object(source, catalog, db->id, table, NULL, object);
         }
+    }
+    for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
+        if (!table->in_recycle_bin)
+            continue;
+        const struct object_facts object = {.health = table_health_of(table, sets),
+                                            .in_recycle_bin = true};
+
+        if (has_defect(&object.health))
+            add_object(source, catalog, table->db, table, NULL, object);
     }
 }
 

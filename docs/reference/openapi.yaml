@@ -2399,7 +2399,7 @@ components:
     Revert:
       type: object
       properties:
-        state: {type: string, enum: [DRY_RUN, INFLIGHT, COMPLETED]}
+        state: {type: string, enum: [COUNTING, DRY_RUN, INFLIGHT, COMPLETED]}
         version: {type: integer, format: int64}
         reverted_version: {type: integer, format: int64}
         repeated: {type: boolean}
@@ -2718,6 +2718,7 @@ components:
       properties:
         tablet: {type: integer, format: int64}
         table: {type: string}
+        in_recycle_bin: {type: boolean}
         partition: {type: string}
         bucket: {type: integer, format: int64}
         version: {type: integer, format: int64}

@@ -3,10 +3,13 @@
 #include "participant/read/read_output.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "common/base/json.h"
 #include "participant/read/arrow_result.h"
 #include "participant/read/parallel_read.h"
+#include "participant/rowset/apply_row.h"
 
 enum { SMALL_READ_ROWS = 65536 };
 
@@ -39,6 +42,40 @@ static int flush(struct output *out)
     return err != 0 ? err : buf_reserve(&out->text, 2 * READ_CHUNK_BYTES - out->text.len);
 }
 
+/* Arrow's delete sign is a boolean. So a backup leaves out the keys that a revert made absent, instead of
+ * restoring them as deleted with a sequence value. */
+static int add_arrow_rows(struct output *out, const struct vector *columns, uint32_t rows)
+{
+    const int sign = out->terms->delete_sign;
+    const uint32_t column_count = out->terms->column_count;
+
+    if (sign < 0 || memchr(columns[sign].fixed, DELETE_SIGN_ABSENT, rows) == NULL) {
+        arrow_result_add(&out->arrow, columns, rows);
+        return 0;
+    }
+    struct vector *copy = calloc(column_count, sizeof *copy);
+    uint32_t *kept = malloc(rows * sizeof *kept);
+    uint32_t count = 0;
+    int err = copy != NULL && kept != NULL ? 0 : TG_NOMEM;
+
+    for (uint32_t row = 0; row < rows && err == 0; row++)
+        if (!out->request->for_backup || columns[sign].fixed[row] != DELETE_SIGN_ABSENT)
+            kept[count++] = row;
+    for (uint32_t i = 0; i < column_count && count > 0 && err == 0; i++) {
+        vector_init(&copy[i], columns[i].type);
+        err = vector_gather(&copy[i], &columns[i], kept, count);
+    }
+    for (uint32_t row = 0; row < count && err == 0; row++)
+        copy[sign].fixed[row] = copy[sign].fixed[row] != 0;
+    if (count > 0 && err == 0)
+        arrow_result_add(&out->arrow, copy, count);
+    for (uint32_t i = 0; copy != NULL && i < column_count; i++)
+        vector_close(&copy[i]);
+    free(copy);
+    free(kept);
+    return err;
+}
+
 static int write_rows(void *data, const struct vector *columns, const struct vector *versions,
                       uint32_t rows)
 {
@@ -49,10 +86,8 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
     (void)versions;
     if (out->sink->rows != NULL)
         return out->sink->rows(out->sink->data, columns, rows);
-    if (out->request->format == RESULT_ARROW) {
-        arrow_result_add(&out->arrow, columns, rows);
-        return flush(out);
-    }
+    if (out->request->format == RESULT_ARROW)
+        return (err = add_arrow_rows(out, columns, rows)) != 0 ? err : flush(out);
     out->rows_written += rows;
     for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain;) {
         struct result_prefix prefix = {"", ""};

@@ -12,6 +12,7 @@
 #include "common/base/endian.h"
 #include "participant/block/rowset_block.h"
 #include "participant/read/result_writer.h"
+#include "participant/rowset/apply_row.h"
 
 enum { BATCH_BYTES = 4 * 1024 * 1024 };
 
@@ -124,32 +125,15 @@ static int flush_batch(struct walk *w)
     return err;
 }
 
-/* As a sequence value, this makes no later row lose. */
-static int append_lowest(struct vector *out)
-{
-    union type_value value = {.i128 = 0};
-
-    if (out->type.kind == TYPE_DATE)
-        value.i32 = (int32_t)type_pack_date(0, 1, 1);
-    else if (out->type.kind == TYPE_DATETIME)
-        value.i64 = type_pack_datetime(type_pack_date(0, 1, 1), 0);
-    else
-        ((uint8_t *)&value)[out->width - 1] = 0x80;
-    return vector_append_fixed(out, &value);
-}
-
 /* Appends a stored column of the tombstone for the key of w->written. */
 static int append_deleted(const struct walk *w, uint32_t index, struct vector *out)
 {
     if (index == w->schema->column_count)
-        return vector_append_fixed(out, &(int8_t){1});
-    const struct schema_column *column = &w->schema->columns[index];
-
-    if (index >= w->schema->key_count && column->nullable)
+        return vector_append_fixed(out,
+                                   &(int8_t){w->schema->has_sequence ? DELETE_SIGN_ABSENT : 1});
+    if (index >= w->schema->key_count && w->schema->columns[index].nullable)
         return vector_append_null(out);
-    return column->rule == RULE_SEQUENCE
-               ? append_lowest(out)
-               : vector_append_row(out, &w->written.columns[index], w->written.row);
+    return vector_append_row(out, &w->written.columns[index], w->written.row);
 }
 
 static int add_image(struct walk *w)

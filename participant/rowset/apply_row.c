@@ -126,14 +126,16 @@ int apply_row(struct row_image *image, const struct loaded_value *row)
     /* Apart from its sequence value, a tombstone equals no image, so clean may drop it. */
     bool updates =
         image->exists && !row_image_is_tombstone(image) && sign->vector->fixed[sign->row] == 0;
+    const bool has_sequence =
+        image->exists && image->values[image->delete_sign].fixed[0] != DELETE_SIGN_ABSENT;
 
-    for (uint32_t i = 0; image->exists && i < image->column_count; i++)
+    for (uint32_t i = 0; has_sequence && i < image->column_count; i++)
         if (row[i].rule == RULE_SEQUENCE &&
             vector_compare(row[i].vector, row[i].row, &image->values[i], 0) < 0)
             return 0;
     for (uint32_t i = 0; i < image->column_count; i++) {
         int err = apply_value(&image->values[i],
-                              row[i].rule == RULE_KEEP_SEQUENCE ? image->exists : updates, &row[i]);
+                              row[i].rule == RULE_KEEP_SEQUENCE ? has_sequence : updates, &row[i]);
 
         if (err != 0)
             return err;

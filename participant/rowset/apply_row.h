@@ -8,6 +8,10 @@
 #include "common/catalog/schema.h"
 #include "common/types/vector.h"
 
+/* The delete sign of a tombstone with which a revert removes a key that did not exist before. Unlike other
+ * tombstones it has no sequence value, whatever that column holds. Feature level 2. */
+enum { DELETE_SIGN_ABSENT = 2 };
+
 /* The state of one key, in some of its columns. Those include the sequence column, if there is one. */
 struct row_image {
     bool exists; /* as a row or a tombstone; otherwise the values mean nothing */

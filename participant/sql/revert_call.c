@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A revert pins the changes from the version before its target, counts, and then runs a load whose rows come
- * from a second scan. It is therefore stopped, aborted and cleaned up like any other load. */
+ * from a second scan. It is therefore stopped, aborted and cleaned up like any other load.
+ *
+ * A count that outlasts its request continues, and an equal request takes it over. */
 #include "participant/sql/revert_call.h"
 
 #include <inttypes.h>
@@ -13,7 +15,12 @@
 #include "common/base/fair_share.h"
 #include "participant/read/revert_scan.h"
 
-enum { LOAD_MS = 24 * 3600 * 1000 };
+enum {
+    LOAD_MS = 24 * 3600 * 1000,
+    /* Counts without a request: how many there may be, and how long each waits for one. */
+    WAITING_COUNTS_MAX = 16,
+    WAITING_COUNT_MS = 30000
+};
 
 struct revert_call {
     struct sql_cursor base; /* must be first */
@@ -24,7 +31,7 @@ struct revert_call {
     struct revert_scan scan;
     struct msg_revert_reply reply;
     /* The loop's. */
-    struct rpc_request *request; /* NULL after the response */
+    struct rpc_request *request; /* NULL after a response */
     struct loop_timer *timer;
     struct revert_call **list, *prev, *next;
 };
@@ -126,12 +133,19 @@ static void unlist(struct revert_call *c)
     loop_timer_close(c->timer);
 }
 
+static bool is_waiting_count(const struct revert_call *c)
+{
+    return c->request == NULL && c->message.label[0] == '\0';
+}
+
 static bool take(struct sql_cursor *base, bool is_last)
 {
     struct revert_call *c = (struct revert_call *)base;
     int err = base->work.ctx.err;
 
     TG_CHECK(is_last);
+    if (is_waiting_count(c))
+        return false;
     /* The coordinator must neither start a killed revert again, nor respond with HTTP 200. */
     if (err != 0 && (tg_err_retry_at_leader(err) || tg_err_http_status(err) == 200))
         err = TG_LIMIT;
@@ -171,10 +185,38 @@ static void cancel(struct revert_call *c)
 static void on_timer(void *data)
 {
     struct revert_call *c = data;
+    unsigned waiting = 0;
 
-    respond(c, &(struct msg_revert_reply){0});
-    if (c->message.label[0] == '\0')
+    if (is_waiting_count(c)) {
         cancel(c);
+        return;
+    }
+    for (const struct revert_call *other = *c->list; other != NULL; other = other->next)
+        waiting += is_waiting_count(other);
+    if (c->message.label[0] == '\0' && waiting == WAITING_COUNTS_MAX) {
+        rpc_request_fail(c->request, TG_LIMIT,
+                         "too many counts of reverts are unfinished; retry in a minute");
+        c->request = NULL;
+        cancel(c);
+        return;
+    }
+    respond(c, &(struct msg_revert_reply){0});
+    if (is_waiting_count(c))
+        loop_timer_start(c->timer, WAITING_COUNT_MS, 0);
+}
+
+static struct revert_call *find_waiting_count(struct revert_call *calls,
+                                              const struct msg_revert *wanted)
+{
+    for (struct revert_call *c = calls; c != NULL && wanted->label[0] == '\0'; c = c->next) {
+        const struct msg_revert *has = &c->message;
+
+        if (is_waiting_count(c) && has->id == wanted->id && has->version == wanted->version &&
+            has->at == wanted->at && has->offset == wanted->offset && has->limit == wanted->limit &&
+            strcmp(has->user, wanted->user) == 0)
+            return c;
+    }
+    return NULL;
 }
 
 static bool is_running(const struct revert_call *calls, const char *label)
@@ -191,7 +233,15 @@ void revert_call_start(struct revert_call **calls, struct thread_pool *pool,
     static const struct sql_cursor_ops OPS = {run, take, destroy, describe};
     struct revert_call *c = tg_must_calloc(1, sizeof *c);
     int err = msg_revert_decode(rpc_request_header(request), &c->message);
+    struct revert_call *earlier = err == 0 ? find_waiting_count(*calls, &c->message) : NULL;
 
+    if (earlier != NULL) {
+        earlier->request = request;
+        loop_timer_start(earlier->timer, c->message.wait_ms, 0);
+        free(c);
+        sql_cursor_poll(&earlier->base);
+        return;
+    }
     c->request = request;
     if (err == 0 && is_running(*calls, c->message.label)) {
         respond(c, &(struct msg_revert_reply){0});

@@ -451,6 +451,13 @@ def test_running_again(tool):
         assert "may have removed" in tool.load("t", "k\n1\n", status=1)
         tool.c.sql("DROP TABLE d.t")
 
+    for body in "k\n1\n", "k\n2\n":
+        tool.load("t", body, "--create")
+    tool.c.sql("REVERT TABLE d.t VERSION 2")
+    assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
+    assert "(revert) may have removed" in tool.load("t", "k\n2\n", "--create", status=1)
+    tool.c.sql("DROP TABLE d.t")
+
     tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
     for expected in "Loaded", "Already":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")

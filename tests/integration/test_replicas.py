@@ -471,6 +471,32 @@ def test_declare_lost_unblocks_table(cluster):
     assert_no_leaks(c)
 
 
+def test_lost_tablet_in_recycle_bin(cluster):
+    c = start(cluster, *SCRUB)
+    node = create_single(c)
+    load_each(c, "t", [1])
+    c.wait_published()
+    c.sql("DROP DATABASE d FORCE")
+    node.kill()
+    node.wipe()
+    rejoin(node)
+
+    def is_reported():
+        problems = c.coordinators[0].get("/api/status").json()["data"]["problems"]
+        return any(problem["name"] == "recycle_bin_under_replicated" for problem in problems)
+
+    wait_lagging(c)
+    (tablet,) = c.status("/api/_replicas?db=d&table=t")["tablets"]
+    assert tablet["in_recycle_bin"]
+    wait_until("the status names it", is_reported)
+    assert "name one of its tablets" in declare_lost(c)
+    command = f"declare-lost d t --tablet {tablet['tablet']} --url {c.address()}".split()
+    wait_until("it is declared", lambda: "is lost" in tide.run("tidegate", *command, status=None))
+    wait_until("the status is clear", lambda: not is_reported())
+    c.sql("RECOVER DATABASE d")
+    assert c.read("t") == []
+
+
 def test_declare_lost_keeps_readable_versions(cluster):
     c = start(cluster, *SCRUB)
     node = create_single(c)

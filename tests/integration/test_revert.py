@@ -6,6 +6,7 @@ import json
 import threading
 from collections import Counter
 
+import pyarrow.ipc
 import pytest
 
 import background
@@ -263,6 +264,146 @@ def test_refusals(c):
         assert f"rebucketed partition '{low}'" in refusal(c, table, "version=6", 409)
         maintain(c, table, "_clean?keep=1")
         assert "the earliest version is 7" in refusal(c, table, "version=3", 410)
+
+
+def reverted_load(c, table):
+    """Version 2 loads both partitions, and version 3 reverts it."""
+    c.sql(f"CREATE TABLE d.{table} (k INT) DUPLICATE KEY(k) {LAYOUT}")
+    c.load_ok(table, b"1\n11\n")
+    c.load_ok(table, b"2\n3\n4\n12\n13\n14\n")
+    assert revert(c, table, "version=2")["version"] == 3
+
+
+def change(c, table, statement):
+    version = latest(c, table)
+    c.sql(statement)
+    wait_until("it is visible", lambda: latest(c, table) > version)
+
+
+def test_feed_has_the_rows_that_a_restore_shows_again(c):
+    reverted_load(c, "shown")
+    assert post(c, "shown", "_restore?version=2").status == 200
+    wait_until("it is visible", lambda: latest(c, "shown") == 4)
+    for mode in "log", "net":
+        changes = c.read("shown", f"_changes?after=3&mode={mode}")
+        assert sorted(int(line.split(",")[3]) for line in changes) == [2, 3, 4, 12, 13, 14]
+
+
+def test_recovered_partition_lacks_the_reverted_load(c):
+    reverted_load(c, "binned")
+    change(c, "binned", "ALTER TABLE d.binned DROP PARTITION p_0_10")
+    change(c, "binned", "TRUNCATE TABLE d.binned")
+    maintain(c, "binned", "_clean?keep=1")
+    change(c, "binned", "RECOVER PARTITION p_0_10 FROM d.binned")
+    assert scan(c, "binned") == [(1,)]
+    for statement in "DROP", "RECOVER", "DROP", "PURGE":
+        c.sql(f"{statement} TABLE d.binned")
+    events = c.status("/api/_audit?object=d.binned")["events"]
+    assert {"REVERT", "RECOVER_PARTITION", "RECOVER_TABLE", "PURGE_TABLE"} <= {
+        event["action"].upper() for event in events
+    }
+
+
+def test_rewrite_frees_reverted_loads(c):
+    def tablets():
+        return {t["tablet"] for t in c.status("/api/_replicas?db=d&table=freed")["tablets"]}
+
+    def check():
+        assert scan(c, "freed") == [(1,), (11,)]
+        assert c.sql("SELECT count(*), max(k) FROM d.freed")["data"] == [[2, 11]]
+        assert c.sql("SELECT count(*) FROM d.freed")["data"] == [[2]]
+        assert c.sql("SELECT k FROM d.freed WHERE k = 2")["data"] == []
+
+    reverted_load(c, "freed")
+    before = tablets()
+    check()
+    maintain(c, "freed", "_compact")
+    check()
+    for _ in range(2):  # the second one has nothing to copy
+        maintain(c, "freed", "_cluster?buckets=2")
+        assert latest(c, "freed") == 5
+    maintain(c, "freed", "_clean?keep=1")
+    wait_until("the old tablets are gone", lambda: not before & tablets())
+    check()
+
+
+def test_reverted_key_has_no_sequence_value(c):
+    c.sql(
+        'CREATE TABLE d.absent (k INT NOT NULL, a INT NOT NULL DEFAULT "5", b INT) UNIQUE KEY(k) '
+        f"DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ({MODELS['sequence'][1]}, {MERGE_ON_WRITE})"
+    )
+    c.load_ok("absent", b"9\t7\t0\n", {"merge_type": "DELETE"})
+    c.load_ok("absent", "".join(f"{k}\t8\t0\n" for k in range(1, 10)))
+    revert(c, "absent", "version=2")
+    c.load_ok("absent", b"2\t-1\t1\n")
+
+    def signs(parameter):
+        body = c.participants[0].get(f"/api/d/absent/_scan?format=arrow&{parameter}=true").body
+        rows = pyarrow.ipc.open_stream(body).read_all().to_pylist()
+        return {row["k"]: list(row.values())[-1] for row in rows}
+
+    partial = {"partial_columns": "true", "columns": "k,b"}
+    c.load_ok("absent", b"1\t1\n", partial)
+    assert scan(c, "absent") == [(1, 5, 1), (2, -1, 1)]
+    assert signs("include_deleted") == {k: k > 2 for k in range(1, 10)}
+    assert signs("for_backup") == {1: False, 2: False, 9: True}
+    for route in "_compact", "_cluster?buckets=2", "_clean?keep=1":
+        maintain(c, "absent", route)
+    c.load_ok("absent", b"3\t1\n9\t1\n", partial)
+    assert scan(c, "absent") == [(1, 5, 1), (2, -1, 1), (3, 5, 1), (9, 7, 1)]
+
+
+def test_count_outlasts_its_request(c):
+    """With wait_ms=0, a request responds before a count that it began has ended."""
+    c.create_table("counted", "k INT", "UNIQUE")
+    c.load_ok("counted", b"1\n2\n")
+    c.load_ok("counted", b"2\n")
+    first = post(c, "counted", "_revert?version=1&dry_run=true&wait_ms=0").json()["data"]
+    assert first["state"] == "COUNTING" or "reverted_rows" in first
+    command = "revert d.counted --version 1 --dry-run --wait-ms 0 --url"
+    assert "rows reverted: 1;" in tide.run("tidegate", *command.split(), c.address())
+    revert(c, "counted", "version=1")
+    data = revert(c, "counted", "version=1&list=1&wait_ms=0")
+    assert data["skipped_keys"] == [{"_version": 2, "k": 2}]
+
+
+@pytest.mark.slow
+def test_small_revert_gives_way_after_a_crash(cluster):
+    """Its rows share a block and pass through the intent log. Version 3 is committed before it reads, but
+    visible only afterwards, because the transaction also wrote a table whose participant is down."""
+    c = cluster(1, 3, ["commit_visible_wait_ms=0"], ["heartbeat_ms=50"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v INT", "UNIQUE", buckets=4, replicas=3)
+    c.create_table("gate", "k INT", replicas=1)
+    (tablet,) = c.status("/api/_replicas?db=d&table=gate")["tablets"]
+    gate = c.by_name[f"participant-{tablet['replicas'][0]['participant']}"]
+    other = next(node for node in c.participants if node is not gate)
+    for value in 1, 2:
+        c.load_ok("t", "".join(f"{k}\t{value}\n" for k in range(8)))
+    txn = c.begin("late")
+    for table, body in ("t", b"0\t3\n1\t3\n"), ("gate", b"1\n"):
+        c.load_ok(table, body, {"txn_id": str(txn), "two_phase_commit": "true"})
+    c.wait_published()
+    gate.kill()
+    c.wait_online(2)
+    c.end_txn(txn, "commit")
+    assert c.load_state("late") == "COMMITTED"
+    shared = other.metric("tidegate_shared_blocks")
+    wait_until(
+        "the revert commits",
+        lambda: "version" in post(c, "t", "_revert?version=2&wait_ms=100").json()["data"],
+    )
+    wait_until("it is shared", lambda: other.metric("tidegate_shared_blocks") > shared)
+    other.kill()
+    c.start_stopped()
+    c.wait_repaired()
+    assert revert(c, "t", "version=2")["skipped_rows"] == 2
+    for step in "_compact", None:
+        for node in c.participants:
+            rows = sorted(c.scan("t", node=node.http))
+            assert rows == [[str(k), "3" if k < 2 else "1"] for k in range(8)]
+        if step:
+            maintain(c, "t", step)
 
 
 @pytest.mark.slow

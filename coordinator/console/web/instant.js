@@ -74,7 +74,9 @@ function confirmRestore(view, { db, table }, version) {
 function confirmRevert(view, { db, table }, version) {
   const revert = (params) =>
     view.api.call([db, table, "_revert"], { version, ...params }, { method: "POST" });
-  const plan = revert({ dry_run: true });
+  const dryRun = () =>
+    revert({ dry_run: true }).then((data) => (data.state === "COUNTING" ? dryRun() : data));
+  const plan = dryRun();
 
   async function consequences() {
     const { version: made, reverted_rows, skipped_rows } = await plan;

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "coordinator/retention/clean_plan.h"
+#include "coordinator/state/rebucket.h"
 #include "coordinator/state/revert.h"
 #include "tests/lib/state_builder.h"
 
@@ -232,6 +233,26 @@ static void test_hidden_loads_follow_restores_and_expire(void **state)
     assert_int_equal(table()->retention.hidden.count, 0);
 }
 
+static void test_load_stays_hidden_while_its_partition_is_in_the_bin(void **state)
+{
+    struct partition named = {.name = "p"};
+
+    (void)state;
+    open_table(false);
+    assert_int_equal(revert(2), 0);
+    const struct command drop = {.type = COMMAND_PARTITION_DROP,
+                                 .partitions = {.table = table()->id,
+                                                .partitions = {.count = 1, .list = &named},
+                                                .recycle_s = 100}};
+    assert_int_equal(state_builder_apply(&b, &drop), 0);
+    publish(b.last.txn);
+    truncate_partition(NULL);
+    publish(b.last.txn);
+    assert_true(hidden_loads_has(&table()->retention.hidden, 2, 6));
+    assert_int_equal(restore(3), 0);
+    assert_false(hidden_loads_has(&table()->retention.hidden, 2, 7));
+}
+
 static void test_hidden_loads_are_bounded(void **state)
 {
     (void)state;
@@ -249,6 +270,62 @@ static void test_hidden_loads_are_bounded(void **state)
     }
 }
 
+static int step_rebucketing(void)
+{
+    return state_builder_apply(
+        &b, &(struct command){
+                .type = COMMAND_REBUCKET_STEP,
+                .rebucket = {.table = table()->id, .candidate_count = 3, .candidates = {1, 2, 3}}});
+}
+
+/* Partition p already has so many buckets. */
+static void start_rebucketing(void)
+{
+    const struct command command = {
+        .type = COMMAND_ACTION_REQUEST,
+        .action_request = {.table = table()->id, .kind = ACTION_REBUCKET, .buckets = 2}};
+
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+    assert_int_equal(step_rebucketing(), 0);
+}
+
+static struct apply_result begin_copy(void)
+{
+    b.intent.staged = rebucket_action(table())->copy.staged;
+    assert_int_equal(state_builder_begin(&b, 1, "d", "t", next_label(), false), 0);
+    b.intent = (struct load_intent){0};
+    return b.last;
+}
+
+static void test_rebucketing_makes_room(void **state)
+{
+    (void)state;
+    open_table(false);
+    while (revert(table()->visible) == 0)
+        load();
+    assert_non_null(strstr(b.last.msg.text, "recluster --buckets"));
+    start_rebucketing();
+    for (int partition = 0; partition < 2; partition++) {
+        assert_int_equal(commit(begin_copy()), 0);
+        assert_int_equal(step_rebucketing(), 0);
+    }
+    assert_null(rebucket_action(table()));
+    assert_int_equal(issue(expire(table()->visible)), 0);
+    assert_int_equal(table()->retention.hidden.count, 0);
+}
+
+/* The copy lacks the rows that the restore shows again. */
+static void test_rebucketing_loses_to_a_restore_that_undoes_a_revert(void **state)
+{
+    (void)state;
+    open_table(false);
+    assert_int_equal(revert(2), 0);
+    start_rebucketing();
+    const struct apply_result copy = begin_copy();
+    assert_int_equal(restore(3), 0);
+    assert_int_equal(commit(copy), TG_CONFLICT);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -257,7 +334,12 @@ int main(void)
         cmocka_unit_test_teardown(test_commit_fails_after_its_pin_was_lost, teardown),
         cmocka_unit_test_teardown(test_commit_fails_after_a_replacement, teardown),
         cmocka_unit_test_teardown(test_hidden_loads_follow_restores_and_expire, teardown),
+        cmocka_unit_test_teardown(test_load_stays_hidden_while_its_partition_is_in_the_bin,
+                                  teardown),
         cmocka_unit_test_teardown(test_hidden_loads_are_bounded, teardown),
+        cmocka_unit_test_teardown(test_rebucketing_makes_room, teardown),
+        cmocka_unit_test_teardown(test_rebucketing_loses_to_a_restore_that_undoes_a_revert,
+                                  teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -108,6 +108,8 @@ static void test_every_problem_is_reported(void **state)
     CASE((o->health.without_quorum = defect, o->is_for_admins = true),
          FINE " tables_without_quorum");
     CASE(o->health.under_replicated = defect, FINE " tables_under_replicated");
+    CASE((o->in_recycle_bin = o->is_for_admins = true, o->health.without_quorum = defect),
+         FINE " recycle_bin_under_replicated");
     CASE(o->health.disputed = defect, FINE " replicas_differ");
     CASE(o->has_one_replica = true, FINE " single_replica");
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);

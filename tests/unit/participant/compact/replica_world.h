@@ -204,7 +204,7 @@ static inline void publish(bool replace, bool visible)
     world.version++;
     world.truncated[world.version] = replace ? world.version : world.truncated[world.version - 1];
     if (replace)
-        hidden_loads_restore(&world.hidden, world.parent[world.version], world.version);
+        hidden_loads_restore(&world.hidden, world.parent[world.version], world.version, 0);
     for (int i = 0; i < REPLICAS && (replace || world.load_count > 0); i++) {
         const struct compactor_options *o = &world.replicas[i].options;
         struct publish_bind bind =

@@ -71,10 +71,42 @@ static void test_old_load_keeps_an_exact_sum(void **state)
     }
 }
 
+/* The tombstone holds 9, and the row 5. */
+static void test_absent_key_has_no_sequence_value(void **state)
+{
+    const struct column_type type = {.kind = TYPE_TINYINT};
+
+    (void)state;
+    for (int n = 0; n < 4; n++) {
+        const bool is_absent = n >= 2;
+        const int8_t before[] = {9, is_absent ? DELETE_SIGN_ABSENT : 1}, given[] = {5, 0};
+        struct vector values[2], loaded[2];
+        struct row_image image = {
+            .exists = true, .column_count = 2, .delete_sign = 1, .values = values};
+        const struct loaded_value row[] = {
+            {&loaded[0], 0, n % 2 ? RULE_KEEP_SEQUENCE : RULE_SEQUENCE, type},
+            {&loaded[1], 0, RULE_REPLACE, type}};
+
+        for (int i = 0; i < 2; i++) {
+            vector_init(&values[i], type);
+            vector_init(&loaded[i], type);
+            assert_int_equal(vector_append_fixed(&values[i], &before[i]), 0);
+            assert_int_equal(vector_append_fixed(&loaded[i], &given[i]), 0);
+        }
+        assert_int_equal(apply_row(&image, row), n > 0);
+        assert_int_equal(values[0].fixed[0], is_absent ? 5 : 9);
+        for (int i = 0; i < 2; i++) {
+            vector_close(&values[i]);
+            vector_close(&loaded[i]);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_sum_wraps_in_the_type_of_the_load),
-                                       cmocka_unit_test(test_old_load_keeps_an_exact_sum)};
+                                       cmocka_unit_test(test_old_load_keeps_an_exact_sum),
+                                       cmocka_unit_test(test_absent_key_has_no_sequence_value)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
