@@ -225,6 +225,9 @@ void coordinator_metrics_refresh(void *data)
     loop_refresh_metrics(c->loop);
     set_memory_metrics(c);
     set_raft_metrics(&raft);
+    metrics_set_gauge("tidegate_raft_log_is_old",
+                      "1 if the log lacks commits that participants have seen",
+                      c->core.dispatch.consensus->log_check == LOG_OLD);
     set_transaction_metrics(c, state);
     metrics_set_gauge("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
     metrics_set_gauge("tidegate_state_limit_bytes", "the option state_memory_max",

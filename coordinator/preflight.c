@@ -88,7 +88,8 @@ static void refuse(struct preflight *p, const struct msg_status_reply *status)
     tg_fail(
         &msg, TG_REFUSED,
         "coordinator %lu already belongs to cluster %s, but the local data directory is empty; "
-        "restore the directory, or remove this coordinator from the cluster and join with a new id",
+        "check data_dir and its mount; if the directory is lost, do not restore a copy: drop this "
+        "coordinator and add one with a new id",
         (unsigned long)status->coordinator, status->cluster_uuid);
     finish(p, TG_REFUSED, msg.text);
 }

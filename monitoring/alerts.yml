@@ -21,6 +21,23 @@ groups:
           summary: No coordinator leads, so nothing can be committed.
           runbook: docs/operate/monitoring.md#tidegatenoleader
 
+      - alert: TidegateLogIsOld
+        expr: max by (cluster) (tidegate_raft_log_is_old) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The coordinators' log lacks commits, so all reads and loads are refused.
+          runbook: docs/operate/monitoring.md#tidegatelogisold
+
+      - alert: TidegateCoordinatorLagging
+        expr: |
+          tidegate_raft_applied_index
+          < on (cluster) group_left max by (cluster) (tidegate_raft_applied_index offset 1m)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: This coordinator is over a minute behind the log of the others.
+          runbook: docs/operate/monitoring.md#tidegatecoordinatorlagging
+
       - alert: TidegateFrequentElections
         expr: max by (cluster) (changes(tidegate_raft_term[15m])) > 5
         for: 5m

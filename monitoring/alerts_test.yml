@@ -29,6 +29,32 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: tidegate_raft_log_is_old{cluster="bad"}
+        values: 1+0x60
+      - series: tidegate_raft_log_is_old{cluster="good"}
+        values: 0+0x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateLogIsOld", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
+      - series: tidegate_raft_applied_index{cluster="bad", instance="1"}
+        values: 500+100x60
+      - series: tidegate_raft_applied_index{cluster="bad", instance="2"}
+        values: 500+0x60
+      - series: tidegate_raft_applied_index{cluster="good", instance="1"}
+        values: 500+100x60
+      - series: tidegate_raft_applied_index{cluster="good", instance="2"}
+        values: 450+100x60
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="TidegateCoordinatorLagging", alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{cluster="bad"}', value: 1}]
+
+  - interval: 1m
+    input_series:
       - series: tidegate_raft_term{cluster="bad"}
         values: 1+1x60
       - series: tidegate_raft_term{cluster="good"}

@@ -64,6 +64,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->disk_free_bytes += atomic_load(&core->heartbeat.reusable_bytes);
     atomic_store(&core->heartbeat.disk_free_bytes, message->disk_free_bytes);
     message->disk_reserve_bytes = core->heartbeat.disk_reserve_bytes;
+    message->seen = store_log_point(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
     if (err == 0)
         compactor_report(core->compactor, message);
@@ -76,6 +77,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     struct participant_core *core = data;
     const bool stopping = participant_core_is_stopping(core);
 
+    store_note_log_point(core->store, &reply->applied);
     for (uint32_t i = 0; i < reply->stopped_count; i++)
         live_requests_stop(core->requests, reply->stopped[i]);
     /* Heartbeats continue during shutdown, when the garbage collector may already be closed. */
@@ -158,6 +160,7 @@ int participant_core_join(struct participant_core *core, struct registration_opt
     leader_client_learn(core->coordinators, core->known.list, core->known.count);
     node.wanted = (node_id)options->participant_id;
     node.heartbeat_ms = options->heartbeat_ms;
+    node.seen = store_log_point(core->store);
     node.rejoin = options->rejoin;
     memcpy(node.zone, options->zone, sizeof node.zone);
     core->registration = registration_open(core->env.loop, core->coordinators, &node, &record,

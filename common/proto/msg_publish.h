@@ -4,6 +4,7 @@
 #define TG_COMMON_PROTO_MSG_PUBLISH_H
 
 #include "common/base/checksum.h"
+#include "common/proto/log_point.h"
 #include "common/proto/message.h"
 #include "common/types/ids.h"
 
@@ -44,10 +45,11 @@ RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
  * `compact` is set, which needs feature level 2, those that differ only in `tablet` and `prev` are
  * encoded as a few bytes each. */
 extern const struct record_hooks publish_binds_hooks;
-#define MSG_PUBLISH_FIELDS(F) \
-    F(UINT(node_id), node)    \
-    F(UINT(uint64_t), epoch)  \
-    F(COMPUTED(struct publish_bind *, publish_binds_hooks), binds)
+#define MSG_PUBLISH_FIELDS(F)                                      \
+    F(UINT(node_id), node)                                         \
+    F(UINT(uint64_t), epoch)                                       \
+    F(COMPUTED(struct publish_bind *, publish_binds_hooks), binds) \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE_WITH(msg_publish, MSG_PUBLISH_FIELDS, uint32_t bind_count; bool compact;);
 
 enum publish_status {
@@ -59,8 +61,9 @@ enum publish_status {
 };
 
 /* One enum publish_status per bind. */
-#define MSG_PUBLISH_REPLY_FIELDS(F) \
-    F(LIST(RANGE(uint8_t, 0, PUBLISH_FAILED), count, PUBLISH_BINDS_MAX), status)
+#define MSG_PUBLISH_REPLY_FIELDS(F)                                              \
+    F(LIST(RANGE(uint8_t, 0, PUBLISH_FAILED), count, PUBLISH_BINDS_MAX), status) \
+    F(ADDED(RECORD(log_point)), seen) /* only if there were no binds */
 MESSAGE_DECLARE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
 
 #endif

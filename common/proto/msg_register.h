@@ -4,6 +4,7 @@
 #ifndef TG_COMMON_PROTO_MSG_REGISTER_H
 #define TG_COMMON_PROTO_MSG_REGISTER_H
 
+#include "common/proto/log_point.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_retention.h"
 #include "common/types/ids.h"
@@ -26,7 +27,8 @@ enum { FEATURE_LEVEL_MAX = 2 };
     F(ADDED(BOOL), public_https)                                                               \
     F(ADDED(CHARS(ADDRESS_BYTES)), thrift)                                                     \
     F(ADDED(CHARS(NAME_BYTES)), zone)                                                          \
-    F(ADDED(UINT(uint32_t)), feature_level) /* the highest that it supports */
+    F(ADDED(UINT(uint32_t)), feature_level) /* the highest that it supports */                 \
+    F(ADDED(RECORD(log_point)), seen)
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
 /* The message of the one TG_REFUSED that a participant with a new data directory retries. */
@@ -87,7 +89,8 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     /* The state of the replicas in `tablets`, in any order. */                           \
     F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
     F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
-    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/vitals.h */
+    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/vitals.h */                       \
+    F(ADDED(RECORD(log_point)), seen)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \
@@ -113,7 +116,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     /* For the reported replicas that have something to do. */                                \
     F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)         \
     F(ADDED(RECORD(rebucket_order)), rebucket)                                                \
-    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */
+    F(ADDED(UINT(uint32_t)), feature_level) /* of the cluster */                              \
+    F(ADDED(RECORD(log_point)), applied)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

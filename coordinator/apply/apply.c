@@ -25,6 +25,9 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
         age_map_advance(&state->txn_ages,
                         (struct age_sample){state->elapsed_ms, state->next_txn - 1},
                         state->elapsed_ms + header->elapsed_delta_ms);
+    if (state->feature_level >= 2)
+        log_gaps_note(&state->gaps, (struct log_gap){state->timestamp_us, header->timestamp_us},
+                      header->elapsed_delta_ms);
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;

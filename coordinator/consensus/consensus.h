@@ -63,9 +63,13 @@ enum consensus_clock {
     CONSENSUS_CLOCK_AHEAD    /* must not assign timestamps or lead */
 };
 
+/* Whether the log has all that participants have seen committed; see daemon/log_check.h. */
+enum consensus_log { LOG_CURRENT = 0, LOG_UNCHECKED, LOG_OLD };
+
 struct consensus {
     const struct consensus_ops *ops;
-    struct tg_errmsg no_space; /* names the coordinators that lack disk space; "" if none does */
+    enum consensus_log log_check; /* set by the core; a follower has its leader's LOG_OLD */
+    struct tg_errmsg no_space;    /* names the coordinators that lack disk space; "" if none does */
 };
 
 /* The message for the error of a consensus_request. */

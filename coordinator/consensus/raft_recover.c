@@ -14,9 +14,6 @@
 #include "coordinator/consensus/libraft_compat/raft_err.h"
 #include "coordinator/consensus/raft_node.h"
 
-/* More than the lost entries can have used: a month of 100 loads a second. */
-enum { SKIPPED_IDS = 1 << 28 };
-
 /* ---- no-op transport and state machine, required by raft_init ---- */
 
 static int noop_init(struct raft_uv_transport *transport, raft_id id, const char *address)
@@ -135,7 +132,8 @@ static void on_appended(struct raft_io_append *request, int status)
 static int append_command(struct raft_recover *recover, struct raft *raft, struct loop *loop,
                           struct tg_errmsg *msg)
 {
-    const struct command command = {.type = COMMAND_RECOVER, .recover.skipped_ids = SKIPPED_IDS};
+    const struct command command = {.type = COMMAND_RECOVER,
+                                    .recover.skipped_ids = RECOVER_SKIPPED_IDS};
     struct buf batch = BUF_INIT;
     int status = -1;
     struct raft_io_append request = {.data = &status};

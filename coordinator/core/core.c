@@ -151,6 +151,8 @@ void coordinator_core_on_leadership(void *data, bool leads)
     each_daemon(core, daemon_reset);
     if (leads) {
         health_reset(&core->health, clock_monotonic_ms(core->env.clock));
+        core->env.consensus->log_check = LOG_UNCHECKED;
+        daemon_tick(coordinator_core_daemon(core, &probe_daemon)); /* may end the check at once */
         each_daemon(core, daemon_tick);
     } else {
         txn_manager_leadership_lost(core->dispatch.txns);
@@ -192,6 +194,18 @@ static void log_leader(struct coordinator_core *core)
                  consensus->ops->term(consensus));
 }
 
+/* A follower's log is a copy of its leader's. */
+static void follow_log_check(struct coordinator_core *core)
+{
+    struct consensus *consensus = core->env.consensus;
+    const struct peer_status *leader =
+        peer_table_find(&core->peers.table, consensus->ops->leader(consensus));
+
+    if (leader != NULL && leader->leader == leader->id && leader->log_check != LOG_UNCHECKED &&
+        !consensus_is_leader(consensus))
+        consensus->log_check = (enum consensus_log)leader->log_check;
+}
+
 static void check_clock(struct coordinator_core *core)
 {
     int64_t jump = clock_watch_sample(&core->clock_watch, clock_wall_us(core->env.clock),
@@ -212,6 +226,7 @@ void coordinator_core_tick(struct coordinator_core *core)
     core->status.alarms = core->dispatch.alarms;
     status_source_tick(&core->status);
     core_peers_tick(core);
+    follow_log_check(core);
     each_daemon(core, daemon_tick);
     run_waits(core);
     log_leader(core);

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Logs changes in the liveness of participants, and checks that each live one can be reached at its
- * advertised address, which its heartbeats do not prove. */
+ * advertised address, which its heartbeats do not prove. The probes also collect the participants'
+ * points for a new leader's check of its log. */
 #include <inttypes.h>
 
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "coordinator/core/core_parts.h"
+#include "coordinator/daemon/log_check.h"
 
 enum { PERIOD_MS = 250 };
 
@@ -19,8 +21,11 @@ static void on_probed(struct daemon *daemon, const void *arg, int err, const cha
                       const void *reply)
 {
     const node_id node = *(const node_id *)arg;
+    const struct msg_publish_reply *response = reply;
 
-    (void)reply;
+    if (err == 0)
+        log_check_report(daemon->context->consensus, daemon->context->health, node,
+                         &response->seen);
     if (err == TG_CANCELED ||
         !health_probed(daemon->context->health, node, err == 0, daemon_now_ms(daemon)))
         return;
@@ -59,6 +64,7 @@ static void run(struct daemon *daemon)
     const uint64_t now_ms = daemon_now_ms(daemon);
     const bool probes = now_ms >= d->next_probe_ms;
 
+    log_check_run(daemon);
     if (probes)
         d->next_probe_ms = now_ms + HEALTH_PROBE_MS;
     for (uint32_t i = 0; i < participants->count; i++) {
@@ -76,4 +82,4 @@ static void run(struct daemon *daemon)
 }
 
 const struct daemon_type probe_daemon = {
-    .size = sizeof(struct probe_daemon), .period_ms = PERIOD_MS, .run = run};
+    .size = sizeof(struct probe_daemon), .period_ms = PERIOD_MS, .run = run, .checks_log = true};

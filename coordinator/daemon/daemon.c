@@ -52,10 +52,18 @@ void daemon_close(struct daemon *daemon)
     free(daemon);
 }
 
+static bool may_run(const struct daemon *daemon)
+{
+    const struct consensus *consensus = daemon->context->consensus;
+
+    return consensus_is_leader(consensus) &&
+           (consensus->log_check == LOG_CURRENT || daemon->type->checks_log);
+}
+
 /* Sending can cancel an earlier request, whose callback may try to run the daemon again. */
 static void enter(struct daemon *daemon, void (*step)(struct daemon *daemon))
 {
-    if (step == NULL || daemon->running || !consensus_is_leader(daemon->context->consensus))
+    if (step == NULL || daemon->running || !may_run(daemon))
         return;
     daemon->running = true;
     step(daemon);
@@ -71,7 +79,7 @@ void daemon_tick(struct daemon *daemon)
 {
     const uint64_t now_ms = daemon_now_ms(daemon), period_ms = daemon->type->period_ms;
 
-    if (now_ms < daemon->due_ms)
+    if (now_ms < daemon->due_ms || !may_run(daemon))
         return;
     /* Keep the phase, so that late ticks do not lengthen the period. */
     daemon->due_ms = period_ms > 0 ? now_ms - (now_ms - daemon->due_ms) % period_ms + period_ms : 0;
@@ -142,6 +150,15 @@ void daemon_barrier(struct daemon *daemon)
 
     call->request = (struct consensus_request){.done = on_applied, .data = call};
     consensus_barrier(daemon->context->consensus, 0, &call->request);
+}
+
+void daemon_read_barrier(struct daemon *daemon, daemon_applied *done, struct slice arg)
+{
+    struct daemon_call *call = daemon_call_begin(daemon, NULL, arg);
+
+    call->applied = done;
+    call->request = (struct consensus_request){.done = on_applied, .data = call};
+    consensus_read_barrier(daemon->context->consensus, &call->request);
 }
 
 bool daemon_is_proposing(const struct daemon *daemon, daemon_applied *done, struct slice arg)

@@ -71,13 +71,14 @@ struct daemon {
     bool running;
 };
 
-/* run and after_batch are called only on the leader, and never from within each other. */
+/* run and after_batch are called only on a leader whose log is current, and never from within each other. */
 struct daemon_type {
     size_t size;        /* of the daemon's struct */
     uint64_t period_ms; /* between runs; 0 to run on every tick */
     void (*run)(struct daemon *daemon);
     void (*after_batch)(struct daemon *daemon); /* for what cannot wait for a tick; may be NULL */
     void (*release)(struct daemon *daemon);     /* frees what the struct owns; may be NULL */
+    bool checks_log;                            /* it runs whatever consensus->log_check is */
 };
 
 /* ---- for the owner ---- */
@@ -108,6 +109,8 @@ void daemon_propose(struct daemon *daemon, const struct command *command, daemon
 
 /* Appends an entry without a command, which advances the replicated time. */
 void daemon_barrier(struct daemon *daemon);
+/* Confirms leadership; see consensus_ops. */
+void daemon_read_barrier(struct daemon *daemon, daemon_applied *done, struct slice arg);
 
 /* `reply` is the decoded record that proto/message.h lists for the request, or NULL unless err is 0.
  * After an error, the request may still have been carried out. */

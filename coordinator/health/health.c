@@ -42,6 +42,7 @@ void health_close(struct health *health)
 void health_reset(struct health *health, uint64_t now_ms)
 {
     health_close(health);
+    health->witnesses = (struct log_witnesses){.is_silent = true};
     health->since_ms = now_ms;
 }
 
@@ -327,6 +328,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
     list_visible(state, message, reply);
     reply->txn_low_water = state->txn_low_water;
     reply->read_epoch = state->read_epoch;
+    reply->applied = state_log_point(state);
     reply->closed_us = state->timestamp_us;
     for (uint32_t i = 0; i < state->coordinators.count; i++)
         if (state->coordinators.list[i].status == COORDINATOR_VOTING)

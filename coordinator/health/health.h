@@ -51,12 +51,23 @@ struct health_node {
     uint32_t pin_count;
 };
 
+/* What participants have said about the log; see daemon/log_check.h. */
+struct log_witnesses {
+    bool is_silent;              /* none has agreed since the election */
+    node_id agreeing[NODES_MAX]; /* the log has their points */
+    uint32_t agreeing_count;
+    struct log_point missing; /* zero if none is */
+    node_id missing_node;
+    bool is_confirming;
+};
+
 struct health {
     uint64_t since_ms; /* when this leadership began */
     uint64_t lease_ms;
     uint32_t count;
     struct health_node nodes[NODES_MAX];
     struct replica_reports reports;
+    struct log_witnesses witnesses;
 };
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);

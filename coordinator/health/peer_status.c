@@ -46,6 +46,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->applied_us = status->last_timestamp_us;
     peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
+    peer->log_check = status->log_check;
     peer->alarms = status->alarms;
     peer->feature_level = status->feature_level;
     peer->mysql_port = status->mysql_port;

@@ -38,6 +38,7 @@ struct peer_status {
     uint32_t alarms;
     uint16_t mysql_port;
     uint32_t feature_level;
+    uint8_t log_check; /* enum consensus_log */
 };
 
 struct peer_table {

@@ -75,6 +75,7 @@ static void handle_status(struct dispatch_request *request)
     reply->wall_us = clock_wall_us(dispatch->clock);
     reply->disk = dispatch->disk;
     reply->disk_free_bytes = dispatch->disk_free_bytes;
+    reply->log_check = (uint8_t)dispatch->consensus->log_check;
     reply->alarms = dispatch->alarms;
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
@@ -198,6 +199,19 @@ static const struct handler {
     [MSG_QUERY] = {.run = handle_query},
 };
 
+/* Requests that expose no data, and are needed to learn what is wrong. Those of registration present a
+ * point first. */
+static bool needs_current_log(uint16_t type, const void *message)
+{
+    if (type == MSG_QUERY) {
+        const enum query_kind kind = ((const struct msg_query *)message)->kind;
+
+        return kind != QUERY_STATUS && kind != QUERY_HEALTH && kind != QUERY_USERS;
+    }
+    return type != MSG_STATUS && type != MSG_BACKENDS && type != MSG_REGISTER &&
+           type != MSG_HEARTBEAT;
+}
+
 void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header,
                    dispatch_done *done, void *data)
 {
@@ -219,5 +233,6 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
     request->state = consensus_state(dispatch->consensus);
     request->done = done;
     request->data = data;
-    handlers[type].run(request);
+    if (!needs_current_log(type, request->message) || dispatch_check_log(request))
+        handlers[type].run(request);
 }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "coordinator/daemon/log_check.h"
 #include "coordinator/rpc/dispatch_request.h"
 
 static void on_registered(struct dispatch_request *request)
@@ -34,6 +35,14 @@ static const struct participant_info *find_replaced(const struct state *state,
     return participant != NULL && participant->nonce != message->new_nonce ? participant : NULL;
 }
 
+static node_id node_of_uuid(const struct participants *participants, const char *uuid)
+{
+    for (uint32_t i = 0; i < participants->count; i++)
+        if (strcmp(participants->list[i].uuid, uuid) == 0)
+            return participants->list[i].node;
+    return 0;
+}
+
 void handle_register(struct dispatch_request *request)
 {
     const struct dispatch *dispatch = request->dispatch;
@@ -41,6 +50,11 @@ void handle_register(struct dispatch_request *request)
     const struct participant_info *replaced =
         message->rejoin ? find_replaced(request->state, message) : NULL;
 
+    log_check_report(dispatch->consensus, dispatch->health,
+                     node_of_uuid(&request->state->participants, message->node_uuid),
+                     &message->seen);
+    if (!dispatch_check_log(request))
+        return;
     /* An operator's mistake must not evict a running node. */
     if (replaced != NULL &&
         health_is_alive(dispatch->health, replaced->node, clock_monotonic_ms(dispatch->clock))) {
@@ -81,6 +95,8 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
     struct msg_heartbeat_reply *reply = request->reply;
     int err = TG_FENCED;
 
+    if (!dispatch_check_log(request))
+        return;
     if (participants_is_current(&request->state->participants, message->node, message->epoch))
         err = health_build_response(request->state, message, after_barrier, trim_time(dispatch),
                                     reply);
@@ -105,8 +121,18 @@ static void on_heartbeat_barrier(struct dispatch_request *request)
 
 void handle_heartbeat(struct dispatch_request *request)
 {
-    const struct msg_heartbeat *message = request->message;
+    struct dispatch *dispatch = request->dispatch;
+    struct msg_heartbeat *message = request->message;
+    const bool is_known = participants_find(&request->state->participants, message->node) != NULL;
 
+    log_check_report(dispatch->consensus, dispatch->health, is_known ? message->node : 0,
+                     &message->seen);
+    /* Clients are still redirected to it, where they learn why they are refused. */
+    if (dispatch->consensus->log_check == LOG_OLD && is_known)
+        (void)health_record_heartbeat(dispatch->health, message,
+                                      clock_monotonic_ms(dispatch->clock));
+    if (!dispatch_check_log(request))
+        return;
     /* Fencing a node and deleting a moved replica are irreversible. The barrier keeps a deposed
      * leader from deciding either on stale state. */
     if (!participants_is_current(&request->state->participants, message->node, message->epoch) ||

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/proto/msg_read.h"
+#include "coordinator/daemon/log_check.h"
 
 static void *new_record(record_type *type)
 {
@@ -67,6 +69,37 @@ void dispatch_reply(struct dispatch_request *request)
     else
         dispatch_reply_encoded(request, buf_slice(&header));
     buf_close(&header);
+}
+
+bool dispatch_check_log(struct dispatch_request *request)
+{
+    const struct consensus *consensus = request->dispatch->consensus;
+    const struct message_info *info = request->info;
+    const struct msg_read_point *read = request->message;
+    const struct msg_txn_begin *begin = request->message;
+    const bool uses_rows = info == message_find(MSG_READ_POINT) ||
+                           info == message_find(MSG_READ_DATABASE) ||
+                           info == message_find(MSG_TXN_BEGIN);
+    const bool waits = consensus_is_leader(consensus) &&
+                       (consensus->log_check == LOG_UNCHECKED ||
+                        (uses_rows && request->dispatch->health->witnesses.is_silent));
+    struct tg_errmsg msg;
+
+    if (consensus->log_check != LOG_OLD && !waits)
+        return true;
+    /* The missing entries may have committed a running load, so it must not be failed (rule 11). */
+    if (consensus->log_check != LOG_OLD || info == message_find(MSG_LOAD) ||
+        info == message_find(MSG_LOAD_DONE) || info == message_find(MSG_LOAD_FAILED)) {
+        dispatch_fail(request, TG_BUSY, "the leader is comparing its log with the participants");
+        return false;
+    }
+    tg_fail(&msg, TG_STALE, "%s", LOG_OLD_REASON);
+    if (info == message_find(MSG_READ_POINT))
+        tg_wrap(&msg, TG_STALE, "could not read table %s.%s", read->db, read->table);
+    else if (info == message_find(MSG_TXN_BEGIN))
+        tg_wrap(&msg, TG_STALE, "could not load table %s.%s", begin->db, begin->table);
+    dispatch_fail(request, TG_STALE, msg.text);
+    return false;
 }
 
 static void resume(struct consensus_request *pending, int err, const struct apply_result *result)

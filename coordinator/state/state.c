@@ -8,6 +8,8 @@
 #include <malloc.h>
 #include <string.h>
 
+#include "common/base/checksum.h"
+
 #include "common/base/log.h"
 
 void state_init(struct state *state)
@@ -93,6 +95,29 @@ uint32_t state_tables_max(const struct state *state)
 {
     uint32_t tables = state_tablets_max(state) / TABLE_COST_TABLETS;
     return tables < TABLES_MAX ? tables : TABLES_MAX;
+}
+
+/* The read epoch counts recoveries at every feature level. Should it pass a multiple in small steps,
+ * that only voids the participants' points until their next heartbeat. */
+static struct log_point applied_point(const struct state *state)
+{
+    return (struct log_point){.cluster =
+                                  checksum64(state->cluster_uuid, strlen(state->cluster_uuid)),
+                              .recoveries = state->read_epoch / RECOVER_SKIPPED_IDS,
+                              .closed_us = state->timestamp_us};
+}
+
+struct log_point state_log_point(const struct state *state)
+{
+    return state->feature_level >= 2 ? applied_point(state) : (struct log_point){0};
+}
+
+bool state_lacks_point(const struct state *state, const struct log_point *point)
+{
+    const struct log_point own = applied_point(state);
+
+    return point->cluster == own.cluster && point->recoveries >= own.recoveries &&
+           (log_point_is_after(point, &own) || log_gaps_contain(&state->gaps, point->closed_us));
 }
 
 bool state_txn_is_evicted(const struct state *state, txn_id id)

@@ -14,11 +14,13 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/catalog/table_zones.h"
+#include "common/proto/log_point.h"
 #include "coordinator/state/age_map.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"
 #include "coordinator/state/load_jobs.h"
 #include "coordinator/state/load_leases.h"
+#include "coordinator/state/log_gaps.h"
 #include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
 #include "coordinator/state/timeline.h"
@@ -50,6 +52,7 @@ struct state {
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
     struct age_map txn_ages; /* the same for transaction ids, from feature level 2 */
+    struct log_gaps gaps;    /* from feature level 2 */
     struct state_limits limits;
     struct participants participants;
     struct coordinators coordinators;
@@ -69,6 +72,9 @@ struct state {
 
 enum { STATE_GROWTH_MAX = 24 * 1024 * 1024 }; /* bytes of the largest table that can be created */
 
+/* More than the lost entries can have used: a month of 100 loads a second. */
+enum { RECOVER_SKIPPED_IDS = 1 << 28 };
+
 void state_init(struct state *state);
 void state_close(struct state *state);
 
@@ -82,6 +88,12 @@ uint32_t state_tables_max(const struct state *state);
 struct table_zones state_table_zones(const struct state *state, const struct table *table);
 /* True if the transaction has finished and is no longer in memory, or its id was skipped. */
 bool state_txn_is_evicted(const struct state *state, txn_id txn);
+
+/* The point up to which the log is applied; zero below feature level 2. */
+struct log_point state_log_point(const struct state *state);
+/* True if the point is of this cluster, but not in the applied log, and no recovery has accepted its
+ * loss (rule 28). */
+bool state_lacks_point(const struct state *state, const struct log_point *point);
 
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
  * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.

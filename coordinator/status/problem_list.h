@@ -13,6 +13,10 @@
 #endif
 /* clang-format off */
 
+PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
+    "The coordinators' log lacks commits that participants have seen, because a coordinator was started from an old copy of its directory. Any table may lack rows, so all refuse reads and loads. Nothing is deleted.",
+    "Stop the coordinators. Run tidegate-coordinator --recover-alone on the one that has the newer log, usually the one that is down. If that log is gone, running it on the leader accepts the loss.",
+    "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
     "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them.",
@@ -69,7 +73,7 @@ PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLim
     "A file of these participants uses over 60% of its maximum size. Compaction may stop at 75%, and loads near 100%.",
     "Raise or remove meta_map_bytes and blocks_map_bytes, and restart the participant.",
     "runbook.md#file-size-limit")
-PROBLEM(coordinator_lagging, WARNING, 0, "",
+PROBLEM(coordinator_lagging, WARNING, 0, "TidegateCoordinatorLagging",
     "These coordinators are over five seconds behind the leader's log, so commits may depend on all others.",
     "Check their disks and logs. One that has just started catches up by itself.",
     "runbook.md#coordinator-down")

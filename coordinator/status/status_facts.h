@@ -40,6 +40,7 @@ struct status_facts {
     uint32_t coordinator_count, participant_count;
     struct node_facts coordinators[2 * COORDINATORS_MAX];
     struct node_facts participants[NODES_MAX];
+    bool log_is_old; /* rule 28 */
     bool is_state_full;
     uint64_t state_bytes, state_bytes_max;
     uint64_t tablets, tablets_max;

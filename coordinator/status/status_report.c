@@ -206,7 +206,9 @@ static void judge(struct report *report, const struct status_facts *facts,
                               .loads = UNKNOWN,
                               .reads = UNKNOWN};
     judge_coordinators(report);
-    if (facts->leader == facts->self) {
+    /* An old log says nothing reliable about participants and tables. */
+    add_if(report, facts->log_is_old, PROBLEM_log_is_old, 0, 0);
+    if (facts->leader == facts->self && !facts->log_is_old) {
         judge_participants(report);
         judge_objects(report, users, user);
         add_if(report, facts->is_state_full, PROBLEM_state_full, 0, 0);
@@ -218,7 +220,8 @@ static void judge(struct report *report, const struct status_facts *facts,
     const struct problem *problems = report->problems;
     if (problems[PROBLEM_publish_stuck].is_present && report->reads == WORKING)
         report->reads = PARTIAL;
-    if (problems[PROBLEM_no_leader].is_present || problems[PROBLEM_no_participants].is_present)
+    if (problems[PROBLEM_no_leader].is_present || problems[PROBLEM_no_participants].is_present ||
+        facts->log_is_old)
         report->loads = report->reads = FAILING;
     if (problems[PROBLEM_coordinators_full].is_present || problems[PROBLEM_state_full].is_present)
         report->loads = FAILING;

@@ -249,6 +249,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
         consensus_is_leader(consensus) ? context->self : consensus->ops->leader(consensus);
     if (facts->leader == context->self && !consensus_is_leader(consensus))
         facts->leader = 0; /* elected, but unable to commit */
+    facts->log_is_old = consensus->log_check == LOG_OLD;
     collect_coordinators(source, &state->coordinators);
     if (facts->leader != context->self) {
         facts->participant_count = 0;

@@ -85,7 +85,12 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         rpc_request_fail(request, err, "malformed publish request");
         return;
     }
-    if (!is_current_identity(handlers, message.node, message.epoch)) {
+    /* A leader whose log is an old copy may know only an earlier registration (rule 28). */
+    const struct log_point seen = store_log_point(handlers->store);
+    const bool is_old_probe = message.bind_count == 0 && seen.closed_us != 0 &&
+                              message.node == atomic_load(&handlers->identity->node) &&
+                              message.epoch < atomic_load(&handlers->identity->epoch);
+    if (!is_current_identity(handlers, message.node, message.epoch) && !is_old_probe) {
         msg_publish_close(&message);
         rpc_request_fail(request, TG_FENCED, "request is for another participant or epoch");
         return;
@@ -93,10 +98,11 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
     if (message.bind_count == 0) { /* the leader's probe, which must not wait for the disk */
         struct buf empty = BUF_INIT;
         msg_publish_close(&message);
-        msg_publish_reply_encode(&(struct msg_publish_reply){0}, &empty);
+        msg_publish_reply_encode(&(struct msg_publish_reply){.seen = seen}, &empty);
         rpc_request_reply_take(request, 0, &empty, NULL);
         return;
     }
+    store_note_log_point(handlers->store, &message.applied);
     publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, published,
                   new_response(handlers, request));
 }

@@ -240,6 +240,7 @@ static void send_registration(struct registration *m)
     message.new_nonce = m->record.pending_nonce;
     message.feature_level = FEATURE_LEVEL_MAX;
     memcpy(message.zone, m->options.zone, sizeof message.zone);
+    message.seen = m->options.seen;
     message.rejoin = m->options.rejoin;
     memcpy(message.http, m->options.http, sizeof message.http);
     memcpy(message.public_http, m->options.public_http, sizeof message.public_http);

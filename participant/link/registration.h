@@ -50,6 +50,7 @@ struct registration_options {
     char rpc[ADDRESS_BYTES];
     char zone[NAME_BYTES];
     uint64_t heartbeat_ms;
+    struct log_point seen;
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */
 };
 

@@ -399,8 +399,11 @@ int store_open(const char *dir, const struct store_options *options, struct stor
     self->options = *options;
     self->lock_fd = -1;
     pthread_mutex_init(&self->drop_lock, NULL);
+    pthread_mutex_init(&self->point_lock, NULL);
     self->dir = tg_must_strdup(dir);
     int err = open_parts(self, msg);
+    if (err == 0 && (err = store_load_log_point(self)) != 0)
+        tg_fail(msg, err, "could not read the log point: %s", tg_strerror(err));
     if (err != 0) {
         store_close(self);
         return err;
@@ -429,6 +432,7 @@ void store_close(struct store *store)
     shared_cursor_close(&store->seal_cursor);
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
+    pthread_mutex_destroy(&store->point_lock);
     rowset_cache_free(store->cache);
     for (int i = 0; i < BLOCK_CLASSES; i++)
         lmdb_env_close(&store->blocks[i]);

@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/proto/log_point.h"
 #include "common/types/ids.h"
 
 #define STORE_INTENT_LOG "intent-log"
@@ -84,6 +85,11 @@ struct store_identity {
 int store_identity_load(struct store *store, struct store_identity *identity);
 /* Blocks until the identity is durable. Returns 0, TG_NOSPACE or TG_IO. */
 int store_identity_save(struct store *store, const struct store_identity *identity);
+
+/* The latest point of the coordinators' log that this node has seen (rule 28). Each bind stores it, so
+ * after a restart it still covers all bound versions. An earlier point is ignored. No I/O. */
+void store_note_log_point(struct store *store, const struct log_point *point);
+struct log_point store_log_point(struct store *store);
 
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);

@@ -57,11 +57,17 @@ struct store {
     struct shared_cursor seal_cursor;
     size_t seal_cursor_txn;
     struct space_return returns[BLOCK_CLASSES];
-    struct open_table *open;             /* rowsets being written: rowset_open.h */
-    struct rowset_cache *cache;          /* rowset_cache.h */
-    pthread_mutex_t drop_lock;           /* serializes drops, and holds against drops */
+    struct open_table *open;    /* rowsets being written: rowset_open.h */
+    struct rowset_cache *cache; /* rowset_cache.h */
+    pthread_mutex_t drop_lock;  /* serializes drops, and holds against drops */
+    pthread_mutex_t point_lock;
+    struct log_point point;
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
+
+/* store_log_point.c */
+int store_load_log_point(struct store *store);
+void store_put_log_point(struct store *store, struct lmdb_txn *txn);
 
 /* Replaces the map sizes of store->options that are 0. `files` are the names of all environments, meta first. */
 void store_choose_maps(struct store *store, const char *const files[1 + BLOCK_CLASSES]);

@@ -1,12 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""--recover-alone from a log that lacks entries which participants and clients have seen."""
+"""Logs that lack entries which participants and clients have seen: old copies, --recover-alone."""
 
 import contextlib
-import os
 import shutil
 
+import pytest
+
+import background
 import tide
 from tide import wait_until
+
+TERM = "tidegate_raft_term"
 
 
 def start(cluster, participants, tables, options=()):
@@ -17,10 +21,25 @@ def start(cluster, participants, tables, options=()):
     return c
 
 
-def recover(c):
-    node = c.coordinators[0]
+def recover_alone(node):
     node.kill()
     tide.run("tidegate-coordinator", "--config", node.conf, "--recover-alone", "--accept-loss")
+
+
+def copy_directory(node):
+    node.stop()
+    shutil.copytree(node.data, f"{node.data}.old")
+    node.start()
+
+
+def restore_directory(node):
+    node.kill()
+    shutil.rmtree(node.data)
+    shutil.copytree(f"{node.data}.old", node.data)
+
+
+def recover(c):
+    recover_alone(c.coordinators[0])
     c.start_stopped()
     c.wait_ready()
 
@@ -28,17 +47,13 @@ def recover(c):
 @contextlib.contextmanager
 def lost_entries(c):
     """The log loses what happens in the body."""
-    node, copy = c.coordinators[0], os.path.join(c.top, "copy")
-    node.stop()
-    shutil.copytree(node.data, copy)
-    node.start()
+    copy_directory(c.coordinators[0])
     c.wait_ready()
     yield
     c.wait_published()
     for other in c.nodes():
         other.kill()
-    shutil.rmtree(node.data)
-    shutil.move(copy, node.data)
+    restore_directory(c.coordinators[0])
     recover(c)
 
 
@@ -130,3 +145,99 @@ def test_archive_that_is_ahead_can_be_replaced(cluster):
     put_and_archive("t", 2, 2)
     assert c.load_state("t-2") == "VISIBLE"
     tide.assert_load_failed(c.load("t", b"1\t1\n", {"label": "t-1"}), "outcome is unknown")
+
+
+def assert_refused(c):
+    """No read succeeds from the start, and soon the errors say why."""
+
+    def refused():
+        response = tide.request(c.participants[0].http, "GET", "/api/d/t/_scan")
+        assert response.status == 503, response.text()
+        return "could not read table d.t: the coordinators' log lacks" in response.text()
+
+    wait_until("the read is refused with the reason", refused)
+    response = c.load("late", "1\t9\n", node=c.participants[0].http)
+    tide.assert_load_failed(response, "could not load table d.late: the coordinators' log lacks")
+
+
+def assert_reported(coordinator):
+    wait_until("the metric is set", lambda: coordinator.metric("tidegate_raft_log_is_old") == 1)
+    wait_until("the status says why", lambda: "log_is_old" in coordinator.get("/api/status").text())
+
+
+@pytest.mark.slow
+def test_old_follower_is_repaired_and_old_majority_serves_nothing(cluster):
+    c = cluster(3, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    newest, restored, absent = c.coordinators
+    with background.Loads(c, "t", nodes=c.participants) as loads:
+        copy_directory(restored)
+        absent.stop()
+        c.make_leader(newest)
+        before = newest.metrics()
+        loads.wait_progress()  # `restored` must acknowledge these
+        absent.start()
+        restore_directory(restored)
+        restored.start()
+        absent.stop()
+        loads.wait_progress()
+        # A new leader would have nothing to compare with.
+        if before["tidegate_raft_is_leader"] and newest.metric(TERM) == before[TERM]:
+            assert "follower lost entries id=2" in newest.log()
+        loads.wait_progress()
+    c.create_table("late", "k INT, v INT", "UNIQUE")
+    put(c, "late", 1)
+    loads.verify(allow_failed=True)
+
+    restore_directory(restored)
+    term = newest.metric(TERM)
+    newest.kill()
+    for node in restored, absent:
+        node.start(wait=False)
+    assert_refused(c)
+    while (leader := c.leader()).metric(TERM) <= term:  # or `newest` could simply be elected
+        leader.kill()
+        leader.start()
+    for node in restored, absent:
+        assert_reported(node)
+    local = tide.request(c.participants[1].http, "GET", "/api/d/t/_scan?consistency=local")
+    assert local.status == 503
+
+    newest.start(wait=False)
+    assert newest.wait_exit() != 0
+    assert "keep this data directory" in newest.log()
+    for node in restored, absent:
+        node.kill()
+    recover_alone(newest)
+    newest.start()
+    c.wait_repaired()
+    loads.verify(allow_failed=True)
+    assert {c.load_state(loads.label(n), node=newest.http) for n in loads.acknowledged} == {
+        "VISIBLE"
+    }
+    put(c, "late", 2)
+
+
+@pytest.mark.slow
+def test_old_log_is_noticed_after_all_nodes_restart(cluster):
+    c = start(cluster, 1, ["t", "u"])
+    (coordinator,), (participant,) = c.coordinators, c.participants
+    put(c, "t", 1)
+    copy_directory(coordinator)
+    put(c, "t", 2)
+    c.wait_published()
+    participant.kill()
+    restore_directory(coordinator)
+    coordinator.start()
+    c.sql("CREATE DATABASE later")  # the log passes the participant's point
+    coordinator.stop()
+    coordinator.start()
+    participant.start(wait=False)
+    participant.wait_log("the coordinators' log lacks")
+    assert_reported(coordinator)
+    assert not participant.ready()
+
+    recover(c)
+    put(c, "u", 1)
+    assert c.scan("t") == [["1", "1"]]

@@ -323,6 +323,8 @@ static void on_tick(void *data)
         return;
     note_lost_pins(coordinator);
     coordinator_core_tick(&coordinator->core);
+    if (coordinator->raft.consensus.log_check == LOG_OLD)
+        sim_net_fail(coordinator->net, "the leader took a complete log for an old copy");
     /* Corruption fails a read; no injected fault may change the rows of a healthy replica. */
     if (coordinator->core.context.counters.mismatches > 0)
         sim_net_fail(coordinator->net, "the leader found healthy replicas with different rows");

@@ -86,6 +86,19 @@ static void guard_recv_entries(struct raft_guard *guard, struct raft_message *me
     guard->conflict = false;
 }
 
+/* B3 */
+static void guard_refuse_leader(struct raft_guard *guard, struct raft_append_entries *args)
+{
+    if (args->n_entries > 0) {
+        raft_free(args->entries[0].batch);
+        raft_free(args->entries);
+    }
+    guard->fatal(guard->fatal_data,
+                 "the leader's log lacks entries that are committed in this coordinator's; keep "
+                 "this data directory, and see \"A coordinator has an old directory\" in "
+                 "docs/operate/runbook.md");
+}
+
 /* S1, T2 */
 static bool guard_may_install(const struct raft_guard *guard)
 {
@@ -97,7 +110,9 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
     struct raft *raft = io->data;
     struct raft_guard *guard = raft->data;
     bool snapshot = message->type == RAFT_INSTALL_SNAPSHOT && !raft->legacy.closing;
-    if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing)
+    if (!raft->legacy.closing && !raft_rollback_recv(&guard->rollback, raft, message))
+        guard_refuse_leader(guard, &message->append_entries);
+    else if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing)
         guard_recv_entries(guard, message);
     else if (snapshot && (raft->snapshot.installing || raft->legacy.snapshot_install))
         guard_drop(message); /* S2 */
@@ -184,19 +199,18 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *message, raft_io_send_cb cb)
 {
     struct raft_guard *guard = guard_of(io);
+    struct raft_message copy = *message; /* the backend keeps only the payload */
     guard->messages_sent++;
     if (message->type == RAFT_INSTALL_SNAPSHOT) {
-        /* libraft built this message before reading the snapshot, so it may be out of date. The
-         * backend keeps only the payload, which lets us pass a corrected copy. */
-        struct raft_message copy = *message;
+        /* libraft built this message before reading the snapshot, so it may be out of date. */
         TG_CHECK(guard->sending_term != 0);
         copy.install_snapshot.last_term = guard->sending_term;                   /* S4 */
         copy.server_address = guard_address_of(guard->raft, message->server_id); /* S7 */
         if (guard->raft->legacy.closing || copy.server_address == NULL)          /* S6, S7 */
             return RAFT_CANCELED;
-        return guard->backend.send(io, request, &copy, cb);
     }
-    return guard->backend.send(io, request, message, cb);
+    raft_rollback_send(&guard->rollback, &copy);
+    return guard->backend.send(io, request, &copy, cb);
 }
 
 /* ---- disk errors (D1) and stalls (D2) ---- */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the core does when leadership changes and when it stops. The simulation covers the rest. */
+/* What the core does when leadership changes, when its log is old, and when it stops. The simulation covers the rest. */
 #include "coordinator/core/core.h"
 
 #include <setjmp.h>
@@ -9,6 +9,9 @@
 
 #include <cmocka.h>
 
+#include "common/proto/msg_publish.h"
+#include "common/proto/msg_read.h"
+#include "coordinator/daemon/log_check.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -22,6 +25,8 @@ static struct {
         void *data;
     } calls[CALLS_MAX];
     unsigned call_count;
+    int err; /* of the last request */
+    struct tg_errmsg error;
 } f;
 
 static void on_call(struct network *network, struct network_node to, uint16_t type,
@@ -92,14 +97,149 @@ static void test_deposed_leader_resets_every_daemon(void **state)
         assert_null((*daemon)->calls);
 }
 
-static void test_new_leader_renews_leases_and_publishes_at_once(void **state)
+static void elect(void)
 {
-    (void)state;
     fake_consensus_set_leader(f.scene.fake, false);
     fake_clock_advance_ms(&f.scene.clock, 2 * LEASE_MS);
     fake_consensus_set_leader(f.scene.fake, true);
+}
+
+/* The probes are the first calls of a new leader. */
+static void answer_probe(struct log_point seen)
+{
+    const struct call call = f.calls[--f.call_count];
+
+    coordinator_scene_reply(MSG_PUBLISH, call.done, call.data, 0,
+                            &(struct msg_publish_reply){.seen = seen});
+}
+
+static bool is_publishing(void)
+{
+    coordinator_core_tick(&f.core);
+    return coordinator_core_daemon(&f.core, &publish_daemon)->calls != NULL;
+}
+
+static void on_response(void *data, int err, const char *error, struct slice header)
+{
+    (void)data, (void)header;
+    f.err = tg_fail(&f.error, err, "%s", error);
+}
+
+static int request(uint16_t type, const void *message)
+{
+    struct buf header = BUF_INIT;
+
+    f.err = TG_TIMEOUT;
+    record_encode(message_find(type)->request, message, &header);
+    dispatch_call(&f.core.dispatch, type, buf_slice(&header), on_response, NULL);
+    buf_close(&header);
+    fake_consensus_run(f.scene.fake);
+    return f.err;
+}
+
+static int read_table(void)
+{
+    return request(MSG_READ_POINT, &(struct msg_read_point){.db = "d", .table = "t"});
+}
+
+static int send_heartbeat(struct log_point seen)
+{
+    const struct participant_info *node = coordinator_scene_state(&f.scene)->participants.list;
+
+    return request(MSG_HEARTBEAT,
+                   &(struct msg_heartbeat){.node = node->node, .epoch = node->epoch, .seen = seen});
+}
+
+/* A point that is this much later than the end of the log. */
+static struct log_point point_after(uint64_t us)
+{
+    coordinator_scene_commit_visibly(&f.scene);
+    struct log_point point = state_log_point(coordinator_scene_state(&f.scene));
+
+    point.closed_us += us;
+    return point;
+}
+
+static void test_new_leader_renews_leases_and_waits_for_a_majority(void **state)
+{
+    const struct log_point seen = point_after(0);
+
+    (void)state;
+    elect();
     assert_true(health_is_alive(&f.core.health, 1, clock_monotonic_ms(&f.scene.clock.clock)));
-    assert_non_null(coordinator_core_daemon(&f.core, &publish_daemon)->calls);
+    answer_probe(seen);
+    assert_false(is_publishing());
+    assert_int_equal(read_table(), TG_BUSY);
+    answer_probe(seen);
+    assert_int_equal(read_table(), 0);
+    assert_true(is_publishing());
+    /* The third has not presented its point, which must not be replaced. */
+    assert_int_equal(log_check_point_for(&f.core.context, 1).closed_us, 0);
+    assert_true(log_check_point_for(&f.core.context, 2).closed_us >= seen.closed_us);
+}
+
+static void test_new_leader_serves_reads_with_one_participant(void **state)
+{
+    (void)state;
+    elect();
+    fake_clock_advance_ms(&f.scene.clock, LOG_CHECK_MS);
+    coordinator_core_tick(&f.core);
+    assert_int_equal(f.scene.consensus->log_check, LOG_CURRENT);
+    assert_int_equal(read_table(), TG_BUSY);
+    assert_int_equal(send_heartbeat((struct log_point){0}), 0);
+    assert_int_equal(read_table(), 0);
+}
+
+static void run_check(void)
+{
+    fake_clock_advance_ms(&f.scene.clock, 500);
+    coordinator_core_tick(&f.core);
+    fake_consensus_run(f.scene.fake);
+}
+
+static void test_old_log_is_neither_served_nor_changed(void **state)
+{
+    const struct log_point known = point_after(0), lost = point_after(1);
+
+    (void)state;
+    elect();
+    answer_probe(lost);
+    answer_probe(known);
+    answer_probe(known);
+    assert_int_equal(read_table(), TG_BUSY);
+    /* It may only have been replaced. */
+    assert_int_equal(f.scene.consensus->log_check, LOG_UNCHECKED);
+    run_check();
+    assert_int_equal(read_table(), TG_STALE);
+    assert_string_equal(f.error.text, "could not read table d.t: " LOG_OLD_REASON);
+    assert_int_equal(send_heartbeat(known), TG_STALE);
+    assert_int_equal(request(MSG_REGISTER, &(struct msg_register){0}), TG_STALE);
+    assert_int_equal(request(MSG_LOAD_FAILED, &(struct msg_load_failed){0}), TG_BUSY);
+    assert_false(is_publishing());
+}
+
+static void test_lost_point_is_missed_after_later_entries(void **state)
+{
+    const struct log_point known = point_after(0), lost = point_after(1);
+    struct log_point foreign = lost;
+
+    (void)state;
+    foreign.cluster++;
+    for (int i = 0; i < 2; i++) {
+        elect();
+        for (int k = 0; k < 3; k++)
+            answer_probe(known);
+        assert_int_equal(
+            request(MSG_QUERY, &(struct msg_query){.kind = QUERY_CLUSTER, .user = "root"}), 0);
+    }
+    assert_true(coordinator_scene_state(&f.scene)->timestamp_us > lost.closed_us);
+    assert_int_equal(send_heartbeat(known), 0);
+    assert_int_equal(send_heartbeat(foreign), 0);
+    assert_int_equal(send_heartbeat(lost), TG_BUSY);
+
+    fake_consensus_do(f.scene.fake, &(struct command){.type = COMMAND_RECOVER,
+                                                      .recover.skipped_ids = RECOVER_SKIPPED_IDS});
+    assert_false(state_lacks_point(coordinator_scene_state(&f.scene), &lost));
 }
 
 int main(void)
@@ -107,7 +247,10 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_deposed_leader_resets_every_daemon),
-        TEST(test_new_leader_renews_leases_and_publishes_at_once),
+        TEST(test_new_leader_renews_leases_and_waits_for_a_majority),
+        TEST(test_new_leader_serves_reads_with_one_participant),
+        TEST(test_old_log_is_neither_served_nor_changed),
+        TEST(test_lost_point_is_missed_after_later_entries),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

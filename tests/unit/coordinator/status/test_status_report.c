@@ -98,6 +98,7 @@ static void test_every_problem_is_reported(void **state)
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
+    CASE(f.log_is_old = true, "failing failing log_is_old");
     CASE(f.participant_count = 0, "failing failing no_participants");
     CASE(f.is_state_full = true, "failing working state_full");
     CASE(f.state_bytes = 81, FINE " state_near_limit");

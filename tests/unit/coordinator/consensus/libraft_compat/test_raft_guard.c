@@ -36,6 +36,8 @@ static struct {
     unsigned fatal_errors, snapshots_sent;
     unsigned appends_sent, entries_sent; /* to PEER */
     struct raft_message snapshot_sent;
+    struct raft_request_vote candidacy; /* the latest */
+    bool vote_granted;
     struct raft_append_entries_result response; /* the latest */
     _Atomic(const char *) pause_at; /* the pool thread that traces this message waits for resume */
     sem_t resume;
@@ -131,6 +133,10 @@ static int io_send(struct raft_io *io, struct raft_io_send *request,
         f.appends_sent++;
         f.entries_sent += message->append_entries.n_entries;
     }
+    if (message->type == RAFT_REQUEST_VOTE)
+        f.candidacy = message->request_vote;
+    if (message->type == RAFT_REQUEST_VOTE_RESULT)
+        f.vote_granted = message->request_vote_result.vote_granted;
     if (message->type == RAFT_INSTALL_SNAPSHOT) {
         f.snapshot_sent = *message;
         f.snapshots_sent++;
@@ -549,6 +555,111 @@ static void test_entry_after_a_pause_is_sent_at_once(void **state)
     }
 }
 
+static void respond(raft_id from, raft_index rejected, raft_index last)
+{
+    deliver(from,
+            (struct raft_message){.type = RAFT_APPEND_ENTRIES_RESULT,
+                                  .append_entries_result = {
+                                      .term = 2, .rejected = rejected, .last_log_index = last}});
+}
+
+static raft_index match_of(raft_id id)
+{
+    raft_index match;
+    assert_int_equal(raft_match_index(&f.raft, id, &match), 0);
+    return match;
+}
+
+/* The log then ends at 7. */
+static void lead_and_append_two(void)
+{
+    static struct raft_barrier barriers[2];
+    become_leader_with_snapshot();
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(raft_barrier(&f.raft, &barriers[i], NULL), 0);
+    drain();
+}
+
+static void test_lost_entries_are_sent_again(void **state)
+{
+    (void)state;
+    lead_and_append_two();
+    respond(PEER, 0, 7);
+    respond(LAGGING_PEER, 0, 7);
+    respond(LAGGING_PEER, 7, 5);
+    assert_int_equal(match_of(LAGGING_PEER), 0);
+    assert_int_equal(match_of(PEER), 7);
+    f.entries_sent = 0;
+    respond(PEER, 7, 5);
+    assert_int_equal(f.entries_sent, 2);
+}
+
+static void test_old_leader_sends_no_entries(void **state)
+{
+    (void)state;
+    f.guard.rollback.withholds_entries = true;
+    lead_and_append_two();
+    f.appends_sent = 0;
+    respond(PEER, 0, 5);
+    assert_true(f.appends_sent > 0);
+    assert_int_equal(f.entries_sent, 0);
+}
+
+static bool votes_for(raft_term term, raft_index last_index, raft_term last_term)
+{
+    deliver(LAGGING_PEER, (struct raft_message){.type = RAFT_REQUEST_VOTE,
+                                                .request_vote = {.term = term,
+                                                                 .candidate_id = LAGGING_PEER,
+                                                                 .last_log_index = last_index,
+                                                                 .last_log_term = last_term,
+                                                                 .disrupt_leader = true}});
+    return f.vote_granted;
+}
+
+static void test_no_vote_for_a_log_that_lacks_commits(void **state)
+{
+    const struct raft_append_entries heartbeat = {
+        .term = 3, .prev_log_index = 100, .prev_log_term = 2, .leader_commit = 100};
+    (void)state;
+    append(1, 1, 4, 5);
+    drain();
+    deliver(PEER, (struct raft_message){.type = RAFT_APPEND_ENTRIES, .append_entries = heartbeat});
+    assert_false(votes_for(3, 100, 2));
+    assert_false(votes_for(4, 99, 2));
+    assert_false(votes_for(4, 100, 1));
+    assert_true(votes_for(4, 100, 2));
+    f.now += 10000;
+    f.tick(&f.io);
+    assert_int_equal(f.candidacy.term, 5);
+    assert_int_equal(f.candidacy.last_log_index, 0);
+}
+
+/* Nothing is known to be committed, as after a restart. */
+static void test_committed_entries_are_not_replaced(void **state)
+{
+    (void)state;
+    f.guard.rollback.uncommitted_max = 3;
+    append(1, 1, 9, 0);
+    drain();
+    append(2, 6, 1, 0);
+    assert_int_equal(f.fatal_errors, 1);
+    assert_int_equal(raft_last_index(&f.raft), 10);
+    append(2, 7, 1, 0);
+    drain();
+    assert_int_equal(f.fatal_errors, 1);
+    assert_int_equal(raft_last_index(&f.raft), 8);
+}
+
+static void test_snapshot_is_not_contradicted(void **state)
+{
+    (void)state;
+    f.guard.rollback.uncommitted_max = 3;
+    start_snapshot();
+    drain();
+    append(2, 2, 1, 0);
+    assert_int_equal(f.fatal_errors, 1);
+}
+
 static void test_seed_depends_on_id(void **state)
 {
     static struct raft servers[2];
@@ -643,6 +754,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_append_before_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(test_commit_index_never_decreases, setup, teardown),
         cmocka_unit_test_setup_teardown(test_entry_after_a_pause_is_sent_at_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_lost_entries_are_sent_again, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_old_leader_sends_no_entries, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_vote_for_a_log_that_lacks_commits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_committed_entries_are_not_replaced, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_is_not_contradicted, setup, teardown),
         cmocka_unit_test(test_seed_depends_on_id),
         cmocka_unit_test_setup_teardown(test_rejected_assign_is_not_pending, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_errors_are_fatal, setup, teardown),

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells whether the log contains a point that a participant has seen committed (rule 28).
+ *
+ * A point is a closed timestamp. A log that was restored from an old copy lacks the later ones, but
+ * its next entry takes its timestamp from the clock, and so passes them. The state therefore
+ * remembers the spans between two consecutive entries during which no leader counted time. No
+ * timestamp inside such a gap was ever closed in this log, so a correct log never fails the test. */
+#ifndef TG_COORDINATOR_STATE_LOG_GAPS_H
+#define TG_COORDINATOR_STATE_LOG_GAPS_H
+
+#include "common/codec/record.h"
+
+enum { LOG_GAPS_MAX = 32, LOG_GAP_US_MIN = 10000 };
+
+#define LOG_GAP_FIELDS(F)       \
+    F(UINT(uint64_t), after_us) \
+    F(UINT(uint64_t), before_us)
+RECORD_DECLARE(log_gap, LOG_GAP_FIELDS);
+
+#define LOG_GAPS_FIELDS(F) F(ARRAY(INLINE(log_gap), count, LOG_GAPS_MAX), list) /* newest first */
+RECORD_DECLARE(log_gaps, LOG_GAPS_FIELDS);
+
+/* Notes the span between two entries, of which elapsed_ms had a leader. */
+void log_gaps_note(struct log_gaps *gaps, struct log_gap span, uint64_t elapsed_ms);
+bool log_gaps_contain(const struct log_gaps *gaps, uint64_t us);
+
+#endif
