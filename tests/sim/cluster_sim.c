@@ -282,7 +282,7 @@ static void cluster_finish(struct cluster *cluster)
     if (seed % 4 != 3) {
         sim_rot_expose(corrupt);
         cluster_read_all(cluster, false);
-    } else {
+    } else if (!sim_net_changes_replication(&cluster->net)) { /* it may have the only replica */
         sim_rot(corrupt);
     }
     uint64_t until = world->now_us + SETTLE_US_MAX;
