@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backs up and restores a database through the public API (docs/operate/backup.md). Blocking. */
+/* Backs up and restores a database or a cluster through the public API (docs/operate/backup.md).
+ * Blocking. */
 #ifndef TG_CLIENT_BACKUP_BACKUP_H
 #define TG_CLIENT_BACKUP_BACKUP_H
 
@@ -7,14 +8,17 @@
 #include "client/client.h"
 
 struct backup_options {
-    const char *db;
+    const char *db;   /* its name in the cluster; "" for the whole cluster */
     uint64_t retry_s; /* for how long a request is repeated after temporary errors */
-    void (*progress)(const char *table, uint64_t rows, uint64_t replicas); /* after each table */
+    backup_progress *progress;
+    void (*table_done)(const char *db, const char *table, uint64_t rows, uint64_t replicas);
+    void (*notice)(const char *text); /* a line that the user must see */
     bool without_labels;
     /* Creating. */
     uint64_t file_bytes; /* before compression; a file ends with the batch that reaches this */
     /* Restoring. */
-    uint64_t replication; /* 0: as backed up, but at most the number of participants */
+    const struct json_value *database; /* the snapshot of it, unless `db` is "" */
+    uint64_t replication;              /* 0: as backed up, but at most the number of participants */
     bool without_dynamic_partitions;
 };
 
@@ -22,7 +26,8 @@ struct backup_options {
 int backup_create(struct client *control, struct client *reader,
                   const struct backup_options *options, struct storage *storage,
                   struct tg_errmsg *msg);
-/* Verifies the backup, then creates the database, which appears complete or not at all. */
+/* Verifies the backup, then creates the databases, which appear together and complete, or not at all.
+ * After a failure, some of a cluster's users may exist. It can be repeated. */
 int backup_restore(struct client *client, const struct backup_options *options,
                    struct storage *storage, const struct backup_manifest *manifest,
                    struct tg_errmsg *msg);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/backup/backup.h"
 #include "client/backup/backup_session.h"
@@ -14,6 +15,12 @@
 
 enum { HOLD_TTL_S = 3600, RENEW_MS = 300 * 1000, SNAPSHOT_ATTEMPTS = 5 };
 
+struct source_table {
+    const char *db;
+    const struct json_value *table;
+    uint64_t id;
+};
+
 struct creation {
     struct backup_session session;
     struct client *reader;
@@ -22,7 +29,9 @@ struct creation {
     struct backup_files files;
     struct json_doc *doc;
     const struct json_value *snapshot;
-    struct json_iter held; /* the tables that are yet to be copied */
+    struct source_table *tables;         /* of the snapshot, by id */
+    size_t table_count, released;        /* the others are held */
+    uint64_t bytes, rows, expected_rows; /* for the progress */
     char hold[32];
     uint64_t held_ms;
 };
@@ -37,13 +46,14 @@ static int call(struct creation *c, const char *method)
 /* Where the version has expired, holds the latest instead, so that the next snapshot succeeds. */
 static int hold_tables(struct creation *c)
 {
-    struct json_iter tables = c->held;
     int result = 0;
 
     c->held_ms = clock_monotonic_ms(clock_system());
-    for (const struct json_value *table; json_iter_element(&tables, &table);) {
+    for (size_t i = c->released; i < c->table_count; i++) {
+        const struct json_value *table = c->tables[i].table;
         const char *name = backup_text(table, "name");
 
+        c->session.db = c->tables[i].db;
         backup_session_target(&c->session, name, "_hold?name=%s&ttl=%d&version=%" PRIu64, c->hold,
                               HOLD_TTL_S, client_json_uint(table, "version"));
         int err = call(c, "POST");
@@ -53,7 +63,7 @@ static int hold_tables(struct creation *c)
             err = call(c, "POST");
         }
         if (err != 0)
-            return tg_wrap(c->session.msg, err, "could not hold table %s", name);
+            return tg_wrap(c->session.msg, err, "could not hold table %s.%s", c->session.db, name);
     }
     return result;
 }
@@ -66,60 +76,115 @@ static int renew_holds(struct creation *c)
 /* Returns false if none is left or the cluster is unavailable. A hold that cannot be dropped expires. */
 static bool release_table(struct creation *c)
 {
-    struct tg_errmsg ignored;
-    struct backup_session once = {
-        .client = c->session.client, .db = c->session.db, .msg = &ignored};
-    const struct json_value *table;
-
-    if (!json_iter_element(&c->held, &table))
+    if (c->released == c->table_count)
         return false;
+    const struct source_table *source = &c->tables[c->released++];
+    const struct json_value *table = source->table;
+    struct tg_errmsg ignored;
+    struct backup_session once = {.client = c->session.client, .db = source->db, .msg = &ignored};
+
     backup_session_target(&once, backup_text(table, "name"), "_hold?name=%s", c->hold);
     const int err = backup_session_call(&once, "DELETE", slice_of(NULL, 0));
     backup_session_close(&once);
     return err == 0 || err == TG_REFUSED;
 }
 
+static int by_id(const void *a, const void *b)
+{
+    const struct source_table *x = a, *y = b;
+
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+static void list_tables(struct creation *c)
+{
+    c->table_count = c->released = c->expected_rows = 0;
+    for (size_t i = 0; i < backup_database_count(c->snapshot); i++) {
+        const struct json_value *database = backup_database(c->snapshot, i);
+        const struct json_value *tables = json_value_get(database, "tables");
+        struct json_iter iter;
+
+        c->tables = tg_must_reallocarray(c->tables, c->table_count + json_value_count(tables) + 1,
+                                         sizeof *c->tables);
+        json_iter_init(&iter, tables);
+        for (const struct json_value *table; json_iter_element(&iter, &table);) {
+            c->tables[c->table_count++] = (struct source_table){
+                backup_text(database, "database"), table, client_json_uint(table, "id")};
+            c->expected_rows += client_json_uint(table, "row_estimate");
+        }
+    }
+    if (c->table_count > 0)
+        qsort(c->tables, c->table_count, sizeof *c->tables, by_id);
+}
+
 static int take_snapshot(struct creation *c)
 {
+    c->session.db = c->options->db;
     backup_session_target(&c->session, NULL, "_backup");
-    int err = call(c, "GET");
+    int err = call(c, c->options->db[0] != '\0' ? "GET" : "POST");
     if (err != 0)
-        return err;
+        return c->options->db[0] != '\0'
+                   ? err
+                   : tg_wrap(c->session.msg, err,
+                             "could not back up the cluster (which needs feature level 2)");
     json_doc_close(c->doc);
     c->doc = c->session.doc;
     c->session.doc = NULL;
     c->snapshot = c->session.data;
-    json_iter_init(&c->held, json_value_get(c->snapshot, "tables"));
+    list_tables(c);
     return hold_tables(c);
 }
 
 /* ---- Labels ---- */
 
-static int put_labels(struct creation *c, const struct json_value *labels)
+/* Whether the snapshot lacks one of these tables, and so the rows that a label stands for. */
+static bool lacks_table(const struct creation *c, const struct json_value *ids)
+{
+    struct json_iter iter;
+
+    json_iter_init(&iter, ids);
+    for (const struct json_value *id; json_iter_element(&iter, &id);) {
+        const struct slice digits = json_value_text(id);
+        struct source_table key = {0};
+
+        for (size_t i = 0; i < digits.len; i++)
+            key.id = 10 * key.id + (uint64_t)(digits.data[i] - '0');
+        if (c->table_count == 0 ||
+            bsearch(&key, c->tables, c->table_count, sizeof key, by_id) == NULL)
+            return true;
+    }
+    return false;
+}
+
+static int put_labels(struct creation *c, const char *db, const struct json_value *page)
 {
     struct buf text = BUF_INIT;
-    struct json_iter iter;
+    struct json_iter labels, tables;
     uint64_t count = 0;
 
-    json_iter_init(&iter, labels);
-    for (const struct json_value *label; json_iter_element(&iter, &label); count++) {
+    json_iter_init(&labels, json_value_get(page, "labels"));
+    json_iter_init(&tables, json_value_get(page, "tables"));
+    for (const struct json_value *label, *ids; json_iter_element(&labels, &label); count++) {
+        if (json_iter_element(&tables, &ids) && lacks_table(c, ids))
+            buf_append_u8(&text, '!');
         buf_append(&text, json_value_text(label).data, json_value_text(label).len);
         buf_append_u8(&text, '\n');
     }
     TG_CHECK_MEMORY(text.err == 0);
-    int err = count > 0 ? backup_put_file(c->storage, &c->files, "", buf_slice(&text), count,
+    int err = count > 0 ? backup_put_file(c->storage, &c->files, db, "", buf_slice(&text), count,
                                           c->session.msg)
                         : 0;
     buf_close(&text);
     return err;
 }
 
-static int copy_labels(struct creation *c)
+static int copy_labels(struct creation *c, const struct json_value *database)
 {
     struct backup_session *s = &c->session;
-    uint64_t first = client_json_uint(c->snapshot, "first_txn");
+    uint64_t first = client_json_uint(database, "first_txn");
 
-    while (first < client_json_uint(c->snapshot, "next_txn")) {
+    while (first < client_json_uint(database, "next_txn")) {
+        s->db = backup_text(database, "database");
         backup_session_target(s, NULL, "_labels?first_txn=%" PRIu64 "&time_us=%" PRIu64, first,
                               client_json_uint(c->snapshot, "time_us"));
         int err = call(c, "GET");
@@ -128,8 +193,7 @@ static int copy_labels(struct creation *c)
         if (err != 0)
             return tg_wrap(s->msg, err, "could not list the labels (--without-labels skips them)");
         first = client_json_uint(s->data, "next_txn");
-        if ((err = put_labels(c, json_value_get(s->data, "labels"))) != 0 ||
-            (err = renew_holds(c)) != 0)
+        if ((err = put_labels(c, s->db, s->data)) != 0 || (err = renew_holds(c)) != 0)
             return err;
     }
     return 0;
@@ -140,7 +204,7 @@ static int copy_labels(struct creation *c)
 /* Cuts an Arrow stream into files that are complete streams, so that each can be one load. */
 struct download {
     struct creation *creation;
-    const char *table;
+    const char *db, *table;
     struct arrow_reader reader;
     struct buf input, file;
     size_t schema_len; /* the file starts with it */
@@ -161,12 +225,23 @@ static int add_message(struct download *d, struct slice message)
         return 0;
     arrow_writer_end(&d->file);
     TG_CHECK_MEMORY(d->file.err == 0);
-    int err = backup_put_file(c->storage, &c->files, d->table, buf_slice(&d->file), d->file_rows,
-                              c->session.msg);
+    int err = backup_put_file(c->storage, &c->files, d->db, d->table, buf_slice(&d->file),
+                              d->file_rows, c->session.msg);
     d->rows += d->file_rows;
     d->file_rows = 0;
     d->file.len = d->schema_len;
     return err;
+}
+
+/* The size is extrapolated from the rows so far. */
+static void report_progress(const struct download *d)
+{
+    const struct creation *c = d->creation;
+    const uint64_t rows = c->rows + d->rows + d->file_rows;
+
+    c->options->progress(
+        c->bytes,
+        rows > 0 ? (uint64_t)((__uint128_t)c->bytes * MAX(c->expected_rows, rows) / rows) : 0);
 }
 
 static bool on_bytes(void *data, const void *bytes, size_t len)
@@ -184,6 +259,8 @@ static bool on_bytes(void *data, const void *bytes, size_t len)
     }
     if (d->err == TG_INCOMPLETE)
         d->err = 0;
+    d->creation->bytes += len;
+    report_progress(d);
     return d->err == 0;
 }
 
@@ -206,14 +283,16 @@ static int check_download(const struct download *d, const struct json_value *tab
     return 0;
 }
 
-static int copy_partition(struct creation *c, const struct json_value *table,
-                          const struct json_value *partition, uint64_t *rows)
+static int copy_partition(struct creation *c, const struct source_table *source,
+                          const struct json_value *partition)
 {
+    const struct json_value *table = source->table;
     const struct backup_files before = c->files;
-    struct download d = {.creation = c, .table = backup_text(table, "name")};
+    struct download d = {.creation = c, .db = source->db, .table = backup_text(table, "name")};
     struct http_reply reply;
     struct tg_errmsg msg;
 
+    c->session.db = d.db;
     backup_session_target(&c->session, d.table,
                           "_scan?format=arrow&version=%" PRIu64 "&for_backup=true",
                           client_json_uint(table, "version"));
@@ -232,7 +311,7 @@ static int copy_partition(struct creation *c, const struct json_value *table,
     else
         err = check_download(&d, table, &reply);
     if (err == 0) {
-        *rows += d.rows;
+        c->rows += d.rows;
     } else { /* the next attempt replaces its files */
         c->files.count = before.count;
         c->files.entries.len = before.entries.len;
@@ -245,10 +324,11 @@ static int copy_partition(struct creation *c, const struct json_value *table,
     return err;
 }
 
-static int copy_table(struct creation *c, const struct json_value *table)
+static int copy_table(struct creation *c, const struct source_table *source)
 {
+    const struct json_value *table = source->table;
+    const uint64_t before = c->rows;
     struct json_iter partitions;
-    uint64_t rows = 0;
 
     json_iter_init(&partitions, json_value_get(table, "partitions"));
     for (const struct json_value *partition; json_iter_element(&partitions, &partition);) {
@@ -258,14 +338,15 @@ static int copy_table(struct creation *c, const struct json_value *table)
         if (client_json_uint(partition, "written_version") == 0)
             continue;
         do
-            err = copy_partition(c, table, partition, &rows);
+            err = copy_partition(c, source, partition);
         while (backup_session_retry(&c->session, err, &since_ms));
         if (err != 0)
-            return tg_wrap(c->session.msg, err, "could not back up table %s",
+            return tg_wrap(c->session.msg, err, "could not back up table %s.%s", source->db,
                            backup_text(table, "name"));
     }
-    c->options->progress(backup_text(table, "name"), rows,
-                         client_json_uint(table, "replication_num"));
+    c->expected_rows += c->rows - before - client_json_uint(table, "row_estimate");
+    c->options->table_done(source->db, backup_text(table, "name"), c->rows - before,
+                           client_json_uint(table, "replication_num"));
     return 0;
 }
 
@@ -273,21 +354,22 @@ int backup_create(struct client *control, struct client *reader,
                   const struct backup_options *options, struct storage *storage,
                   struct tg_errmsg *msg)
 {
-    struct creation c = {
-        .session = {.client = control, .db = options->db, .retry_s = options->retry_s, .msg = msg},
-        .reader = reader,
-        .options = options,
-        .storage = storage};
+    struct creation c = {.session = {.client = control, .retry_s = options->retry_s, .msg = msg},
+                         .reader = reader,
+                         .options = options,
+                         .storage = storage};
     int err = TG_EXPIRED;
 
     snprintf(c.hold, sizeof c.hold, "backup-%016" PRIx64, random_u64(random_system()));
     for (int attempt = 0; err == TG_EXPIRED && attempt < SNAPSHOT_ATTEMPTS; attempt++)
         err = take_snapshot(&c);
-    if (err == 0 && !options->without_labels)
-        err = copy_labels(&c); /* first, because they expire */
-    struct json_iter tables = c.held;
-    for (const struct json_value *table; err == 0 && json_iter_element(&tables, &table);) {
-        err = copy_table(&c, table);
+    /* Labels come first, because they expire. */
+    for (size_t i = 0;
+         err == 0 && !options->without_labels && i < backup_database_count(c.snapshot); i++)
+        err = copy_labels(&c, backup_database(c.snapshot, i));
+    options->progress(0, 0);
+    while (err == 0 && c.released < c.table_count) {
+        err = copy_table(&c, &c.tables[c.released]);
         release_table(&c);
     }
     if (err == 0)
@@ -296,6 +378,7 @@ int backup_create(struct client *control, struct client *reader,
         continue;
     backup_session_close(&c.session);
     json_doc_close(c.doc);
+    free(c.tables);
     buf_close(&c.files.entries);
     return err;
 }

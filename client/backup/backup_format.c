@@ -13,7 +13,8 @@
 
 #define TRAILER "\"sha256\":\"%s\"}\n"
 
-enum { FORMAT = 1, ZSTD_LEVEL = 1, HEX_BYTES = 2 * SHA256_DIGEST_LENGTH + 1 };
+enum { FORMAT_DATABASE = 1, FORMAT_CLUSTER = 2 };
+enum { ZSTD_LEVEL = 1, HEX_BYTES = 2 * SHA256_DIGEST_LENGTH + 1 };
 enum { TRAILER_LEN = sizeof TRAILER - sizeof "%s" + HEX_BYTES - 1 };
 
 const char *backup_text(const struct json_value *object, const char *key)
@@ -24,6 +25,31 @@ const char *backup_text(const struct json_value *object, const char *key)
     return value != NULL && json_value_kind(value) == JSON_STRING
                ? (const char *)json_value_text(value).data
                : "";
+}
+
+bool backup_is_of_cluster(const struct json_value *snapshot)
+{
+    return json_value_get(snapshot, "databases") != NULL;
+}
+
+size_t backup_database_count(const struct json_value *snapshot)
+{
+    return backup_is_of_cluster(snapshot) ? json_value_count(json_value_get(snapshot, "databases"))
+                                          : 1;
+}
+
+const struct json_value *backup_database(const struct json_value *snapshot, size_t index)
+{
+    return backup_is_of_cluster(snapshot)
+               ? json_value_at(json_value_get(snapshot, "databases"), index)
+               : snapshot;
+}
+
+bool backup_file_is_in(const struct json_value *file, const struct json_value *database)
+{
+    const char *name = backup_text(file, "database"); /* release 0.1 wrote none */
+
+    return name[0] == '\0' || strcmp(name, backup_text(database, "database")) == 0;
 }
 
 static const char *sha256(struct slice bytes, char hex[HEX_BYTES])
@@ -38,8 +64,8 @@ static const char *sha256(struct slice bytes, char hex[HEX_BYTES])
 
 /* ---- Writing ---- */
 
-int backup_put_file(struct storage *storage, struct backup_files *files, const char *table,
-                    struct slice contents, uint64_t rows, struct tg_errmsg *msg)
+int backup_put_file(struct storage *storage, struct backup_files *files, const char *db,
+                    const char *table, struct slice contents, uint64_t rows, struct tg_errmsg *msg)
 {
     const size_t bound = ZSTD_compressBound(contents.len);
     void *bytes = tg_must_malloc(bound);
@@ -49,8 +75,10 @@ int backup_put_file(struct storage *storage, struct backup_files *files, const c
     TG_CHECK_MEMORY(!ZSTD_isError(len));
     snprintf(name, sizeof name, "%06" PRIu64 ".%s.zst", ++files->count,
              table[0] != '\0' ? "arrows" : "labels");
-    buf_printf(&files->entries, "%s{\"name\":\"%s\",\"table\":", files->count > 1 ? ",\n" : "",
+    buf_printf(&files->entries, "%s{\"name\":\"%s\",\"database\":", files->count > 1 ? ",\n" : "",
                name);
+    json_append_cstr(&files->entries, db);
+    buf_append_str(&files->entries, ",\"table\":");
     json_append_cstr(&files->entries, table);
     buf_printf(&files->entries, ",\"rows\":%" PRIu64 ",\"bytes\":%zu,\"sha256\":\"%s\"}", rows, len,
                sha256(slice_of(bytes, len), hex));
@@ -65,7 +93,8 @@ int backup_put_manifest(struct storage *storage, const struct json_value *snapsh
     struct buf text = BUF_INIT;
     char hex[HEX_BYTES];
 
-    buf_printf(&text, "{\"format\":%d,\n\"snapshot\":", FORMAT);
+    buf_printf(&text, "{\"format\":%d,\n\"snapshot\":",
+               backup_is_of_cluster(snapshot) ? FORMAT_CLUSTER : FORMAT_DATABASE);
     json_value_print(snapshot, &text);
     buf_append_str(&text, ",\n\"files\":[\n");
     buf_append(&text, files->entries.data, files->entries.len);
@@ -95,6 +124,23 @@ static bool is_array(const struct json_value *value)
     return value != NULL && json_value_kind(value) == JSON_ARRAY;
 }
 
+static bool is_complete(const struct json_value *snapshot, uint64_t format)
+{
+    const struct json_value *databases = json_value_get(snapshot, "databases");
+    struct json_iter iter;
+
+    if (format == FORMAT_DATABASE)
+        return databases == NULL && is_array(json_value_get(snapshot, "tables"));
+    if (!is_array(databases))
+        return false;
+    json_iter_init(&iter, databases);
+    for (const struct json_value *database; json_iter_element(&iter, &database);)
+        if (!is_array(json_value_get(database, "tables")))
+            return false;
+    return is_array(json_value_get(snapshot, "users")) &&
+           is_array(json_value_get(snapshot, "jobs"));
+}
+
 static int parse_manifest(struct slice text, struct backup_manifest *m, struct tg_errmsg *msg)
 {
     struct json_iter files;
@@ -102,15 +148,15 @@ static int parse_manifest(struct slice text, struct backup_manifest *m, struct t
     if (!has_checksum(text) || json_doc_parse(text.data, text.len, NULL, &m->doc, NULL) != 0)
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " is corrupt or truncated");
     const struct json_value *root = json_doc_root(m->doc);
-    if (client_json_uint(root, "format") != FORMAT)
+    const uint64_t format = client_json_uint(root, "format");
+    if (format != FORMAT_DATABASE && format != FORMAT_CLUSTER)
         return tg_fail(msg, TG_UNSUPPORTED,
                        "the backup has format %" PRIu64
-                       ", but this program reads format %d; upgrade it",
-                       client_json_uint(root, "format"), FORMAT);
+                       ", but this program reads formats up to %d; upgrade it",
+                       format, FORMAT_CLUSTER);
     m->snapshot = json_value_get(root, "snapshot");
-    m->tables = json_value_get(m->snapshot, "tables");
     m->files = json_value_get(root, "files");
-    if (!is_array(m->tables) || !is_array(m->files))
+    if (!is_complete(m->snapshot, format) || !is_array(m->files))
         return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " lacks the list of tables or files");
     json_iter_init(&files, m->files);
     for (const struct json_value *file; json_iter_element(&files, &file);) {
@@ -119,8 +165,6 @@ static int parse_manifest(struct slice text, struct backup_manifest *m, struct t
         if (name[0] == '\0' || name[0] == '.' ||
             name[strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-.")] != '\0')
             return tg_fail(msg, TG_CORRUPT, BACKUP_MANIFEST " has an invalid file name");
-        *(backup_text(file, "table")[0] != '\0' ? &m->rows : &m->labels) +=
-            client_json_uint(file, "rows");
         m->bytes += client_json_uint(file, "bytes");
     }
     return 0;
@@ -171,15 +215,20 @@ int backup_decompress(struct slice file, struct buf *out, struct tg_errmsg *msg)
 }
 
 int backup_verify(struct storage *storage, const struct backup_manifest *manifest,
-                  struct tg_errmsg *msg)
+                  backup_progress *progress, struct tg_errmsg *msg)
 {
     struct buf bytes = BUF_INIT;
     struct json_iter files;
+    uint64_t done = 0;
     int err = 0;
 
     json_iter_init(&files, manifest->files);
-    for (const struct json_value *file; err == 0 && json_iter_element(&files, &file);)
+    for (const struct json_value *file; err == 0 && json_iter_element(&files, &file);
+         done += bytes.len) {
+        if (progress != NULL)
+            progress(done, manifest->bytes);
         err = backup_get_file(storage, file, &bytes, msg);
+    }
     buf_close(&bytes);
     return err;
 }

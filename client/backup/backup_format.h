@@ -14,17 +14,20 @@ struct backup_files {
     struct buf entries;
 };
 
+/* Reports bytes. Each phase starts with `done` at 0; `total` is 0 while it is unknown. */
+typedef void backup_progress(uint64_t done, uint64_t total);
+
 /* Compresses and stores rows of a table, or labels if `table` is "". */
-int backup_put_file(struct storage *storage, struct backup_files *files, const char *table,
-                    struct slice contents, uint64_t rows, struct tg_errmsg *msg);
+int backup_put_file(struct storage *storage, struct backup_files *files, const char *db,
+                    const char *table, struct slice contents, uint64_t rows, struct tg_errmsg *msg);
 /* Completes the backup. `snapshot` is the data of a _backup response. */
 int backup_put_manifest(struct storage *storage, const struct json_value *snapshot,
                         const struct backup_files *files, struct tg_errmsg *msg);
 
 struct backup_manifest {
     struct json_doc *doc;
-    const struct json_value *snapshot, *tables, *files;
-    uint64_t rows, labels, bytes; /* over all files */
+    const struct json_value *snapshot, *files;
+    uint64_t bytes; /* of all files */
 };
 
 /* Errors: TG_CORRUPT, TG_UNSUPPORTED and the storage's. Close manifest->doc even on failure. */
@@ -34,9 +37,16 @@ int backup_get_manifest(struct storage *storage, struct backup_manifest *manifes
 int backup_get_file(struct storage *storage, const struct json_value *file, struct buf *out,
                     struct tg_errmsg *msg);
 int backup_decompress(struct slice file, struct buf *out, struct tg_errmsg *msg);
-/* Checks every file. */
+/* Checks every file. `progress` may be NULL. */
 int backup_verify(struct storage *storage, const struct backup_manifest *manifest,
-                  struct tg_errmsg *msg);
+                  backup_progress *progress, struct tg_errmsg *msg);
+
+/* A snapshot is either that of one database, or that of a cluster, which has one for each database. */
+bool backup_is_of_cluster(const struct json_value *snapshot);
+size_t backup_database_count(const struct json_value *snapshot);
+const struct json_value *backup_database(const struct json_value *snapshot, size_t index);
+/* Whether an element of manifest->files belongs to that snapshot of a database. */
+bool backup_file_is_in(const struct json_value *file, const struct json_value *database);
 
 /* A string member of an object, or "". */
 const char *backup_text(const struct json_value *object, const char *key);

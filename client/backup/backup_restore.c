@@ -1,22 +1,33 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fills a staging database and renames it. Each run has its own, and drops those of earlier runs for
- * the same name, so two runs at once cannot mix: one of them fails. */
+/* Fills a staging database for each database, and renames them all in one step. Each run has its own, and
+ * drops those of earlier runs for the same names, so two runs at once cannot mix: one of them fails.
+ *
+ * Labels and paused jobs are part of their database. Users cannot be staged; see backup_users.h. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "client/backup/backup.h"
 #include "client/backup/backup_session.h"
+#include "client/backup/backup_users.h"
 #include "client/import/column_list.h"
 #include "common/base/ascii.h"
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/random.h"
+#include "common/proto/msg_archive.h"
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
 
 enum { LABELS_PER_REQUEST = 1000 };
+
+struct target {
+    const struct json_value *snapshot;
+    const char *name;
+    char prefix[32], staging[NAME_BYTES];
+};
 
 struct restore {
     struct backup_session session;
@@ -24,9 +35,17 @@ struct restore {
     struct storage *storage;
     const struct backup_manifest *manifest;
     uint64_t id, loads, participants;
-    char prefix[32], staging[NAME_BYTES];
+    uint64_t bytes, total_bytes; /* for the progress */
+    struct target *targets;
+    size_t target_count;
+    const struct target *target; /* the one that a step works on */
     struct buf sql, file;
 };
+
+static bool is_of_cluster(const struct restore *r)
+{
+    return r->options->db[0] == '\0';
+}
 
 /* Runs `verb` on a table of the staging database, followed by the formatted text. */
 __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, const char *verb,
@@ -35,13 +54,15 @@ __attribute__((format(printf, 4, 5))) static int on_table(struct restore *r, con
 {
     va_list args;
 
-    buf_printf(&r->sql, "%s %s.", verb, r->staging);
+    buf_printf(&r->sql, "%s %s.", verb, r->target->staging);
     ascii_backquote(backup_text(table, "name"), &r->sql);
     va_start(args, format);
     buf_vprintf(&r->sql, format, args);
     va_end(args);
     int err = backup_session_sql(&r->session, &r->sql);
-    return err != 0 ? tg_wrap(r->session.msg, err, "table %s", backup_text(table, "name")) : 0;
+    return err != 0 ? tg_wrap(r->session.msg, err, "table %s.%s", r->target->name,
+                              backup_text(table, "name"))
+                    : 0;
 }
 
 /* ---- The staging database ---- */
@@ -61,12 +82,17 @@ static int drop_database(struct restore *r, const char *name)
     return 0;
 }
 
-/* Sets `stale` to the staging database of an earlier run, or to "". */
-static int check_databases(struct restore *r, char stale[NAME_BYTES])
+static bool is_staging_of(const struct target *target, struct slice name)
+{
+    return name.len == strlen(target->staging) &&
+           memcmp(name.data, target->prefix, strlen(target->prefix)) == 0;
+}
+
+/* Appends the staging databases of earlier runs to `stale`, each with its NUL, and counts the rest. */
+static int check_databases(struct restore *r, struct buf *stale, size_t *others)
 {
     struct json_iter rows;
 
-    stale[0] = '\0';
     buf_append_str(&r->sql, "SHOW DATABASES");
     int err = backup_session_sql(&r->session, &r->sql);
     if (err != 0)
@@ -74,40 +100,78 @@ static int check_databases(struct restore *r, char stale[NAME_BYTES])
     json_iter_init(&rows, json_value_get(r->session.data, "data"));
     for (const struct json_value *row; json_iter_element(&rows, &row);) {
         const struct slice name = json_value_text(json_value_at(row, 0));
+        bool is_stale = false;
 
-        if (slice_equal_str(name, r->options->db))
-            return tg_fail(r->session.msg, TG_EXISTS,
-                           "database %s exists; drop or rename it, or give another name with --db",
-                           r->options->db);
-        if (name.len == strlen(r->staging) && memcmp(name.data, r->prefix, strlen(r->prefix)) == 0)
-            snprintf(stale, NAME_BYTES, "%.*s", (int)name.len, (const char *)name.data);
+        for (size_t i = 0; i < r->target_count; i++) {
+            const struct target *target = &r->targets[i];
+
+            if (slice_equal_str(name, target->name))
+                return tg_fail(r->session.msg, TG_EXISTS,
+                               "database %s exists; drop or rename it, or %s", target->name,
+                               is_of_cluster(r) ? "restore single databases with --only"
+                                                : "give another name with --db");
+            is_stale = is_stale || is_staging_of(target, name);
+        }
+        if (is_stale)
+            buf_printf(stale, "%.*s%c", (int)name.len, (const char *)name.data, '\0');
+        *others += !is_stale && !slice_equal_str(name, "information_schema") &&
+                   !slice_equal_str(name, SYSTEM_DB);
     }
+    TG_CHECK_MEMORY(stale->err == 0);
     return 0;
+}
+
+/* The zone decides what a load stores, so it may change only where no other database depends on it. */
+static int restore_time_zone(struct restore *r, const char *current, size_t other_databases)
+{
+    const char *zone = backup_text(r->manifest->snapshot, "time_zone");
+    struct tg_errmsg text;
+
+    if (strcmp(zone, current) == 0)
+        return 0;
+    if (other_databases > 0)
+        return tg_fail(
+            r->session.msg, TG_CONFLICT,
+            "the backup has the time zone %s, but this cluster has %s and other databases; "
+            "change it with SET GLOBAL time_zone, or restore into a new cluster",
+            zone, current);
+    tg_fail(&text, 0, "the cluster's time zone is now %s instead of %s", zone, current);
+    buf_append_str(&r->sql, "SET GLOBAL time_zone = ");
+    json_append_cstr(&r->sql, zone);
+    int err = backup_session_sql(&r->session, &r->sql);
+    if (err == 0)
+        r->options->notice(text.text);
+    return err;
+}
+
+/* Changes nothing if the backup conflicts with what the cluster has. */
+static int prepare_cluster(struct restore *r)
+{
+    struct backup_session *s = &r->session;
+    struct buf stale = BUF_INIT;
+    size_t others = 0;
+    int err = check_databases(r, &stale, &others);
+
+    if (err == 0 && is_of_cluster(r) && (err = backup_users_check(s, r->manifest->snapshot)) == 0)
+        err = restore_time_zone(r, backup_text(s->data, "time_zone"), others);
+    for (size_t at = 0; err == 0 && at < stale.len; at += strlen((char *)stale.data + at) + 1)
+        err = drop_database(r, (char *)stale.data + at);
+    buf_close(&stale);
+    if (err != 0)
+        return err;
+    backup_session_target(s, NULL, "backends");
+    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) == 0)
+        r->participants = json_value_count(json_value_get(s->data, "backends"));
+    return err;
 }
 
 static int create_staging(struct restore *r)
 {
-    struct backup_session *s = &r->session;
-    char stale[NAME_BYTES];
-    int err;
-
-    if (strlen(r->options->db) >= NAME_BYTES)
-        return tg_fail(s->msg, TG_INVALID, "a database name has at most %d bytes", NAME_BYTES - 1);
-    do
-        err = check_databases(r, stale);
-    while (err == 0 && stale[0] != '\0' && (err = drop_database(r, stale)) == 0);
-    if (err != 0)
-        return err;
-    buf_clear(&s->target);
-    buf_append_str(&s->target, "/api/backends");
-    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) != 0)
-        return err;
-    r->participants = json_value_count(json_value_get(s->data, "backends"));
-    buf_printf(&r->sql, "CREATE DATABASE IF NOT EXISTS %s", r->staging);
-    err = backup_session_sql(s, &r->sql);
-    return err == TG_REFUSED
-               ? tg_wrap(s->msg, err, "could not start the restore (which needs ADMIN_PRIV)")
-               : err;
+    buf_printf(&r->sql, "CREATE DATABASE IF NOT EXISTS %s", r->target->staging);
+    int err = backup_session_sql(&r->session, &r->sql);
+    return err == TG_REFUSED ? tg_wrap(r->session.msg, err,
+                                       "could not start the restore (which needs ADMIN_PRIV)")
+                             : err;
 }
 
 /* ---- Tables ---- */
@@ -226,8 +290,10 @@ static int load_table(struct restore *r, const struct json_value *table)
     for (const struct json_value *file; json_iter_element(&files, &file);) {
         uint64_t since_ms = 0;
 
-        if (strcmp(backup_text(file, "table"), name) != 0)
+        if (strcmp(backup_text(file, "table"), name) != 0 ||
+            !backup_file_is_in(file, r->target->snapshot))
             continue;
+        r->options->progress(r->bytes, r->total_bytes);
         int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
         if (err != 0)
             return err;
@@ -236,11 +302,12 @@ static int load_table(struct restore *r, const struct json_value *table)
             err = load(r, table, client_json_uint(file, "rows"));
         while (backup_session_retry(&r->session, err, &since_ms));
         if (err != 0)
-            return tg_wrap(r->session.msg, err, "could not load %s into table %s",
-                           backup_text(file, "name"), name);
+            return tg_wrap(r->session.msg, err, "could not load %s into table %s.%s",
+                           backup_text(file, "name"), r->target->name, name);
+        r->bytes += r->file.len;
         rows += client_json_uint(file, "rows");
     }
-    r->options->progress(name, rows, replicas_of(r, table));
+    r->options->table_done(r->target->name, name, rows, replicas_of(r, table));
     return 0;
 }
 
@@ -250,7 +317,7 @@ static int import_labels(struct restore *r, const struct json_value *file)
 {
     struct buf text = BUF_INIT;
 
-    if (backup_text(file, "table")[0] != '\0')
+    if (backup_text(file, "table")[0] != '\0' || !backup_file_is_in(file, r->target->snapshot))
         return 0;
     int err = backup_get_file(r->storage, file, &r->file, r->session.msg);
     if (err == 0)
@@ -263,6 +330,19 @@ static int import_labels(struct restore *r, const struct json_value *file)
     }
     buf_close(&text);
     return err != 0 ? tg_wrap(r->session.msg, err, "could not restore the labels") : 0;
+}
+
+/* ---- Jobs ---- */
+
+static int import_job(struct restore *r, const struct json_value *job)
+{
+    if (strcmp(backup_text(job, "database"), r->target->name) != 0)
+        return 0;
+    backup_session_target(&r->session, NULL, "_job");
+    int err = backup_session_call(&r->session, "POST", slice_str(backup_text(job, "record")));
+    return err != 0 ? tg_wrap(r->session.msg, err, "could not restore %s %s.%s",
+                              backup_text(job, "kind"), r->target->name, backup_text(job, "name"))
+                    : 0;
 }
 
 /* ---- The steps ---- */
@@ -279,72 +359,165 @@ static int for_each(struct restore *r, const struct json_value *array,
     return err;
 }
 
+static int for_each_target(struct restore *r, int (*step)(struct restore *r))
+{
+    int err = 0;
+
+    for (size_t i = 0; err == 0 && i < r->target_count; i++) {
+        r->target = &r->targets[i];
+        r->session.db = r->target->staging;
+        err = step(r);
+    }
+    r->session.db = "";
+    return err;
+}
+
+static int create_tables(struct restore *r)
+{
+    int err = create_staging(r);
+
+    return err != 0 ? err
+                    : for_each(r, json_value_get(r->target->snapshot, "tables"), create_table);
+}
+
+static int load_tables(struct restore *r)
+{
+    return for_each(r, json_value_get(r->target->snapshot, "tables"), load_table);
+}
+
+static int complete_database(struct restore *r)
+{
+    int err = r->options->without_labels ? 0 : for_each(r, r->manifest->files, import_labels);
+
+    if (err == 0)
+        err = for_each(r, json_value_get(r->target->snapshot, "tables"), resume_dynamic_partitions);
+    if (err == 0 && is_of_cluster(r))
+        err = for_each(r, json_value_get(r->manifest->snapshot, "jobs"), import_job);
+    return err;
+}
+
+static int drop_staging(struct restore *r)
+{
+    return drop_database(r, r->target->staging);
+}
+
+/* Labels come late, because they start to expire. A user owns only labels and jobs that are newer than
+ * the user. */
+static int fill_staging(struct restore *r)
+{
+    int err = for_each_target(r, create_tables);
+
+    if (err == 0)
+        err = for_each_target(r, load_tables);
+    if (err == 0 && is_of_cluster(r))
+        err = backup_users_restore(&r->session, r->manifest->snapshot, r->options->notice);
+    if (err == 0)
+        err = for_each_target(r, complete_database);
+    if (err != 0) { /* if this fails too, the next run drops them */
+        const struct tg_errmsg reason = *r->session.msg;
+
+        r->session.retry_s = 0;
+        for_each_target(r, drop_staging);
+        *r->session.msg = reason;
+    }
+    return err;
+}
+
+static int rename_staging(struct restore *r)
+{
+    struct buf body = BUF_INIT;
+    struct json_writer out;
+
+    if (!is_of_cluster(r)) { /* this also works at feature level 1 */
+        buf_printf(&r->sql, "ALTER DATABASE %s RENAME ", r->targets[0].staging);
+        ascii_backquote(r->targets[0].name, &r->sql);
+        return backup_session_sql(&r->session, &r->sql);
+    }
+    json_writer_init(&out, &body, 0);
+    json_writer_object(&out);
+    for (size_t i = 0; i < r->target_count; i++)
+        json_member_str(&out, r->targets[i].staging, r->targets[i].name);
+    json_writer_object_end(&out);
+    TG_CHECK_MEMORY(body.err == 0);
+    r->session.db = "";
+    backup_session_target(&r->session, NULL, "_finish_restore");
+    int err = backup_session_call(&r->session, "POST", buf_slice(&body));
+    buf_close(&body);
+    return err;
+}
+
 /* A repeated rename fails, so a label that only this run's database has tells whether it was done. */
 static int publish(struct restore *r)
 {
     struct backup_session *s = &r->session;
+    const struct target *first = &r->targets[0];
     char label[32];
 
     snprintf(label, sizeof label, "restore-%016" PRIx64, r->id);
+    s->db = first->staging;
     backup_session_target(s, NULL, "_labels");
     int err = backup_session_call(s, "POST", slice_str(label));
-    if (err != 0)
+    if (err != 0 || (err = rename_staging(r)) == 0)
         return err;
-    buf_printf(&r->sql, "ALTER DATABASE %s RENAME ", r->staging);
-    ascii_backquote(r->options->db, &r->sql);
-    if ((err = backup_session_sql(s, &r->sql)) == 0)
-        return 0;
     const struct tg_errmsg reason = *s->msg;
-    s->db = r->options->db;
+    s->db = first->name;
     return check_visible(s, label) == 0
                ? 0
-               : tg_fail(s->msg, err, "could not confirm that %s was renamed to %s: %s", r->staging,
-                         s->db, reason.text);
+               : tg_fail(s->msg, err, "could not confirm that %s was renamed to %s: %s",
+                         first->staging, first->name, reason.text);
 }
 
-static int fill_staging(struct restore *r)
+static int list_targets(struct restore *r)
 {
-    const struct backup_manifest *m = r->manifest;
-    int err = for_each(r, m->tables, create_table);
+    const struct json_value *snapshot = r->manifest->snapshot;
+    struct json_iter files;
 
-    if (err == 0)
-        err = for_each(r, m->tables, load_table);
-    if (err == 0 && !r->options->without_labels) /* late, because they start to expire */
-        err = for_each(r, m->files, import_labels);
-    if (err == 0)
-        err = for_each(r, m->tables, resume_dynamic_partitions);
-    if (err != 0) { /* if this fails too, the next run drops it */
-        const struct tg_errmsg reason = *r->session.msg;
+    r->target_count = is_of_cluster(r) ? backup_database_count(snapshot) : 1;
+    r->targets = tg_must_calloc(r->target_count + 1, sizeof *r->targets);
+    for (size_t i = 0; i < r->target_count; i++) {
+        struct target *t = &r->targets[i];
+        char prefix[sizeof t->prefix];
 
-        r->session.retry_s = 0;
-        drop_database(r, r->staging);
-        *r->session.msg = reason;
+        t->snapshot = is_of_cluster(r) ? backup_database(snapshot, i) : r->options->database;
+        t->name = is_of_cluster(r) ? backup_text(t->snapshot, "database") : r->options->db;
+        if (strlen(t->name) >= NAME_BYTES)
+            return tg_fail(r->session.msg, TG_INVALID, "a database name has at most %d bytes",
+                           NAME_BYTES - 1);
+        snprintf(prefix, sizeof prefix, "__restore_%016" PRIx64 "_",
+                 checksum64(t->name, strlen(t->name)));
+        memcpy(t->prefix, prefix, sizeof prefix);
+        snprintf(t->staging, sizeof t->staging, "%s%016" PRIx64, prefix, r->id);
     }
-    return err;
+    json_iter_init(&files, r->manifest->files);
+    for (const struct json_value *file; json_iter_element(&files, &file);)
+        if (backup_text(file, "table")[0] != '\0' &&
+            (is_of_cluster(r) || backup_file_is_in(file, r->options->database)))
+            r->total_bytes += client_json_uint(file, "bytes");
+    return 0;
 }
 
 int backup_restore(struct client *client, const struct backup_options *options,
                    struct storage *storage, const struct backup_manifest *manifest,
                    struct tg_errmsg *msg)
 {
-    struct restore r = {.session = {.client = client, .retry_s = options->retry_s, .msg = msg},
-                        .options = options,
-                        .storage = storage,
-                        .manifest = manifest,
-                        .id = random_u64(random_system())};
-    int err = backup_verify(storage, manifest, msg);
+    struct restore r = {
+        .session = {.client = client, .db = "", .retry_s = options->retry_s, .msg = msg},
+        .options = options,
+        .storage = storage,
+        .manifest = manifest,
+        .id = random_u64(random_system())};
+    int err = list_targets(&r);
 
-    snprintf(r.prefix, sizeof r.prefix, "__restore_%016" PRIx64 "_",
-             checksum64(options->db, strlen(options->db)));
-    snprintf(r.staging, sizeof r.staging, "%s%016" PRIx64, r.prefix, r.id);
-    r.session.db = r.staging;
     if (err == 0)
-        err = create_staging(&r);
+        err = backup_verify(storage, manifest, options->progress, msg);
+    if (err == 0)
+        err = prepare_cluster(&r);
     if (err == 0)
         err = fill_staging(&r);
-    if (err == 0)
+    if (err == 0 && r.target_count > 0)
         err = publish(&r);
     backup_session_close(&r.session);
     buf_close(&r.file);
+    free(r.targets);
     return err;
 }

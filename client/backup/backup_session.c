@@ -21,7 +21,10 @@ void backup_session_target(struct backup_session *s, const char *table, const ch
     va_list args;
 
     buf_clear(&s->target);
-    client_target(&s->target, s->db, table, "");
+    if (s->db[0] != '\0')
+        client_target(&s->target, s->db, table, "");
+    else
+        buf_append_str(&s->target, "/api/");
     va_start(args, format);
     buf_vprintf(&s->target, format, args);
     va_end(args);

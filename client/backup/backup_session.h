@@ -19,7 +19,7 @@ struct backup_session {
 
 void backup_session_close(struct backup_session *s);
 
-/* Sets s->target to /api/DB[/TABLE]/ and the formatted text. */
+/* Sets s->target to /api/[DB/[TABLE/]] and the formatted text; s->db is "" for the cluster. */
 void backup_session_target(struct backup_session *s, const char *table, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Sends an idempotent request to s->target and sets s->data. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate backup: creates, verifies or restores a backup of a database. */
+/* tidegate backup: creates, verifies or restores a backup of a database or a cluster. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,17 +7,37 @@
 #include "client/backup/backup.h"
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/progress_bar.h"
 #include "common/base/time_text.h"
 #include "common/types/ids.h"
 
 enum { FILE_MB_DEFAULT = 64, FILE_MB_MAX = 512, UNFINISHED_SHOWN = 20 };
 enum verb { CREATE, VERIFY, RESTORE, VERB_COUNT };
 
-static void print_table(const char *table, uint64_t rows, uint64_t replicas)
+static struct progress_bar bar;
+
+static void show_progress(uint64_t done, uint64_t total)
 {
-    printf("%s: %" PRIu64 " row%s, replication_num %" PRIu64 "\n", table, rows,
-           rows == 1 ? "" : "s", replicas);
+    if (done == 0)
+        progress_bar_init(&bar, total, false);
+    bar.total = total;
+    progress_bar_show(&bar, done);
+}
+
+static void print_line(const char *text)
+{
+    progress_bar_erase(&bar);
+    puts(text);
     fflush(stdout);
+}
+
+static void print_table(const char *db, const char *table, uint64_t rows, uint64_t replicas)
+{
+    char text[3 * NAME_BYTES + 64];
+
+    snprintf(text, sizeof text, "%s.%s: %" PRIu64 " row%s, replication_num %" PRIu64, db, table,
+             rows, rows == 1 ? "" : "s", replicas);
+    print_line(text);
 }
 
 static void print_offsets(const struct json_value *routine_loads)
@@ -32,31 +52,108 @@ static void print_offsets(const struct json_value *routine_loads)
                backup_text(job, "kafka_partitions"), backup_text(job, "kafka_offsets"));
 }
 
-static void print_summary(const char *done, const char *db, const struct backup_manifest *m)
+static void print_unfinished(const struct json_value *database, bool with_name)
 {
-    const struct json_value *unfinished = json_value_get(m->snapshot, "unfinished");
+    const struct json_value *unfinished = json_value_get(database, "unfinished");
     const size_t count = json_value_count(unfinished);
-    char time[TIME_TEXT_SIZE];
 
-    time_text_print(client_json_uint(m->snapshot, "time_us"), time);
-    printf("%s %s as of %s: tables %zu, rows %" PRIu64 ", labels %" PRIu64 ", bytes %" PRIu64 "\n",
-           done, db, time, json_value_count(m->tables), m->rows, m->labels, m->bytes);
-    print_offsets(json_value_get(m->snapshot, "routine_loads"));
     for (size_t i = 0; i < count && i < UNFINISHED_SHOWN; i++) {
         const struct slice label = json_value_text(json_value_at(unfinished, i));
 
-        printf("not included, because it was not visible yet: %.*s\n", (int)label.len,
-               (const char *)label.data);
+        printf("not included, because it was not visible yet: %s%s%.*s\n",
+               with_name ? backup_text(database, "database") : "", with_name ? "." : "",
+               (int)label.len, (const char *)label.data);
     }
     if (count > UNFINISHED_SHOWN)
         printf("and %zu more; see \"unfinished\" in " BACKUP_MANIFEST "\n",
                count - UNFINISHED_SHOWN);
 }
 
-static int run(enum verb verb, const char *path, struct client *clients[2],
-               struct backup_options *options)
+/* Prints the totals of the files of one database, or of all if it is NULL. */
+static void print_totals(const struct backup_manifest *m, const struct json_value *database,
+                         size_t tables, bool without_labels)
+{
+    uint64_t rows = 0, labels = 0, bytes = 0;
+    struct json_iter files;
+
+    json_iter_init(&files, m->files);
+    for (const struct json_value *file; json_iter_element(&files, &file);) {
+        if (database != NULL && !backup_file_is_in(file, database))
+            continue;
+        *(backup_text(file, "table")[0] != '\0' ? &rows : &labels) +=
+            client_json_uint(file, "rows");
+        bytes += client_json_uint(file, "bytes");
+    }
+    printf("tables %zu, rows %" PRIu64 ", labels %" PRIu64 ", bytes %" PRIu64 "\n", tables, rows,
+           without_labels ? 0 : labels, bytes);
+}
+
+static void print_cluster(enum verb verb, const struct backup_manifest *m, bool without_labels)
+{
+    const struct json_value *jobs = json_value_get(m->snapshot, "jobs");
+    const size_t count = backup_database_count(m->snapshot);
+    struct json_iter iter;
+    size_t tables = 0;
+
+    for (size_t i = 0; i < count; i++)
+        tables += json_value_count(json_value_get(backup_database(m->snapshot, i), "tables"));
+    printf("databases %zu, users %zu, jobs %zu, ", count,
+           json_value_count(json_value_get(m->snapshot, "users")), json_value_count(jobs));
+    print_totals(m, NULL, tables, without_labels);
+    json_iter_init(&iter, jobs);
+    for (const struct json_value *job; verb == RESTORE && json_iter_element(&iter, &job);)
+        printf("%s %s.%s is paused until you resume it\n", backup_text(job, "kind"),
+               backup_text(job, "database"), backup_text(job, "name"));
+    for (size_t i = 0; i < count; i++)
+        print_unfinished(backup_database(m->snapshot, i), true);
+    if (verb == CREATE)
+        puts(BACKUP_MANIFEST " has the password hashes of users and the credentials of jobs");
+}
+
+static void print_summary(enum verb verb, const struct backup_options *options,
+                          const struct backup_manifest *m)
 {
     static const char *const done[] = {"backed up", "verified", "restored"};
+    const struct json_value *database = options->database;
+    char time[TIME_TEXT_SIZE];
+
+    time_text_print(client_json_uint(m->snapshot, "time_us"), time);
+    printf("%s %s as of %s: ", done[verb], database != NULL ? options->db : "the cluster", time);
+    if (database == NULL) {
+        print_cluster(verb, m, options->without_labels);
+        return;
+    }
+    print_totals(m, database, json_value_count(json_value_get(database, "tables")),
+                 options->without_labels);
+    print_offsets(json_value_get(database, "routine_loads"));
+    print_unfinished(database, false);
+}
+
+/* Sets options->database and its name, unless the command is about a whole cluster. */
+static int select_database(const struct json_value *snapshot, const char *only,
+                           struct backup_options *options, struct tg_errmsg *msg)
+{
+    if (only == NULL && backup_is_of_cluster(snapshot))
+        return options->db[0] == '\0'
+                   ? 0
+                   : tg_fail(msg, TG_INVALID,
+                             "this is a backup of a cluster; leave out --db, or say with --only "
+                             "which database gets that name");
+    for (size_t i = 0; i < backup_database_count(snapshot); i++) {
+        const char *name = backup_text(backup_database(snapshot, i), "database");
+
+        if (name[0] == '\0' || (only != NULL && strcmp(name, only) != 0))
+            continue;
+        options->database = backup_database(snapshot, i);
+        options->db = options->db[0] != '\0' ? options->db : name;
+        return 0;
+    }
+    return tg_fail(msg, TG_NOT_FOUND, "the backup has no database %s", only != NULL ? only : "");
+}
+
+static int run(enum verb verb, const char *path, const char *only, struct client *clients[2],
+               struct backup_options *options)
+{
     struct backup_manifest manifest = {0};
     struct tg_errmsg msg = {{0}};
     struct storage *storage;
@@ -70,16 +167,15 @@ static int run(enum verb verb, const char *path, struct client *clients[2],
         err = backup_create(clients[0], clients[1], options, storage, &msg);
     if (err == 0)
         err = backup_get_manifest(storage, &manifest, &msg);
-    if (err == 0 && (verb == VERIFY || options->db[0] == '\0'))
-        options->db = backup_text(manifest.snapshot, "database");
+    if (err == 0)
+        err = select_database(manifest.snapshot, only, options, &msg);
     if (err == 0 && verb == VERIFY)
-        err = backup_verify(storage, &manifest, &msg);
+        err = backup_verify(storage, &manifest, show_progress, &msg);
     if (err == 0 && verb == RESTORE)
         err = backup_restore(clients[0], options, storage, &manifest, &msg);
-    if (options->without_labels)
-        manifest.labels = 0;
+    progress_bar_erase(&bar);
     if (err == 0)
-        print_summary(done[verb], options->db, &manifest);
+        print_summary(verb, options, &manifest);
     json_doc_close(manifest.doc);
     storage->close(storage);
     return err == 0 ? CLI_OK : cli_failed(&msg);
@@ -89,9 +185,14 @@ int cli_backup(int argc, char **argv)
 {
     static const char *const verbs[] = {"create", "verify", "restore"};
     struct cli_connect connect = CLI_CONNECT_INIT;
-    struct backup_options options = {.retry_s = 120, .progress = print_table};
+    struct backup_options options = {
+        .retry_s = 120, .progress = show_progress, .table_done = print_table, .notice = print_line};
+    const char *only = NULL;
+    bool all = false;
     uint64_t file_mb = FILE_MB_DEFAULT;
     const struct cli_flag flags[] = {
+        {"all", 0, CLI_BOOL, &all, 0, NULL, "create: all databases, users and jobs"},
+        {"only", 0, CLI_TEXT, &only, 0, "DB", "restore: one database of a cluster's backup"},
         {"file-mb", 0, CLI_UINT, &file_mb, FILE_MB_MAX, "N",
          "create: MiB per file, before compression (default 64)"},
         {"replication-num", 0, CLI_UINT, &options.replication, REPLICATION_MAX, "N",
@@ -104,13 +205,13 @@ int cli_backup(int argc, char **argv)
          "how long to repeat a request that fails (default 120)"},
         CLI_CONNECT_TABLE(connect)};
     const struct cli_usage usage = {
-        "tidegate backup create|verify|restore [-D DB] DIRECTORY",
-        "Copies all tables of a database as of one instant, while loads continue.\n"
+        "tidegate backup create|verify|restore [--all | -D DB] DIRECTORY",
+        "Copies a database or the whole cluster as of one instant, while loads continue.\n"
         "DIRECTORY may be s3://BUCKET/PREFIX; set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,\n"
         "AWS_REGION and, for other servers than Amazon's, AWS_ENDPOINT_URL.\n\n"
-        "  create   back up DB into a new or empty directory\n"
+        "  create   back up the cluster or DB into a new or empty directory\n"
         "  verify   check every file of a backup; needs no cluster\n"
-        "  restore  verify it and create its database, or DB, which must not exist",
+        "  restore  verify it and create what it has; -D renames a single database",
         flags, sizeof flags / sizeof flags[0]};
     struct client *clients[2] = {NULL, NULL};
     struct cli_args args;
@@ -123,16 +224,18 @@ int cli_backup(int argc, char **argv)
         verb++;
     if (args.count != 2 || verb == VERB_COUNT)
         return cli_usage_error(&usage, "expected create, verify or restore, and a directory");
-    if (verb == CREATE && connect.db[0] == '\0')
-        return cli_usage_error(&usage, "--db is required");
-    options.db = connect.db;
+    if (verb == CREATE && all == (connect.db[0] != '\0'))
+        return cli_usage_error(&usage, "either --db or --all is required");
+    if ((verb != RESTORE && only != NULL) || (verb != CREATE && all))
+        return cli_usage_error(&usage, "--all is for create, and --only for restore");
+    options.db = verb == VERIFY ? "" : connect.db;
     options.file_bytes = file_mb << 20;
     if (verb != VERIFY)
         rc = cli_connect(&connect, &clients[0]);
     if (rc == CLI_OK && verb == CREATE)
         rc = cli_connect(&connect, &clients[1]);
     if (rc == CLI_OK)
-        rc = run(verb, args.items[1], clients, &options);
+        rc = run(verb, args.items[1], only, clients, &options);
     client_close(clients[0]);
     client_close(clients[1]);
     return rc;

@@ -32,7 +32,7 @@ static const struct {
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
     {"show", cli_show, "print who committed a version, when, and what it wrote"},
-    {"backup", cli_backup, "create, verify or restore a backup of a database"},
+    {"backup", cli_backup, "create, verify or restore a backup of a database or the cluster"},
 };
 
 static void print_help(FILE *out)

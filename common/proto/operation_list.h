@@ -389,6 +389,17 @@ OPERATION(LABELS_LIST, 24, step, op_list_labels, .level = 1, .need = PRIV_SELECT
 OPERATION(LABELS_IMPORT, 25, step, op_import_labels, .level = 1, .need = PRIV_ADMIN,
     .method = "POST", .path = "/api/{db}/_labels", .takes_body = true)
 
+/* It exports password hashes and credentials, so it is a POST, which the audit trail records. */
+OPERATION(CLUSTER_BACKUP, 100, step, op_backup_cluster, .level = 2, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/_backup",
+    .parameters = {{"users_only", NULL, .type = OP_SWITCH}})
+
+OPERATION(JOB_IMPORT, 101, step, op_import_job, .level = 2, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/{db}/_job", .takes_body = true)
+
+OPERATION(CLUSTER_RESTORE, 102, step, op_finish_restore, .level = 2, .need = PRIV_ADMIN,
+    .method = "POST", .path = "/api/_finish_restore", .takes_body = true)
+
 /* ---- Statements of Doris, with its names for the columns ---- */
 
 /* GET /api/status also works without a leader, so it has a route of its own. */

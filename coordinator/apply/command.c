@@ -61,6 +61,7 @@ static const struct record_hooks logged_report_hooks = {encode_report, decode_re
 static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE_FIELDS, );
 
 RECORD_DEFINE(imported_label, IMPORTED_LABEL_FIELDS, );
+RECORD_DEFINE(new_db_name, NEW_DB_NAME_FIELDS, );
 RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
 RECORD_DEFINE(retention_change, RETENTION_CHANGE_FIELDS, );
@@ -209,7 +210,7 @@ static uint32_t body_timestamps(const struct command *command)
     if (command->type == COMMAND_LOAD_JOB_CONTROL)
         return command->job_control.count + 1;
     if (command->type == COMMAND_LABELS_IMPORT)
-        return command->labels.count + 1;
+        return command->labels.count + command->labels.dropped_count + 1;
     if (command->type == COMMAND_TIMELINE_SUMMARIZE)
         return 2 * command->summarize.count + 1;
     if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||

@@ -326,9 +326,20 @@ enum { COMMAND_SEALED_TXNS_MAX = 256 }; /* replaying the log depends on it */
     F(CHARS(NAME_BYTES), user) /* may look it up without a grant on the whole database */
 RECORD_DECLARE(imported_label, IMPORTED_LABEL_FIELDS);
 enum { COMMAND_LABELS_MAX = 1000 };
-#define COMMAND_LABELS_FIELDS(F) \
-    F(CHARS(NAME_BYTES), db)     \
-    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)
+#define COMMAND_LABELS_FIELDS(F)                                                      \
+    F(CHARS(NAME_BYTES), db)                                                          \
+    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)                  \
+    /* The same, as if that transaction had written a table that was then dropped. */ \
+    F(SINCE(2, LIST(INLINE(imported_label), dropped_count, COMMAND_LABELS_MAX)), dropped)
+
+/* Renames all of these databases or none. The list is sorted by the new names. */
+#define NEW_DB_NAME_FIELDS(F) \
+    F(UINT(db_id), db)        \
+    F(CHARS(NAME_BYTES), name)
+RECORD_DECLARE(new_db_name, NEW_DB_NAME_FIELDS);
+#define COMMAND_RENAME_DBS_FIELDS(F) \
+    F(INLINE(request_key), key)      \
+    F(LIST(INLINE(new_db_name), count, DATABASES_MAX), list)
 
 /* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
 #define COMMAND_EVICT_FIELDS(F) \
@@ -407,7 +418,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
 
 /* ---- Load jobs (see docs/guide/jobs.md) ---- */
 
-/* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. */
+/* LOAD_JOB_ALTER replaces the paused job that has the same id and generation. LOAD_JOB_IMPORT adds a
+ * job from a backup, paused. */
 #define COMMAND_LOAD_JOB_FIELDS(F) \
     F(INLINE(request_key), key)    \
     F(RECORD(load_job), job)       \
@@ -495,6 +507,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(ALTER_COLUMNS, 115, alter_schema, apply_alter_columns, 1, STATEMENT(alter_schema))       \
         X(RENAME_TABLE, 116, alter_schema, apply_rename_table, 1, STATEMENT(alter_schema))         \
     X(RENAME_DB, 145, alter_schema, apply_rename_db, 1, STATEMENT(alter_schema))                 \
+    BODY(rename_dbs, COMMAND_RENAME_DBS_FIELDS, )                                                  \
+        X(RENAME_DBS, 206, rename_dbs, apply_rename_dbs, 2, STATEMENT(rename_dbs))                 \
     BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
         X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
     BODY(partitions, COMMAND_PARTITIONS_FIELDS, )                                                  \
@@ -527,6 +541,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(load_job, COMMAND_LOAD_JOB_FIELDS, )                                                      \
         X(LOAD_JOB_CREATE, 150, load_job, apply_load_job_create, 1, STATEMENT(load_job), NEW_WORK) \
         X(LOAD_JOB_ALTER, 151, load_job, apply_load_job_alter, 1, STATEMENT(load_job))             \
+        X(LOAD_JOB_IMPORT, 207, load_job, apply_load_job_import, 2, STATEMENT(load_job), NEW_WORK) \
     BODY(job_control, COMMAND_JOB_CONTROL_FIELDS, )                                                \
         X(LOAD_JOB_CONTROL, 152, job_control, apply_load_job_control, 1, STATEMENT(job_control))   \
     BODY(job_step, COMMAND_JOB_STEP_FIELDS, )                                                      \

@@ -43,24 +43,54 @@ int apply_create_db(struct state *state, const struct command_name *command,
     return 0;
 }
 
+static int check_new_db_name(const struct catalog *catalog, const char *name, struct tg_errmsg *msg)
+{
+    if (name[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "database name must not be empty");
+    if (catalog_check_user_db(name, msg) != 0)
+        return TG_REFUSED;
+    if (catalog_database(catalog, name) != NULL)
+        return tg_fail(msg, TG_EXISTS, "Database name[%s] is already used", name);
+    return 0;
+}
+
+static void rename_db(struct catalog *catalog, struct database *database,
+                      const char name[NAME_BYTES])
+{
+    HASH_DELETE(hh_id, catalog->databases_by_id, database);
+    HASH_DELETE(hh, catalog->databases, database);
+    memcpy(database->name, name, sizeof database->name);
+    catalog_add_database(catalog, database);
+}
+
 int apply_rename_db(struct state *state, const struct command_alter_schema *command,
                     struct apply_result *result)
 {
     struct catalog *catalog = &state->catalog;
     struct database *database;
     int err = catalog_find_db(catalog, command->db, &database, &result->msg);
-    if (err != 0 || (err = catalog_check_user_db(command->new_name, &result->msg)) != 0)
-        return err;
-    if (command->new_name[0] == '\0')
-        return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
-    if (catalog_database(catalog, command->new_name) != NULL)
-        return tg_fail(&result->msg, TG_EXISTS, "Database name[%s] is already used",
-                       command->new_name);
+    if (err == 0 && (err = check_new_db_name(catalog, command->new_name, &result->msg)) == 0)
+        rename_db(catalog, database, command->new_name);
+    return err;
+}
 
-    HASH_DELETE(hh_id, catalog->databases_by_id, database);
-    HASH_DELETE(hh, catalog->databases, database);
-    memcpy(database->name, command->new_name, sizeof database->name);
-    catalog_add_database(catalog, database);
+int apply_rename_dbs(struct state *state, const struct command_rename_dbs *command,
+                     struct apply_result *result)
+{
+    struct catalog *catalog = &state->catalog;
+    const struct new_db_name *list = command->list;
+    for (uint32_t i = 0; i < command->count; i++) {
+        if (list[i].db == SYSTEM_DB_ID || catalog_database_by_id(catalog, list[i].db) == NULL)
+            return tg_fail(&result->msg, TG_NOT_FOUND,
+                           "the database that was to become %s was dropped", list[i].name);
+        if (i > 0 && strcmp(list[i - 1].name, list[i].name) >= 0)
+            return tg_fail(&result->msg, TG_INVALID, "the name %s is given twice", list[i].name);
+        int err = check_new_db_name(catalog, list[i].name, &result->msg);
+        if (err != 0)
+            return err;
+    }
+    for (uint32_t i = 0; i < command->count; i++)
+        rename_db(catalog, catalog_database_by_id(catalog, list[i].db), list[i].name);
     return 0;
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/base/doris_status.h"
 #include "common/base/fair_share.h"
 #include "coordinator/apply/handlers.h"
@@ -104,6 +105,15 @@ static int begin_first_attempt(struct state *state, const struct database *db,
     return apply_txn_begin(state, &begin, result);
 }
 
+/* The job has held its label since it was created, so the label needs no check. */
+static void begin_attempt(struct state *state, struct database *db, struct load_job *job)
+{
+    struct txn *txn = txn_create(state, state->next_txn++, db, job->name, job->owner);
+    txn->two_phase = txn->explicit_begin = true;
+    txn->timeout_ms = job->limits.timeout_seconds * 1000;
+    job->txn = txn->id;
+}
+
 /* The reserve needs level 2, because release 0.1 cannot decode more jobs than the limit. */
 static bool can_add(const struct state *state, const char *owner)
 {
@@ -115,35 +125,96 @@ static bool can_add(const struct state *state, const char *owner)
     return fair_share_available(LOAD_JOBS_LIMIT, jobs->count, held) > 0;
 }
 
+static int check_new_job(const struct state *state, const struct load_job *job,
+                         const struct database *db, struct tg_errmsg *msg)
+{
+    if (db == NULL || db->id == SYSTEM_DB_ID)
+        return tg_fail(msg, TG_NOT_FOUND, "the database was dropped or is read-only");
+    if (!can_add(state, job->owner))
+        return tg_fail(msg, TG_LIMIT,
+                       "the cluster already has %u load jobs; stop some or wait for them to finish",
+                       state->load_jobs.count);
+    return 0;
+}
+
+static int check_name(const struct state *state, const struct load_job *job,
+                      const struct database *db, struct tg_errmsg *msg)
+{
+    if (load_jobs_named(&state->load_jobs, job->kind, db->id, job->name) != NULL)
+        return tg_fail(msg, TG_EXISTS, "Name %s already used in db %s", job->name, db->name);
+    return txn_check_state_growth(state, msg) != 0 ? TG_LIMIT : 0;
+}
+
+static void add_job(struct state *state, const struct load_job *given, enum load_job_state initial,
+                    txn_id txn)
+{
+    struct load_job *job = load_jobs_add(&state->load_jobs, given);
+    job->id = state->seq;
+    job->state = initial;
+    job->generation = 1;
+    job->created_us = job->changed_us = state->timestamp_us;
+    job->changed_elapsed_ms = state->elapsed_ms;
+    job->txn = txn;
+}
+
 int apply_load_job_create(struct state *state, const struct command_load_job *command,
                           struct apply_result *result)
 {
     const struct database *db = catalog_database_by_id(&state->catalog, command->job.db);
-    if (db == NULL || db->id == SYSTEM_DB_ID)
-        return tg_fail(&result->msg, TG_NOT_FOUND, "the database was dropped or is read-only");
-    if (!can_add(state, command->job.owner))
-        return tg_fail(&result->msg, TG_LIMIT,
-                       "the cluster already has %u load jobs; stop some or wait for them to finish",
-                       state->load_jobs.count);
-    if (command->job.kind == BROKER_LOAD) {
-        int err = begin_first_attempt(state, db, command, result);
-        if (err != 0 || result->repeated)
-            return err;
-    } else if (load_jobs_named(&state->load_jobs, ROUTINE_LOAD, db->id, command->job.name) !=
-               NULL) {
-        return tg_fail(&result->msg, TG_EXISTS, "Name %s already used in db %s", command->job.name,
-                       db->name);
-    } else if (txn_check_state_growth(state, &result->msg) != 0) {
-        return TG_LIMIT;
-    }
-    struct load_job *job = load_jobs_add(&state->load_jobs, &command->job);
-    job->id = state->seq;
-    job->state = LOAD_JOB_RUNNING;
-    job->generation = 1;
-    job->created_us = job->changed_us = state->timestamp_us;
-    job->changed_elapsed_ms = state->elapsed_ms;
-    job->txn = result->txn;
+    int err = check_new_job(state, &command->job, db, &result->msg);
+    if (err == 0)
+        err = command->job.kind == BROKER_LOAD ? begin_first_attempt(state, db, command, result)
+                                               : check_name(state, &command->job, db, &result->msg);
+    if (err != 0 || result->repeated)
+        return err;
+    add_job(state, &command->job, LOAD_JOB_RUNNING, result->txn);
     result->txn = 0; /* the statement does not wait for it */
+    return 0;
+}
+
+/* Whether `job` is what importing `given` made, and has not changed since. */
+static bool is_import_of(const struct load_job *job, struct load_job given)
+{
+    struct buf have = BUF_INIT, want = BUF_INIT;
+
+    given.id = job->id;
+    given.state = LOAD_JOB_PAUSED;
+    given.generation = 1;
+    given.created_us = given.changed_us = job->created_us;
+    given.changed_elapsed_ms = job->changed_elapsed_ms;
+    given.txn = 0;
+    record_encode(load_job_record, job, &have);
+    record_encode(load_job_record, &given, &want);
+    TG_CHECK_MEMORY(have.err == 0 && want.err == 0);
+    const bool is_equal = slice_equal(buf_slice(&have), buf_slice(&want));
+    buf_close(&have);
+    buf_close(&want);
+    return is_equal;
+}
+
+/* A Broker Load holds its label from now on, but has no transaction until it is resumed. */
+int apply_load_job_import(struct state *state, const struct command_load_job *command,
+                          struct apply_result *result)
+{
+    const struct load_job *given = &command->job;
+    const struct database *db = catalog_database_by_id(&state->catalog, given->db);
+    const struct load_job *old =
+        load_jobs_named(&state->load_jobs, given->kind, given->db, given->name);
+
+    result->repeated = old != NULL && is_import_of(old, *given);
+    if (result->repeated)
+        return 0;
+    int err = check_new_job(state, given, db, &result->msg);
+    if (err != 0 || (err = check_name(state, given, db, &result->msg)) != 0)
+        return err;
+    if (given->kind == BROKER_LOAD) {
+        const struct txn *txn = txn_table_find_label(&state->txns, db->id, given->name);
+        if (txn != NULL && txn->state != TXN_ABORTED)
+            return txn_fail_label_used(state, txn, result);
+        if (txn_table_needs_lookup(&state->txns, db->id, given->name, command->label_free_until))
+            return txn_fail_needs_archive(result);
+    }
+    add_job(state, given, LOAD_JOB_PAUSED, 0);
     return 0;
 }
 
@@ -184,8 +255,13 @@ int apply_load_job_control(struct state *state, const struct command_job_control
         struct load_job *job = load_jobs_find(&state->load_jobs, command->jobs[i]);
         found = found || job != NULL;
         if (job != NULL && job->state != command->state) {
+            struct database *db = catalog_database_by_id(&state->catalog, job->db);
+            const bool begins =
+                job->kind == BROKER_LOAD && command->state == LOAD_JOB_RUNNING && db != NULL;
             job->failed = false;
             set_state(state, job, command->state, reason);
+            if (begins)
+                begin_attempt(state, db, job);
         }
     }
     return found ? 0 : tg_fail(&result->msg, TG_NOT_FOUND, "the job has already ended");
@@ -383,7 +459,6 @@ int apply_load_job_advance(struct state *state, const struct command_job_step *c
 
 /* ---- Broker Load ---- */
 
-/* The job has held its label since it was created, so the label needs no check. */
 int apply_load_job_retry(struct state *state, const struct command_job_step *command,
                          struct apply_result *result)
 {
@@ -392,10 +467,7 @@ int apply_load_job_retry(struct state *state, const struct command_job_step *com
     if (db == NULL || job->kind != BROKER_LOAD)
         return fail_stale(&result->msg);
     abort_attempt(state, job, command->reason);
-    struct txn *txn = txn_create(state, state->next_txn++, db, job->name, job->owner);
-    txn->two_phase = txn->explicit_begin = true;
-    txn->timeout_ms = job->limits.timeout_seconds * 1000;
-    job->txn = txn->id;
+    begin_attempt(state, db, job);
     job->generation++;
     memcpy(job->reason, command->reason, sizeof job->reason);
     return 0;

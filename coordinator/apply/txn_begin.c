@@ -197,14 +197,20 @@ static int check_imported(const struct state *state, db_id db, const char *label
     return 0;
 }
 
+static const struct imported_label *imported_at(const struct command_labels *command, uint32_t i)
+{
+    return i < command->count ? &command->list[i] : &command->dropped[i - command->count];
+}
+
 /* The archive is not searched: a second visible transaction does not change what a label means. */
 int apply_labels_import(struct state *state, const struct command_labels *command,
                         struct apply_result *result)
 {
     struct database *database;
     int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
-    for (uint32_t i = 0; err == 0 && i < command->count; i++)
-        err = check_imported(state, database->id, command->list[i].text, &result->msg);
+    const uint32_t count = command->count + command->dropped_count;
+    for (uint32_t i = 0; err == 0 && i < count; i++)
+        err = check_imported(state, database->id, imported_at(command, i)->text, &result->msg);
     if (err != 0 || (err = txn_check_state_size(state, &result->msg)) != 0)
         return err;
     /* Archiving starts at a quarter, and loads are delayed from a half. */
@@ -212,11 +218,11 @@ int apply_labels_import(struct state *state, const struct command_labels *comman
         return tg_fail(&result->msg, TG_LIMIT,
                        "too many transactions wait to be archived; retry later");
 
-    for (uint32_t i = 0; i < command->count; i++) {
-        const char *label = command->list[i].text;
-        const struct txn *txn = txn_table_find_label(&state->txns, database->id, label);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct imported_label *label = imported_at(command, i);
+        const struct txn *txn = txn_table_find_label(&state->txns, database->id, label->text);
         if (txn == NULL || txn->state == TXN_ABORTED)
-            txn_import(state, database, label, command->list[i].user);
+            txn_import(state, database, label->text, label->user, i >= command->count);
     }
     return 0;
 }

@@ -360,7 +360,8 @@ static void set_finished(struct state *state, struct txn *txn)
     }
     txn->confirmed = txn->state == TXN_VISIBLE;
     txn_strip(txn);
-    for (uint32_t i = 0; i < txn->table_count; i++) {
+    for (uint32_t i = 0; i < txn->table_count && txn->tables[i].table != 0;
+         i++) { /* see txn_import */
         struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         if (txn->state == TXN_ABORTED)
             partitions_remove_unused(state, table);
@@ -369,11 +370,16 @@ static void set_finished(struct state *state, struct txn *txn)
     txn_table_add_finished(&state->txns, txn);
 }
 
-void txn_import(struct state *state, struct database *database, const char *label, const char *user)
+void txn_import(struct state *state, struct database *database, const char *label, const char *user,
+                bool is_dropped)
 {
     struct txn *txn = txn_create(state, state->next_txn++, database, label, user);
     txn->state = TXN_VISIBLE;
     txn->explicit_begin = true;
+    if (is_dropped) { /* no table has the id 0 */
+        txn->tables = tg_must_calloc(1, sizeof *txn->tables);
+        txn->tables[txn->table_count++].dropped = true;
+    }
     txn->commit_us = txn->visible_us = txn->begin_us;
     txn->commit_elapsed_ms = txn->final_elapsed_ms = state->elapsed_ms;
     database->running_txns--;

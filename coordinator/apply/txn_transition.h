@@ -46,8 +46,9 @@ void txn_skip_dropped_table(struct state *state, struct table *table);
 void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
                    struct tablet *tablet);
 
-/* Adds a finished, visible transaction without tables. It is in no timeline. */
-void txn_import(struct state *state, struct database *database, const char *label,
-                const char *user);
+/* Adds a finished, visible transaction that is in no timeline. It has no tables, or with is_dropped
+ * only table 0, which never exists. */
+void txn_import(struct state *state, struct database *database, const char *label, const char *user,
+                bool is_dropped);
 
 #endif

@@ -227,7 +227,7 @@ void job_daemon_print_metrics(const struct daemon *daemon, struct buf *out)
     const uint64_t elapsed_ms = daemon_elapsed_ms(daemon);
     unsigned running = 0, failed = 0;
     for (uint32_t i = 0; i < jobs->count; i++)
-        running += jobs->list[i].kind == BROKER_LOAD;
+        running += jobs->list[i].kind == BROKER_LOAD && jobs->list[i].state != LOAD_JOB_PAUSED;
     for (uint32_t i = 0; i < jobs->ended_count; i++)
         failed += job_failed_recently(&jobs->ended[i], elapsed_ms);
     print_header("tidegate_broker_loads", "gauge", "Broker Loads that are pending or loading", out);

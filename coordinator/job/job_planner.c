@@ -397,7 +397,7 @@ static bool has_turn(const struct load_job *list, const struct load_job *job)
     for (const struct load_job *next = list;; next++) {
         uint32_t held = 0;
 
-        if (next->kind != BROKER_LOAD)
+        if (next->kind != BROKER_LOAD || next->state == LOAD_JOB_PAUSED)
             continue;
         for (uint32_t i = 0; i < running; i++)
             held += strcmp(owners[i], next->owner) == 0;

@@ -1,13 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _backup and _labels (docs/operate/backup.md). */
+/* The leader's part of a backup and a restore (docs/operate/backup.md).
+ *
+ * A snapshot is printed in one turn of the loop, so its versions, offsets and users belong to one instant. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/base/base64.h"
 #include "common/base/check.h"
 #include "common/proto/txn_2pc_response.h"
+#include "common/types/time_zone.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/ops/table_text.h"
 
@@ -30,9 +34,22 @@ static int check_settled(const struct state *state, db_id db, struct tg_errmsg *
     return 0;
 }
 
-/* Appends the table's name and the statement that a restore would run, each followed by a NUL. */
-static void append_statement(const struct table *table, struct buf *out)
+/* A Broker Load ends at its commit. Until that is visible, a backup would have neither job nor rows. */
+static int check_jobs_settled(const struct state *state, struct tg_errmsg *msg)
 {
+    for (uint32_t i = 0; i < state->load_jobs.ended_count; i++) {
+        const struct txn *txn = txn_table_find(&state->txns, state->load_jobs.ended[i].txn);
+
+        if (txn != NULL && txn->state == TXN_COMMITTED)
+            return tg_fail(msg, TG_BUSY, "%s is not visible yet; retry later", txn->label);
+    }
+    return 0;
+}
+
+/* Appends the table's name and the statement that a restore would run, each followed by a NUL. */
+static void append_statement(const struct database *db, const struct table *table, struct buf *out)
+{
+    buf_printf(out, "%s.", db->name);
     buf_append(out, table->name, strlen(table->name) + 1);
     buf_append_str(out, "CREATE TABLE t");
     table_text_print_definition(table, out);
@@ -99,6 +116,8 @@ static void print_table(const struct table *table, struct json_writer *out)
 
     json_writer_object(out);
     json_member_str(out, "name", table->name);
+    json_member_uint(out, "id", table->id);
+    json_member_uint(out, "row_estimate", table->row_estimate);
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "version_us", table_version_time(table, table->visible));
     json_member_uint(out, "replication_num", table->replication);
@@ -152,16 +171,16 @@ static void print_routine_loads(const struct load_jobs *jobs, db_id db, struct j
 }
 
 /* Also leaves the statements to check in call->text. */
-static int print_backup(struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+static int print_database(struct query_call *call, const struct database *db,
+                          struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
     const struct txn_table *txns = &state->txns;
     const txn_id in_memory =
         txns->by_id.page_count > 0 ? txns->by_id.first_page * TXN_PAGE : state->next_txn;
-    struct database *db;
-    int err = catalog_find_db(&state->catalog, call->db, &db, msg);
+    int err = check_settled(state, db->id, msg);
 
-    if (err != 0 || (err = check_settled(state, db->id, msg)) != 0)
+    if (err != 0)
         return err;
     json_writer_object(out);
     json_member_str(out, "database", db->name);
@@ -177,12 +196,14 @@ static int print_backup(struct query_call *call, struct json_writer *out, struct
     json_member_array(out, "tables");
     for (const struct table *t = db->tables; t != NULL && err == 0; t = t->hh_name.next) {
         print_table(t, out);
-        append_statement(t, &call->text);
+        append_statement(db, t, &call->text);
         if (out->out->len > QUERY_DATA_MAX)
             err = tg_fail(msg, TG_TOO_LARGE,
                           "the definitions of the tables and partitions of %s exceed %d bytes; "
-                          "split the database",
-                          db->name, QUERY_DATA_MAX);
+                          "%s",
+                          call->db[0] != '\0' ? db->name : "the cluster", QUERY_DATA_MAX,
+                          call->db[0] != '\0' ? "split the database"
+                                              : "back up each database by itself");
     }
     json_writer_array_end(out);
     json_writer_object_end(out);
@@ -196,15 +217,236 @@ static int respond_backup(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
+static int finish_backup(struct query_call *call, query_step *respond, struct tg_errmsg *msg)
+{
+    int err = query_check_size(&call->draft.response, msg);
+
+    if (err == 0)
+        query_offload(call, check_restorable, respond);
+    return err;
+}
+
 int op_backup(struct query_call *call, struct tg_errmsg *msg)
 {
+    struct json_writer out;
+    struct database *db;
+    int err = catalog_find_db(&query_state(call)->catalog, call->db, &db, msg);
+
+    buf_clear(&call->text);
+    json_writer_init(&out, &call->draft.response, 0);
+    if (err == 0)
+        err = print_database(call, db, &out, msg);
+    return err != 0 ? err : finish_backup(call, respond_backup, msg);
+}
+
+/* ---- The whole cluster ---- */
+
+static void print_user(const struct user *user, struct json_writer *out)
+{
+    struct buf hash = BUF_INIT;
+
+    json_writer_object(out);
+    json_member_str(out, "name", user->name);
+    buf_append_u8(&hash, '*');
+    for (size_t i = 0; i < sizeof user->password.bytes; i++)
+        buf_printf(&hash, "%02X", user->password.bytes[i]);
+    print_text(out, "password_hash", &hash);
+    json_member_array(out, "grants");
+    for (uint32_t i = 0; i < user->grant_count; i++) {
+        const struct grant *grant = &user->grants[i];
+
+        json_writer_object(out);
+        json_member_str(out, "database", grant->db);
+        json_member_str(out, "table", grant->table);
+        json_member_array(out, "privileges");
+        for (uint32_t bit = 1; bit < PRIV_ALL; bit <<= 1)
+            if (grant->privileges & bit)
+                json_writer_str(out, privilege_name(bit));
+        json_writer_array_end(out);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+    json_writer_object_end(out);
+}
+
+/* By the time the restored job looks up the end, that would be past the messages since the backup. */
+static void pin_end(const struct state *state, struct job_cursor *cursor)
+{
+    if (cursor->offset != JOB_OFFSET_END)
+        return;
+    cursor->offset = JOB_OFFSET_TIME;
+    cursor->time_ms = (int64_t)(state->timestamp_us / 1000);
+}
+
+/* Turns a copy into what a restore imports. Returns false if the job has lost a table. */
+static bool prepare_job(const struct state *state, struct load_job *job)
+{
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, job->targets[i].table);
+
+        if (!table_is_live(table))
+            return false;
+        memcpy(job->targets[i].name, table->name, sizeof table->name);
+    }
+    if (job->kind == ROUTINE_LOAD && job->cursor_count == 0)
+        pin_end(state, &job->start);
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        pin_end(state, &job->cursors[i]);
+    /* A later user of the same name must not come to own its credentials. */
+    if (!users_is_owner(&state->users, job->owner, job->owner, job->created_us))
+        job->owner[0] = '\0';
+    if (job->state == LOAD_JOB_RUNNING && !job->outdated)
+        snprintf(job->reason, sizeof job->reason, "restored from a backup");
+    job->error_url[0] = '\0';
+    return true;
+}
+
+static void print_job(const struct state *state, const struct load_job *original,
+                      struct json_writer *out)
+{
+    const struct database *db = catalog_database_by_id(&state->catalog, original->db);
+    struct buf bytes = BUF_INIT, text = BUF_INIT;
+    struct load_job job;
+
+    record_copy(load_job_record, original, &job);
+    if (db != NULL && prepare_job(state, &job)) {
+        record_encode(load_job_record, &job, &bytes);
+        TG_CHECK_MEMORY(bytes.err == 0);
+        base64_encode(buf_slice(&bytes), &text);
+        json_writer_object(out);
+        json_member_str(out, "database", db->name);
+        json_member_str(out, "name", job.name);
+        json_member_str(out, "kind", job.kind == ROUTINE_LOAD ? "Routine Load" : "Broker Load");
+        print_text(out, "record", &text);
+        json_writer_object_end(out);
+    }
+    buf_close(&bytes);
+    record_close(load_job_record, &job);
+}
+
+static int print_contents(struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    int err = check_jobs_settled(state, msg);
+
+    json_member_array(out, "databases");
+    for (const struct database *db = state->catalog.databases; db != NULL && err == 0;
+         db = db->hh.next)
+        if (db->id != SYSTEM_DB_ID)
+            err = print_database(call, db, out, msg);
+    json_writer_array_end(out);
+    json_member_array(out, "jobs");
+    for (uint32_t i = 0; i < state->load_jobs.count && out->out->len <= QUERY_DATA_MAX; i++)
+        print_job(state, &state->load_jobs.list[i], out);
+    json_writer_array_end(out);
+    return err;
+}
+
+/* No secret leaves the cluster before the audit trail has the request. */
+static int record_export(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    query_propose(call, &(struct command){.type = COMMAND_AUDIT, .audit.key = call->key},
+                  respond_backup);
+    return 0;
+}
+
+int op_backup_cluster(struct query_call *call, struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
     struct json_writer out;
 
     buf_clear(&call->text);
     json_writer_init(&out, &call->draft.response, 0);
-    int err = print_backup(call, &out, msg);
-    if (err == 0 && (err = query_check_size(out.out, msg)) == 0)
-        query_offload(call, check_restorable, respond_backup);
+    json_writer_object(&out);
+    json_member_uint(&out, "time_us", state->timestamp_us);
+    json_member_str(&out, "time_zone",
+                    state->time_zone[0] != '\0' ? state->time_zone : TIME_ZONE_LEGACY);
+    json_member_str(&out, "requested_by", call->user);
+    json_member_array(&out, "users");
+    for (uint32_t i = 0; i < state->users.count; i++)
+        print_user(&state->users.list[i], &out);
+    json_writer_array_end(&out);
+    int err = query_arg(call, "users_only")->number != 0 ? 0 : print_contents(call, &out, msg);
+    json_writer_object_end(&out);
+    return err != 0 ? err : finish_backup(call, record_export, msg);
+}
+
+/* ---- _finish_restore ---- */
+
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct new_db_name *)a)->name, ((const struct new_db_name *)b)->name);
+}
+
+static bool copy_name(struct slice text, char name[NAME_BYTES])
+{
+    if (text.len == 0 || text.len >= NAME_BYTES || memchr(text.data, '\0', text.len) != NULL)
+        return false;
+    memcpy(name, text.data, text.len);
+    return true;
+}
+
+/* Fills out->list, which has room for every member. */
+static int parse_renames(const struct catalog *catalog, const struct json_value *names,
+                         struct command_rename_dbs *out, struct tg_errmsg *msg)
+{
+    struct json_iter iter;
+    struct slice key;
+
+    json_iter_init(&iter, names);
+    for (const struct json_value *value; json_iter_member(&iter, &key, &value); out->count++) {
+        char old_name[NAME_BYTES] = "";
+        struct database *db;
+
+        if (!copy_name(key, old_name) ||
+            !copy_name(json_value_text(value), out->list[out->count].name))
+            return tg_fail(msg, TG_INVALID, "a database name has 1 to %d bytes", NAME_BYTES - 1);
+        int err = catalog_find_db(catalog, old_name, &db, msg);
+        if (err != 0)
+            return err;
+        out->list[out->count].db = db->id;
+    }
+    qsort(out->list, out->count, sizeof *out->list, by_name);
+    return 0;
+}
+
+static void describe_restore(struct query_call *call, const struct command_rename_dbs *renames)
+{
+    struct buf names = BUF_INIT;
+
+    for (uint32_t i = 0; i < renames->count && names.len < AUDIT_DETAIL_BYTES; i++)
+        buf_printf(&names, "%s%s", i > 0 ? ", " : "", renames->list[i].name);
+    TG_CHECK_MEMORY(buf_cstr(&names) != NULL);
+    audit_note_init(&call->note, call->args.op->name, call->client, "", buf_cstr(&names));
+    buf_close(&names);
+}
+
+int op_finish_restore(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct command command = {.type = COMMAND_RENAME_DBS, .rename_dbs.key = call->key};
+    const struct state *state = query_state(call);
+    struct json_doc *doc = NULL;
+    int err = json_doc_parse(call->text.data, call->text.len, NULL, &doc, NULL);
+    const struct json_value *names = err == 0 ? json_doc_root(doc) : NULL;
+
+    if (names == NULL || json_value_kind(names) != JSON_OBJECT ||
+        json_value_count(names) > DATABASES_MAX) {
+        json_doc_close(doc);
+        return tg_fail(msg, TG_INVALID,
+                       "invalid body; expected a JSON object with the new name of each database");
+    }
+    command.rename_dbs.list =
+        tg_must_calloc(json_value_count(names) + 1, sizeof(struct new_db_name));
+    /* A repeated request would no longer find the old names. It gets the first one's result. */
+    if (statements_find(&state->statements, &call->key) == NULL)
+        err = parse_renames(&state->catalog, names, &command.rename_dbs, msg);
+    if (err == 0) {
+        describe_restore(call, &command.rename_dbs);
+        query_propose(call, &command, NULL);
+    }
+    command_close(&command);
+    json_doc_close(doc);
     return err;
 }
 
@@ -216,6 +458,19 @@ static bool was_visible(void *data, const struct txn *txn)
 
     return txn->state == TXN_VISIBLE && txn->visible_us <= query_arg(call, "time_us")->number &&
            is_from_client(txn);
+}
+
+/* Only the client knows which tables its snapshot has: one may have been dropped or recovered since. */
+static void print_label_tables(const struct txn *newest, struct json_writer *out)
+{
+    json_member_array(out, "tables");
+    for (const struct txn *txn = newest; txn != NULL; txn = txn->older_label) {
+        json_writer_array(out);
+        for (uint32_t i = 0; i < txn->table_count; i++)
+            json_writer_uint(out, txn->tables[i].table);
+        json_writer_array_end(out);
+    }
+    json_writer_array_end(out);
 }
 
 static int print_labels(const struct query_call *call, struct json_writer *out,
@@ -233,6 +488,9 @@ static int print_labels(const struct query_call *call, struct json_writer *out,
         json_writer_str(out, line);
     }
     json_writer_array_end(out);
+    if (query_state(call)->feature_level >=
+        2) /* below it, a dropped table does not affect labels */
+        print_label_tables(call->txns, out);
     json_writer_object_end(out);
     return 0;
 }
@@ -256,12 +514,16 @@ static bool parse_labels(const struct buf *text, struct command_labels *out)
     if (strlen(at) != text->len)
         return false;
     for (size_t len; *at != '\0'; at += len + (at[len] == '\n')) {
+        const bool is_dropped = *at == '!';
+
+        at += is_dropped;
         len = strcspn(at, "\n");
         const size_t label_len = strcspn(at, " \n"), user_at = MIN(label_len + 1, len);
         if (label_len >= LABEL_BYTES || len - user_at >= NAME_BYTES ||
-            out->count == COMMAND_LABELS_MAX)
+            out->count + out->dropped_count == COMMAND_LABELS_MAX)
             return false;
-        struct imported_label *label = &out->list[out->count++];
+        struct imported_label *label =
+            is_dropped ? &out->dropped[out->dropped_count++] : &out->list[out->count++];
         memcpy(label->text, at, label_len);
         memcpy(label->user, at + user_at, len - user_at);
     }
@@ -272,14 +534,18 @@ int op_import_labels(struct query_call *call, struct tg_errmsg *msg)
 {
     struct command command = {
         .type = COMMAND_LABELS_IMPORT,
-        .labels.list = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label))};
+        .labels.list = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label)),
+        .labels.dropped = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label))};
+    int err = 0;
 
     memcpy(command.labels.db, call->db, sizeof call->db);
-    const bool is_valid = parse_labels(&call->text, &command.labels);
-    if (is_valid)
+    if (!parse_labels(&call->text, &command.labels))
+        err =
+            tg_fail(msg, TG_INVALID, "invalid body; expected up to 1000 lines of [!]LABEL [USER]");
+    else if (command.labels.dropped_count > 0)
+        err = state_require_level(query_state(call), 2, "a label of a dropped table", msg);
+    if (err == 0)
         query_propose(call, &command, NULL);
     command_close(&command);
-    return is_valid ? 0
-                    : tg_fail(msg, TG_INVALID,
-                              "invalid body; expected up to 1000 lines of LABEL [USER]");
+    return err;
 }

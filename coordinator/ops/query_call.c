@@ -84,6 +84,8 @@ void query_begin_rpc(struct query_call *call, const struct requester *requester)
 /* A statement is named after its command. */
 static void describe(struct query_call *call, const char *command)
 {
+    if (call->args.op != NULL && call->args.op->takes_body && audit_note_is_set(&call->note))
+        return; /* the handler has described the body */
     if (call->args.op != NULL)
         note_operation(&call->note, call->client, call->db, call->table, &call->args);
     else if (call->has_ddl)

@@ -2,6 +2,7 @@
 /* Statements that create and change load jobs. Their commands are built after a barrier. */
 #include <string.h>
 
+#include "common/base/base64.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/parser/job_settings.h"
@@ -80,6 +81,8 @@ static int build_control(const struct query_call *call, struct command_job_contr
                : 0;
 }
 
+static query_step propose_job;
+
 static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
 {
     struct query_call *call = data;
@@ -91,8 +94,10 @@ static void on_label_found(void *data, int err, const char *error, const struct 
     else if (txn != NULL && txn->state != TXN_ABORTED &&
              !txn_has_expired(txn, state->elapsed_ms, state->limits.label_keep_ms))
         query_fail(call, txn_fail_label_used(state, txn, &used), used.msg.text);
-    else
+    else if (call->has_ddl)
         query_change_jobs(call);
+    else
+        query_after_barrier(call, propose_job);
 }
 
 static void on_applied(struct consensus_request *request, int err,
@@ -105,7 +110,7 @@ static void on_applied(struct consensus_request *request, int err,
 
         call->label_free_until = txns->evicted + txns->finished.count;
         call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
-        memcpy(call->search.label, call->ddl.job.name, sizeof call->search.label);
+        memcpy(call->search.label, call->draft.job.name, sizeof call->search.label);
         query_search(call, on_label_found);
     } else {
         query_applied(request, err, result);
@@ -119,13 +124,15 @@ static int apply_settings(struct query_call *call, struct tg_errmsg *msg)
 
 static int propose_job(struct query_call *call, struct tg_errmsg *msg)
 {
-    struct command command = {.type = call->ddl.kind == DDL_CREATE_JOB ? COMMAND_LOAD_JOB_CREATE
-                                                                       : COMMAND_LOAD_JOB_ALTER,
+    struct command command = {.type = !call->has_ddl                     ? COMMAND_LOAD_JOB_IMPORT
+                                      : call->ddl.kind == DDL_CREATE_JOB ? COMMAND_LOAD_JOB_CREATE
+                                                                         : COMMAND_LOAD_JOB_ALTER,
                               .load_job = {.key = call->key,
                                            .job = call->draft.job, /* borrowed */
                                            .label_free_until = call->label_free_until}};
 
     (void)msg;
+    call->request.done = on_applied;
     query_submit(call, &command);
     return 0;
 }
@@ -166,4 +173,49 @@ static int propose(struct query_call *call, struct tg_errmsg *msg)
 void query_change_jobs(struct query_call *call)
 {
     query_after_barrier(call, propose);
+}
+
+/* ---- Jobs from a backup ---- */
+
+static int decode_import(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    int err = base64_decode(buf_slice(&call->text), &bytes);
+
+    if (err == 0)
+        err = record_decode(load_job_record, buf_slice(&bytes), &call->draft.job);
+    buf_close(&bytes);
+    if (err == 0)
+        return job_settings_check(&call->draft.job, msg);
+    return err == TG_NOMEM ? err
+                           : tg_fail(msg, TG_INVALID,
+                                     "invalid body; expected the record of a job from a backup of "
+                                     "this or an earlier release");
+}
+
+static int bind_import(struct query_call *call, struct tg_errmsg *msg)
+{
+    struct load_job *job = &call->draft.job;
+    const struct database *db = NULL;
+    int err = query_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    job->db = db->id;
+    for (uint32_t i = 0; i < job->target_count; i++) {
+        const struct table *table = catalog_table(db, job->targets[i].name);
+
+        if (table == NULL)
+            return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", job->targets[i].name);
+        job->targets[i].table = table->id;
+    }
+    audit_note_init(&call->note, call->args.op->name, call->client, call->db, job->name);
+    return propose_job(call, msg);
+}
+
+int op_import_job(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    query_offload(call, decode_import, bind_import);
+    return 0;
 }

@@ -388,14 +388,15 @@ int ddl_job_parse_load(struct sql_lexer *lexer, struct ddl *ddl)
 
 static void parse_state(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    static const char *const states[] = {"PENDING", "ETL", "LOADING", "FINISHED", "CANCELLED"};
+    static const char *const states[] = {"PENDING",  "ETL",       "LOADING",
+                                         "FINISHED", "CANCELLED", "PAUSED"};
 
     ddl_parse_string(lexer, ddl->job_state, sizeof ddl->job_state);
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++)
         if (strcasecmp(ddl->job_state, states[i]) == 0)
             return;
     sql_lexer_fail_at(lexer, TG_INVALID,
-                      "the state must be PENDING, LOADING, FINISHED or CANCELLED");
+                      "the state must be PENDING, LOADING, PAUSED, FINISHED or CANCELLED");
 }
 
 /* LABEL = "x" | LABEL LIKE "x%" | STATE = "x", or one of each joined by AND */
@@ -447,7 +448,8 @@ int ddl_job_parse_control(struct sql_lexer *lexer, enum load_job_state state, st
 {
     ddl->kind = DDL_CONTROL_JOBS;
     ddl->job.state = state;
-    if (state == LOAD_JOB_CANCELLED) {
+    /* Only the restore of a backup makes a Broker Load that is paused. */
+    if (state == LOAD_JOB_CANCELLED || (state == LOAD_JOB_RUNNING && sql_lexer_is(lexer, "LOAD"))) {
         ddl->job.kind = BROKER_LOAD;
         sql_lexer_expect(lexer, "LOAD");
         ddl_parse_from(lexer, ddl);

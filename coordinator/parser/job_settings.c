@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/expr/civil_time.h"
+#include "common/proto/txn_2pc_response.h"
 #include "common/source/broker_settings.h"
 #include "common/source/kafka_settings.h"
 #include "common/types/time_zone.h"
@@ -306,4 +307,40 @@ int job_settings_apply(const struct ddl *ddl, struct load_job *job, struct tg_er
     if (err == 0)
         err = check_source(job, msg);
     return err != 0 ? err : check_size(job, msg);
+}
+
+static bool is_valid_position(const struct job_cursor *cursor)
+{
+    return cursor->partition >= 0 && cursor->partition < JOB_CURSORS_MAX &&
+           cursor->offset >= JOB_OFFSET_TIME;
+}
+
+static bool is_well_formed(const struct load_job *job)
+{
+    const struct job_limits *limits = &job->limits;
+    bool is_valid = txn_label_is_valid(job->name) && limits->error_ratio <= JOB_RATIO_ONE;
+
+    if (job->kind == BROKER_LOAD) {
+        for (uint32_t i = 0; i < job->target_count; i++)
+            is_valid = is_valid && job->targets[i].path_count > 0;
+        return is_valid && job->cursor_count == 0 && limits->timeout_seconds > 0 &&
+               limits->timeout_seconds <= 3 * DAY_SECONDS;
+    }
+    for (uint32_t i = 0; i < job->cursor_count; i++)
+        is_valid = is_valid && is_valid_position(&job->cursors[i]) &&
+                   load_job_cursor(job, job->cursors[i].partition) == &job->cursors[i];
+    return is_valid && job->target_count == 1 && is_valid_position(&job->start) &&
+           limits->batch_seconds > 0 && limits->batch_seconds <= DAY_SECONDS &&
+           limits->batch_rows > 0 && limits->batch_rows <= UINT32_MAX && limits->batch_bytes > 0;
+}
+
+int job_settings_check(struct load_job *job, struct tg_errmsg *msg)
+{
+    int err = is_well_formed(job)
+                  ? 0
+                  : tg_fail(msg, TG_INVALID, "the job has an invalid name, limit or offset");
+
+    for (uint32_t i = 0; err == 0 && i < job->target_count; i++)
+        err = check_headers(job->kind, &job->targets[i].headers, msg);
+    return err != 0 ? err : check_source(job, msg);
 }

@@ -8,6 +8,8 @@
 /* For DDL_CREATE_JOB, job is a copy of ddl->job; for DDL_ALTER_JOB, of the existing job. May read a time
  * zone. Returns 0, TG_INVALID or TG_UNSUPPORTED; after an error the job is only fit to be closed. */
 int job_settings_apply(const struct ddl *ddl, struct load_job *job, struct tg_errmsg *msg);
+/* Checks a job that no statement made, such as one from a backup. Otherwise like the above. */
+int job_settings_check(struct load_job *job, struct tg_errmsg *msg);
 /* True if the property is passed on as the Stream Load header of the same name. */
 bool job_property_is_header(enum load_job_kind kind, const char *name);
 

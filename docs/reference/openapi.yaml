@@ -1346,6 +1346,90 @@ paths:
                           - $ref: '#/components/schemas/Message'
         default: {$ref: '#/components/responses/Error'}
 
+  /api/_backup:
+    post:
+      operationId: planClusterBackup
+      tags: [Backup]
+      summary: Describe all databases, users and jobs at one instant
+      description: The response has password hashes and the credentials of jobs.
+      x-requires: [ADMIN_PRIV]
+      parameters:
+        - name: users_only
+          in: query
+          description: Leave out the databases and jobs
+          schema: {type: boolean}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/ClusterBackupPlan'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/{db}/_job:
+    post:
+      operationId: importJob
+      tags: [Backup]
+      summary: Add a load job from a backup, paused
+      x-requires: [ADMIN_PRIV]
+      parameters: [{$ref: '#/components/parameters/db'}]
+      requestBody:
+        required: true
+        description: The `record` of a job in a backup
+        content:
+          text/plain:
+            schema: {type: string}
+            example: 3AAaBgABpGZlZWSkcm9vdKCRkpKxa2Fma2FfYnJva2VyX2xpc3SrbG9jYWxob3N0OjGSq2thZmthX3RvcGljpm9yZGVyc5GUAaZvcmRlcnORkZKodGltZXpvbmWjVVRDkJcACs4BMS0AzkAAAAAAzjuaygAAAAG2cmVzdG9yZWQgZnJvbSBhIGJhY2t1cMKgzwAGY5ZnRdC3zwAGY5ZnRdC3zNGUAAAAAJCTAP3PAAABorXc/3LCAAAAAAA=
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
+  /api/_finish_restore:
+    post:
+      operationId: finishRestore
+      tags: [Backup]
+      summary: Rename several databases, all or none
+      x-requires: [ADMIN_PRIV]
+      requestBody:
+        required: true
+        description: The new name of each database, by its current name
+        content:
+          application/json:
+            schema: {type: object, additionalProperties: {type: string}}
+            example: {}
+      responses:
+        '200':
+          description: Success if `code` is 0
+          content:
+            application/json:
+              schema:
+                allOf:
+                  - $ref: '#/components/schemas/Envelope'
+                  - properties:
+                      data:
+                        anyOf:
+                          - $ref: '#/components/schemas/StatementResult'
+                          - $ref: '#/components/schemas/Message'
+        default: {$ref: '#/components/responses/Error'}
+
   /api/{db}/_labels:
     get:
       operationId: listLabels
@@ -1384,7 +1468,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/db'}]
       requestBody:
         required: true
-        description: Lines of LABEL [USER]
+        description: Lines of LABEL [USER]; a leading ! means that the table of the load was dropped
         content:
           text/plain:
             schema: {type: string}
@@ -2805,10 +2889,42 @@ components:
               kafka_partitions: {type: string}
               kafka_offsets: {type: string}
         tables: {type: array, items: {$ref: '#/components/schemas/BackupTable'}}
+    ClusterBackupPlan:
+      type: object
+      properties:
+        time_us: {type: integer, format: int64}
+        time_zone: {type: string}
+        requested_by: {type: string}
+        users: {type: array, items: {$ref: '#/components/schemas/BackupUser'}}
+        databases: {type: array, items: {$ref: '#/components/schemas/BackupPlan'}}
+        jobs:
+          type: array
+          items:
+            type: object
+            properties:
+              database: {type: string}
+              name: {type: string}
+              kind: {type: string, enum: [Routine Load, Broker Load]}
+              record: {type: string, description: 'Its definition, credentials and offsets; opaque'}
+    BackupUser:
+      type: object
+      properties:
+        name: {type: string}
+        password_hash: {type: string}
+        grants:
+          type: array
+          items:
+            type: object
+            properties:
+              database: {type: string, description: Empty for all}
+              table: {type: string, description: Empty for all}
+              privileges: {type: array, items: {type: string}}
     BackupTable:
       type: object
       properties:
         name: {type: string}
+        id: {type: integer, format: int64}
+        row_estimate: {type: integer, format: int64}
         version: {type: integer, format: int64}
         version_us: {type: integer, format: int64}
         replication_num: {type: integer, format: int64}
@@ -2829,3 +2945,7 @@ components:
       properties:
         next_txn: {type: integer, format: int64}
         labels: {type: array, items: {type: string}}
+        tables:
+          type: array
+          description: For each label, the ids of the tables that it wrote; from feature level 2
+          items: {type: array, items: {type: integer, format: int64}}

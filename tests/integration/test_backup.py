@@ -4,15 +4,19 @@
 import contextlib
 import http.server
 import json
+import os
+import pty
 import re
 import subprocess
 import threading
 from pathlib import Path
 
 import pyarrow as pa
+import pytest
 
 import background
 import tide
+from object_server import SECRET, ObjectServer, show_load, wait_load, with_s3
 
 VALUES = {
     "BOOLEAN": ["0", "1"],
@@ -318,3 +322,210 @@ def test_with_tls_and_grants(cluster):
 
     c.sql("GRANT LOAD_PRIV ON e.t TO ann")
     tide.wait_until("she sees her label", lambda: state().json()["data"] == "VISIBLE")
+
+
+def test_dropped_tables_reverts_and_replication(cluster):
+    c, folder = start(cluster, 1, 2)
+    for table, key in ("kept", "DUPLICATE"), ("keys", "UNIQUE"), ("gone", "DUPLICATE"):
+        c.create_table(table, "k INT, v INT", key, replicas=1)
+        for label, rows in ("good", "1\t1\n"), ("bad", "1\t2\n2\t2\n"), ("later", "3\t3\n"):
+            c.load_ok(table, rows, {"label": f"{table}-{label}"})
+    c.sql("REVERT TABLE d.kept LABEL 'kept-bad'")
+    c.sql("REVERT TABLE d.keys LABEL 'keys-bad'")
+    begin = {"txn_operation": "begin", "label": "both"}
+    txn = tide.request(c.address(), "PUT", "/api/d/_stream_load_2pc", b"", begin).json()["txn_id"]
+    for table in "kept", "keys", "gone":
+        c.load_ok(table, "4\t4\n", {"txn_id": txn, "two_phase_commit": "true"})
+    c.commit(txn)
+    c.wait_load_state("both", "VISIBLE")
+    c.sql("DROP TABLE d.gone")
+    c.sql("CREATE TABLE d.grows (k INT)")
+    c.sql('ALTER TABLE d.keys SET ("replication_num" = "2")')
+
+    # What counts is the instant of the backup, not the time at which its labels are listed.
+    with proxy(c, once("/_backup", lambda: c.sql("RECOVER TABLE d.gone"))) as url:
+        backup(url, "create", folder, "-D", "d")
+    backup(c.address(), "restore", folder, "-D", "e")
+    backup(c.address(), "create", f"{folder}2", "-D", "e")
+    backup(c.address(), "restore", f"{folder}2", "-D", "f")
+    for db in "ef":
+        c.create_table("gone", "k INT, v INT", db=db)
+        for label in "gone-good", "both":
+            response = c.load("gone", "1\t1\n", {"label": label}, db)
+            assert response["Status"] == "Fail" and "was dropped" in response["Message"]
+        for table in "kept", "keys":
+            assert c.scan(table, db=db) == [["1", "1"], ["3", "3"], ["4", "4"]]
+            for label in f"{table}-good", f"{table}-bad":
+                assert c.load(table, "", {"label": label}, db)["ExistingJobStatus"] == "FINISHED"
+        for table in "kept", "keys", "grows":
+            query = f"SHOW REPLICATION FROM {table}"
+            assert c.sql(query, db)["data"][0][:2] == c.sql(query, "d")["data"][0][:2]
+
+
+def add_users(c):
+    for name in "ann", "boss":
+        c.sql(f"CREATE USER {name} IDENTIFIED BY 'old'")
+    c.sql("GRANT ADMIN_PRIV ON *.* TO boss")
+    c.sql("GRANT SELECT_PRIV, LOAD_PRIV ON d.t TO ann")
+    c.sql("GRANT ALTER_PRIV ON `a b`.* TO ann")
+
+
+@pytest.mark.slow
+def test_whole_cluster_under_loads(cluster):
+    c, folder = start(cluster)
+    c.sql("SET GLOBAL time_zone = 'Asia/Tokyo'")
+    c.sql("CREATE DATABASE `a b`")
+    c.sql("CREATE DATABASE e")
+    for db, table in ("d", "t"), ("e", "t"), ("d", "files"):
+        c.create_table(table, "k INT", db=db)
+    add_users(c)
+    ann = {"Authorization": tide.basic_auth("ann", "old")}
+    c.load_eventually("t", "-1\n", {**ann, "label": "hers"})
+    sequence = []
+
+    def alternate():
+        for _ in range(3):
+            for db in "de":
+                c.load_ok("t", f"{-2 - len(sequence)}\n", db=db)
+                sequence.append(db)
+
+    with ObjectServer() as s3:
+        s3.objects, opened = {"done.csv": b"1\n", "open.csv": b"2\n"}, threading.Event()
+        load = "LOAD LABEL d.{0} (DATA INFILE ('s3://b/{0}.csv') INTO TABLE files) " + with_s3(
+            s3.url
+        )
+        c.sql(load.format("done"))
+        wait_load(c, "done")
+        s3.hook = lambda _: opened.wait() and False
+        c.sql(load.format("open"))
+        with background.Loads(c, "t") as loads:
+            alternate()
+            loads.wait_progress()
+            before = set(loads.acknowledged)
+
+            def go_on():
+                opened.set()
+                wait_load(c, "open")
+                alternate()
+                loads.wait_progress()
+                c.sql("DROP USER ann")
+
+            with proxy(c, once("/api/_backup", go_on)) as url:
+                assert "databases 3, users 2, jobs 1" in backup(url, "create", folder, "--all")
+        assert not loads.failed and not loads.unknown
+        assert {path.stat().st_mode & 0o777 for path in folder.iterdir()} == {0o600}
+
+        new = cluster()
+        output = backup(new.address(), "restore", folder)
+        assert "Broker Load d.open is paused" in output and "now Asia/Tokyo" in output
+        assert databases(new) == {"a b", "d", "e"}
+        assert show_load(new, "open")["State"] == "PAUSED"
+        assert new.scan("files") == [["1"]]
+        for label in "done", "open":
+            assert "already been used" in new.sql(load.format(label), fails=True)
+        new.sql("RESUME LOAD FROM d WHERE STATE = 'PAUSED'")
+        wait_load(new, "open")
+        assert new.scan("files") == [["1"], ["2"]]
+
+    restored = {int(k) for (k,) in new.scan("t")}
+    assert {k for k in restored if k < 0} == {-1, -2, -4, -6}
+    assert new.scan("t", db="e") == [["-3"], ["-5"], ["-7"]]
+    assert before <= restored and loads.acknowledged - restored
+    for k in loads.acknowledged:
+        status = new.load("t", f"{k}\n", {"label": loads.label(k)})["Status"]
+        assert status == ("Label Already Exists" if k in restored else "Success")
+    assert sorted(int(k) for (k,) in new.scan("t") if int(k) >= 0) == sorted(loads.acknowledged)
+
+    assert new.sql("SHOW GRANTS FOR ann")["data"][0][2:] == [
+        "internal.a b: Alter_priv",
+        "internal.d.t: Select_priv,Load_priv",
+    ]
+    state = tide.request(new.address(), "GET", "/api/d/get_load_state?label=hers", None, ann)
+    assert state.json()["data"] == "VISIBLE"
+    flags = "--all", "-u", "ann", "-p", "old"
+    assert "ADMIN_PRIV" in backup(new.address(), "create", f"{folder}2", *flags, status=1)
+    events = call(new, "GET", "_audit").json()["data"]["events"]
+    details = {event["action"]: event["detail"] for event in events}
+    assert {"create_table", "create_user", "grant", "set_time_zone"} <= set(details)
+    assert details["cluster_restore"] == "a b, d, e" and details["job_import"] == "open"
+    assert SECRET not in str(events) + output + new.leader().log()
+    assert "cluster_backup" in call(c, "GET", "_audit?limit=1000").text()
+
+
+@pytest.mark.slow
+def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
+    c, folder = start(cluster)
+    c.sql("CREATE DATABASE e")
+    for db in "de":
+        c.create_table("t", "k INT", db=db)
+        c.load_ok("t", "1\n", db=db)
+    add_users(c)
+    source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 't', 'kafka_partitions' = '0'"
+    create = f"CREATE ROUTINE LOAD e.j ON t FROM KAFKA ({source})"
+    tide.run("tidegate", "sql", "--url", c.address(), "-u", "boss", "-p", "old", create)
+    c.sql("DROP USER boss")  # its successor does not own the job
+    c.sql("CREATE USER boss IDENTIFIED BY 'old'")
+    c.sql("GRANT ADMIN_PRIV ON *.* TO boss")
+    backup(c.address(), "create", folder, "--all")
+    new = cluster()
+    new.sql("CREATE USER boss IDENTIFIED BY 'new'")
+    new.sql("GRANT ADMIN_PRIV ON *.* TO boss")
+    boss = "-u", "boss", "-p", "new"
+
+    def refused(error, *flags):
+        before = databases(new), new.sql("SHOW ALL GRANTS")["data"]
+        assert error in backup(new.address(), "restore", folder, *flags, status=1)
+        assert (databases(new), new.sql("SHOW ALL GRANTS")["data"]) == before
+
+    refused("user boss exists")
+    refused("--only", "-D", "x")
+    new.sql("CREATE USER ann IDENTIFIED BY 'old'")
+    refused("ADMIN_PRIV", "-u", "ann", "-p", "old")
+    new.sql("GRANT DROP_PRIV ON d.* TO ann")
+    refused("user ann exists", *boss)
+    new.sql("DROP USER ann")
+    new.sql("CREATE DATABASE e")
+    refused("database e exists", *boss)
+    new.sql("ALTER DATABASE e RENAME other")
+    new.sql("SET GLOBAL time_zone = 'Asia/Tokyo'")
+    refused("time zone", *boss)
+    new.sql("DROP DATABASE other")
+
+    for step in "_stream_load", "GRANT", "/_job":
+        with proxy(new, once(step, lambda: process.kill())) as url:  # noqa: B023
+            command = [f"{tide.BIN}/tidegate", "backup", "restore", "--url", url, *boss, folder]
+            process = subprocess.Popen(command)
+            assert process.wait(tide.DEADLINE_S) < 0
+        assert [name[:10] for name in databases(new)] == ["__restore_"] * 2
+    with proxy(new, once("/_job", lambda: new.sql("CREATE DATABASE e"))) as url:
+        assert "already used" in backup(url, "restore", folder, *boss, "--retry", 0, status=1)
+    assert "d" not in databases(new)
+    new.sql("DROP DATABASE e")
+
+    seen = set()
+
+    def lose_first_response(request):
+        is_new = request not in seen
+        seen.add(request)
+        return is_new and ("/_job" in request or "_finish_restore" in request)
+
+    with proxy(new, lose_first_response) as url:
+        assert "boss runs the restore, and keeps" in backup(url, "restore", folder, *boss)
+    assert databases(new) == {"d", "e"}
+    assert [contents(new, db) for db in "de"] == [contents(c, db) for db in "de"]
+    assert new.sql("SHOW ALL GRANTS")["data"] == c.sql("SHOW ALL GRANTS")["data"]
+    (job,) = new.sql("SHOW ROUTINE LOAD", "e")["data"]
+    assert "PAUSED" in job and "boss" not in job
+    assert '{"0":"OFFSET_TIME"}' in job  # not the end as of RESUME
+    for body in "", "AAAA", "!":
+        assert tide.request(new.address(), "POST", "/api/e/_job", body).status == 400
+    refused("database d exists", *boss)
+
+    ours, theirs = pty.openpty()
+    command = [f"{tide.BIN}/tidegate", "backup", "restore", "--url", new.address(), folder]
+    subprocess.run([*command, "--only", "e", "-D", "f"], stderr=theirs, check=True)
+    os.close(theirs)
+    assert re.search(rb"\[[# ]+\] +\d+ %", os.read(ours, 4096))
+    os.close(ours)
+    assert contents(new, "f") == contents(c, "e")
+    assert new.sql("SHOW ROUTINE LOAD", "f")["data"] == []

@@ -136,6 +136,24 @@ def test_continue_after_restoring_a_backup(cluster, broker, tmp_path):
     assert sorted(int(k) for k, _ in c.scan("t")) == list(range(110))
 
 
+def test_a_backup_of_the_cluster_has_the_job_at_its_offsets(cluster, broker, tmp_path):
+    c, new = cluster(), cluster()
+    broker.produce("t", [f"{k},v" for k in range(60)])
+    broker.produce("t", [f"{k},v" for k in range(60, 100)], partition=1)
+    job = start(c, broker.address, "t", 'COLUMNS TERMINATED BY ","', max_batch_rows=10)
+    job.wait_loaded(10)
+    c.sql("ALTER TABLE d.t RENAME u")
+    tide.run("tidegate", "backup", "create", "--url", c.address(), "--all", tmp_path)
+    broker.produce("t", [f"{k},v" for k in range(100, 120)])
+    tide.run("tidegate", "backup", "restore", "--url", new.address(), tmp_path)
+    new.sql("ALTER TABLE d.u RENAME t")
+    job.c = new
+    row = job.wait_paused("restored from a backup")
+    assert row["Statistic"]["loadedRows"] == len(new.scan("t")) >= 10
+    job.control("RESUME")
+    job.wait_keys(range(120))
+
+
 def test_offset_out_of_range_pauses_the_job(cluster, broker):
     broker.produce("t", messages(range(5)))
     job = start(cluster(), broker.address, "t", source={"kafka_partitions": 0, "kafka_offsets": 99})

@@ -101,7 +101,7 @@ ROUTES = {
     "DROP *": "/api/{db}/_recover /api/{db}/_purge",
     "LOAD ALTER": "_restore _revert",
     "ADMIN": "cluster coordinators nodes state _replicas _declare_lost _tablets _rowsets _scrub "
-    "_labels _load_stats _recycle_bin _audit",
+    "_labels _load_stats _recycle_bin _audit /api/_backup _job _finish_restore",
 }
 
 STATEMENTS = {

@@ -19,7 +19,7 @@ static int verify(struct storage *storage)
     int err = backup_get_manifest(storage, &manifest, &msg);
 
     if (err == 0)
-        err = backup_verify(storage, &manifest, &msg);
+        err = backup_verify(storage, &manifest, NULL, &msg);
     json_doc_close(manifest.doc);
     return err;
 }
@@ -54,7 +54,7 @@ static void test_any_damage_is_detected(void **state)
     test_dir_make(&dir);
     assert_int_equal(storage_open_directory(dir.path, true, &storage, NULL), 0);
     assert_int_equal(storage_open_directory(dir.path, true, &second, NULL), TG_EXISTS);
-    assert_int_equal(backup_put_file(storage, &files, "", slice_str("a\nb\n"), 2, NULL), 0);
+    assert_int_equal(backup_put_file(storage, &files, "d", "", slice_str("a\nb\n"), 2, NULL), 0);
     assert_int_equal(verify(storage), TG_NOT_FOUND);
     assert_int_equal(json_doc_parse(snapshot.data, snapshot.len, NULL, &doc, NULL), 0);
     assert_int_equal(backup_put_manifest(storage, json_doc_root(doc), &files, NULL), 0);

@@ -388,6 +388,49 @@ static void test_backup_waits_for_statements(void **state)
                  "truncate_1 is not visible yet; retry later");
 }
 
+/* The job has ended, so a backup would have neither it nor its rows. */
+static void test_backup_waits_for_broker_loads(void **state)
+{
+    struct fixture *f = *state;
+    struct load_jobs *jobs = &fake_consensus_state(f->scene.fake)->load_jobs;
+
+    coordinator_scene_load(&f->scene, 1, "files", LOAD_FINISH_COMMIT);
+    fake_consensus_state(f->scene.fake)->feature_level = 2;
+    expect_part(f, QUERY_CLUSTER_BACKUP, "", "", "\"unfinished\":[\"files\"]");
+    jobs->ended = calloc(1, sizeof *jobs->ended);
+    jobs->ended->kind = BROKER_LOAD;
+    jobs->ended->txn = coordinator_scene_state(&f->scene)->txns.publishing.first->id;
+    jobs->ended_count = 1;
+    expect_error(f, QUERY_CLUSTER_BACKUP, "", "", "", TG_BUSY,
+                 "files is not visible yet; retry later");
+}
+
+static void test_restore_renames_all_or_nothing(void **state)
+{
+    static const char *const refused[] = {"[]",
+                                          "{\"d\":\"a\",\"x\":\"y\"}",
+                                          "{\"d\":\"\"}",
+                                          "{\"d\":\"a\",\"e\":\"a\"}",
+                                          "{\"d\":\"a\",\"e\":\"d\"}",
+                                          "{\"d\":\"a\",\"e\":\"" SYSTEM_DB "\"}"};
+    struct fixture *f = *state;
+    const struct catalog *catalog = &coordinator_scene_state(&f->scene)->catalog;
+
+    fake_consensus_state(f->scene.fake)->feature_level = 2;
+    fake_consensus_do(f->scene.fake, &(struct command){.type = COMMAND_CREATE_DB, .name.db = "e"});
+    for (size_t i = 0; i < sizeof refused / sizeof refused[0]; i++) {
+        struct response response;
+
+        start(f, QUERY_CLUSTER_RESTORE, "", "", refused[i], &response);
+        assert_int_not_equal(response.err, 0);
+        assert_non_null(catalog_database(catalog, "d"));
+    }
+    free(run_query(f, QUERY_CLUSTER_RESTORE, "", "", "{\"d\":\"b\",\"e\":\"a\"}"));
+    assert_non_null(catalog_table(catalog_database(catalog, "b"), "t"));
+    assert_non_null(catalog_database(catalog, "a"));
+    state_builder_check(coordinator_scene_state(&f->scene));
+}
+
 static void test_rename_database(void **state)
 {
     struct command rename = {.type = COMMAND_RENAME_DB,
@@ -614,6 +657,8 @@ int main(void)
         TEST(test_cancel_requires_prepare),
         TEST(test_labels_of_an_instant),
         TEST(test_backup_waits_for_statements),
+        TEST(test_backup_waits_for_broker_loads),
+        TEST(test_restore_renames_all_or_nothing),
         TEST(test_rename_database),
         TEST(test_scan_hold_never_advances),
         TEST(test_schema_and_count),

@@ -547,6 +547,23 @@ static void run_recycle_bin(struct state_builder *b)
     apply(b, &(struct command){.type = COMMAND_RECYCLE_EXPIRE});
 }
 
+static void run_cluster_restore(struct state_builder *b)
+{
+    struct imported_label label = {.text = "l", .user = "etl"};
+    struct command import = {.type = COMMAND_LOAD_JOB_IMPORT,
+                             .load_job.job = b->state.load_jobs.list[0]};
+
+    apply(b, &(struct command){.type = COMMAND_CREATE_DB, .name.db = "staging"});
+    apply(b, &(struct command){.type = COMMAND_LABELS_IMPORT,
+                               .labels = {.db = "staging", .dropped_count = 1, .dropped = &label}});
+    strcpy(import.load_job.job.name, "imported");
+    apply(b, &import);
+    assert_int_equal(b->state.load_jobs.list[b->state.load_jobs.count - 1].state, LOAD_JOB_PAUSED);
+    struct new_db_name name = {catalog_database(&b->state.catalog, "staging")->id, "restored"};
+    apply(b,
+          &(struct command){.type = COMMAND_RENAME_DBS, .rename_dbs = {.count = 1, .list = &name}});
+}
+
 /* Leaves two versions that are visible, but not published. */
 static void run_unpublished_versions(struct state_builder *b)
 {
@@ -640,6 +657,7 @@ static void test_golden_level_2(void **unused)
     run_supplied_keys(&b);
     run_outdated_job(&b, table);
     run_recycle_bin(&b);
+    run_cluster_restore(&b);
     run_unpublished_versions(&b);
     run_load_lease(&b);
     run_revert(&b);
