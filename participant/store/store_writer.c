@@ -80,8 +80,15 @@ static uint64_t reserve_pages(uint64_t total)
     return reserve < RESERVE_PAGES_MAX ? reserve : RESERVE_PAGES_MAX;
 }
 
+/* The pages that the next transaction can fill with extents, and that have disk space. */
+static uint64_t reusable_pages(const struct lmdb_pages *pages)
+{
+    return pages->usable - MIN(pages->usable, pages->fragmented + pages->holes) + pages->spare;
+}
+
 /* Computes how many bytes non-essential work items may write before reaching the map's reserve or the
- * disk's floor. Free pages inside the file count as available. */
+ * disk's floor. Free pages inside the file count as available, unless the holes among them do not fit
+ * on the disk: LMDB takes the oldest free pages first, and those are the holes. */
 static int available_space(struct store_writer *writer, uint64_t write_bytes, uint64_t *available,
                            struct lmdb_pages *pages)
 {
@@ -101,9 +108,9 @@ static int available_space(struct store_writer *writer, uint64_t write_bytes, ui
         return err;
     uint64_t left = pages->map + pages->usable - pages->last;
     *available = left > reserve ? (left - reserve) * env->page_bytes : 0;
-    uint64_t reusable =
-        pages->usable - MIN(pages->usable, pages->fragmented + pages->holes) + pages->spare;
-    if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN)
+    uint64_t reusable = reusable_pages(pages);
+    if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN &&
+        pages->holes <= growth / env->page_bytes + RESERVE_PAGES_MIN)
         growth += (reusable - RESERVE_PAGES_MIN) * env->page_bytes;
     if (growth < *available)
         *available = growth;
@@ -136,6 +143,11 @@ static int reclaim_space(struct store_writer *writer, const struct store_work *l
     int err = available_space(writer, total, available, &pages);
     if (err == 0 && *available < total && pages.fresh >= ADVANCE_PAGES_MIN &&
         lmdb_env_advance(writer->env) == 0)
+        err = available_space(writer, total, available, &pages);
+    /* As holes, the free pages behind the other holes count as free disk space. */
+    if (err == 0 && *available < total && pages.holes > RESERVE_PAGES_MIN &&
+        reusable_pages(&pages) > RESERVE_PAGES_MIN &&
+        lmdb_env_punch_holes(writer->env, total + STORE_WRITER_BATCH_BYTES) > 0)
         err = available_space(writer, total, available, &pages);
     if (err == 0 && *available < wanted)
         log_no_space(writer, wanted, *available, &pages);

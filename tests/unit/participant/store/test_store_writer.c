@@ -9,12 +9,15 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
 #include "common/base/endian.h"
+#include "participant/store/disk_reserve.h"
 #include "tests/lib/test_dir.h"
 
 enum { WORKS = 64, MAP_BYTES = 4 * 1024 * 1024, QUEUE_BYTES = 1024, PAGE = 4096 };
@@ -33,6 +36,24 @@ int fdatasync(int fd)
 {
     atomic_fetch_add(&syncs, 1);
     return (int)syscall(SYS_fdatasync, fd);
+}
+
+/* A disk that holds only this file. */
+static int disk_file;
+static uint64_t disk_bytes;
+
+static uint64_t allocated_bytes(void)
+{
+    struct stat file;
+    return fstat(disk_file, &file) == 0 ? (uint64_t)file.st_blocks * 512 : 0;
+}
+
+int statvfs(const char *path, struct statvfs *disk)
+{
+    const uint64_t used = allocated_bytes();
+    (void)path;
+    *disk = (struct statvfs){.f_frsize = 1, .f_bavail = used < disk_bytes ? disk_bytes - used : 0};
+    return 0;
 }
 
 /* Blocks the writer inside an apply while the test queues more work items. */
@@ -335,13 +356,61 @@ static void test_work_completes_after_sync(void **state)
     }
 }
 
+enum { LARGE_BYTES = 64 * 1024 - 16, LARGE_COUNT = 24 };
+
+static int put_large(struct fixture *fixture, uint32_t number)
+{
+    struct gate gate;
+    struct put_work work;
+    gate_init(&gate);
+    init_work(&work, fixture, &gate, number);
+    work.work.bytes = work.value_bytes = LARGE_BYTES;
+    assert_int_equal(store_writer_submit(fixture->writer, &work.work), 0);
+    gate_open_and_wait(&gate, 1);
+    return work.result;
+}
+
+/* LMDB fills the holes before it reuses the free pages that still have disk space. */
+static void test_filling_holes_keeps_the_floor(void **state)
+{
+    enum { FLOOR_BYTES = 1 << 20, SLACK_BYTES = 64 * PAGE };
+    struct fixture *fixture = *state;
+    struct lmdb_env *env = &fixture->env;
+    struct lmdb_txn txn;
+    for (uint32_t i = 0; i < 2 * LARGE_COUNT; i++)
+        assert_int_equal(put_large(fixture, i), 0);
+    store_writer_stop(fixture->writer);
+    env->is_sparse = true;
+    for (uint32_t i = 0; i < 2 * LARGE_COUNT; i++) {
+        uint8_t key[4];
+        store_u32be(key, i);
+        assert_int_equal(lmdb_txn_write(env, &txn), 0);
+        lmdb_txn_delete(&txn, fixture->db, slice_of(key, sizeof key));
+        assert_int_equal(lmdb_txn_commit(&txn), 0);
+    }
+    assert_true(lmdb_env_punch_holes(env, LARGE_COUNT * LARGE_BYTES) >= LARGE_COUNT * LARGE_BYTES);
+
+    assert_int_equal(mdb_env_get_fd(env->env, &disk_file), 0);
+    disk_bytes = allocated_bytes() + FLOOR_BYTES;
+    env->disk = disk_reserve_open(fixture->dir.path, 2 * FLOOR_BYTES);
+    fixture->writer = store_writer_start(env, QUEUE_BYTES);
+    for (uint32_t i = 0; i < LARGE_COUNT / 2; i++) {
+        assert_int_equal(put_large(fixture, i), 0);
+        assert_in_range(allocated_bytes(), 0, disk_bytes - FLOOR_BYTES + SLACK_BYTES);
+    }
+    store_writer_stop(fixture->writer);
+    fixture->writer = NULL;
+    disk_reserve_close(env->disk);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_queued_work_items_share_txn), TEST(test_failed_work_is_isolated),
-        TEST(test_map_full_work_is_isolated),   TEST(test_full_map_can_be_emptied),
-        TEST(test_backpressure_and_hard_limit), TEST(test_work_completes_after_sync),
+        TEST(test_queued_work_items_share_txn),   TEST(test_failed_work_is_isolated),
+        TEST(test_map_full_work_is_isolated),     TEST(test_full_map_can_be_emptied),
+        TEST(test_backpressure_and_hard_limit),   TEST(test_work_completes_after_sync),
+        TEST(test_filling_holes_keeps_the_floor),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
