@@ -46,8 +46,9 @@ static void count_tablets(struct coordinator *c, bool leads)
                           (all_online ||
                            health_is_online(&c->core.health, tablet->replicas[i].node, now_ms));
             c->counting.under_replicated += usable < tablet_replication(tablet);
-            c->counting.without_quorum +=
-                table_is_live(table) && 2 * usable <= tablet_replication(tablet);
+            c->counting.without_quorum += table_is_live(table) &&
+                                          2 * usable <= tablet_replication(tablet) &&
+                                          tablet_partition(tablet)->dropped == 0;
             c->counting.changing += replication_is_changing(tablet);
         }
         visited += 1 + table->tablet_count;

@@ -76,11 +76,12 @@ struct command_info {
     record_type *record;
     uint32_t level;
     size_t key_offset; /* in struct command; 0 unless it is a statement */
-    bool new_work;
+    bool new_work, frees_space;
 };
 
 #define STATEMENT(body) .key_offset = offsetof(struct command, body.key)
 #define NEW_WORK        .new_work = true
+#define FREES_SPACE     .frees_space = true
 #define INFO(NAME, id, body, apply, ...) \
     [id] = {.name = #NAME, .record = command_##body##_record, .level = __VA_ARGS__},
 static const struct command_info infos[] = {COMMANDS(COMMAND_IGNORE, INFO)};
@@ -223,6 +224,11 @@ static uint32_t body_timestamps(const struct command *command)
 uint32_t command_timestamps(const struct command *command)
 {
     return body_timestamps(command) + audit_note_is_set(&command->note);
+}
+
+bool command_frees_space(const struct command *command)
+{
+    return info_of(command)->frees_space;
 }
 
 bool command_is_new_work(const struct command *command)

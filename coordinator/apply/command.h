@@ -452,6 +452,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
  *
  *     STATEMENT(body)  a retry with the same body.key gets the original result
  *     NEW_WORK         not proposed while a coordinator is low on disk space (rule 19)
+ *     FREES_SPACE      proposed even on a full disk, which a participant may share
  *
  * Ids are stored in the log and must never be reused. */
 /* clang-format off */
@@ -481,14 +482,15 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(COORDINATOR_SET_ADDRESS, 45, coordinator, apply_coordinator_set_address, 1)              \
     BODY(name, COMMAND_NAME_FIELDS, )                                                              \
         X(CREATE_DB, 10, name, apply_create_db, 1, STATEMENT(name), NEW_WORK)                      \
-        X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name))                                    \
-        X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name))                              \
+        X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name), FREES_SPACE)                       \
+        X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name), FREES_SPACE)                 \
         X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
     BODY(recycled, COMMAND_RECYCLED_FIELDS, )                                                      \
         X(RECYCLE_RECOVER, 185, recycled, apply_recycle_recover, 2, STATEMENT(recycled))           \
-        X(RECYCLE_PURGE, 186, recycled, apply_recycle_purge, 2, STATEMENT(recycled))               \
+        X(RECYCLE_PURGE, 186, recycled, apply_recycle_purge, 2, STATEMENT(recycled), FREES_SPACE)  \
     BODY(recycle_expire, COMMAND_RECYCLE_EXPIRE_FIELDS, )                                          \
-        X(RECYCLE_EXPIRE, 187, recycle_expire, apply_recycle_expire, 2, STATEMENT(recycle_expire)) \
+        X(RECYCLE_EXPIRE, 187, recycle_expire, apply_recycle_expire, 2, STATEMENT(recycle_expire), \
+          FREES_SPACE)                                                                             \
     BODY(create_table, COMMAND_CREATE_TABLE_FIELDS, )                                              \
         X(CREATE_TABLE, 12, create_table, apply_create_table, 1, STATEMENT(create_table), NEW_WORK)\
     BODY(user_change, COMMAND_USER_CHANGE_FIELDS, )                                              \
@@ -638,6 +640,7 @@ uint32_t command_level(const struct command *command);
 /* An upper bound on the timestamps that applying it consumes; the leader reserves that many. */
 uint32_t command_timestamps(const struct command *command);
 bool command_is_new_work(const struct command *command);
+bool command_frees_space(const struct command *command);
 /* Whether it may change how a visible version or a closed time is read, and so must wait for the read
  * lease to end. */
 bool command_changes_past_reads(const struct command *command);

@@ -134,6 +134,9 @@ void load_leases_end_after(struct state *state, const struct command *command, b
     case COMMAND_REPLICA_VERIFY:
         end_for_tablet(state, command->verify.tablet);
         break;
+    case COMMAND_TABLET_REPLICATION:
+        end_for_tablet(state, command->replication.tablet);
+        break;
     case COMMAND_REPLICAS_COMPARED:
         end_for_tablet(state, command->compared.tablet);
         break;

@@ -111,7 +111,7 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     if (proposer->feature_level < FEATURE_LEVEL_MAX &&
         command_level(command) > proposer->feature_level)
         return TG_UNSUPPORTED;
-    if (proposer->disk == PROPOSER_DISK_FULL ||
+    if ((proposer->disk == PROPOSER_DISK_FULL && !command_frees_space(command)) ||
         (proposer->disk == PROPOSER_DISK_LOW && command_is_new_work(command)))
         return TG_NOSPACE;
     if (proposer->waiting.count >= PROPOSER_WAITING_MAX ||

@@ -223,6 +223,8 @@ void coordinator_core_tick(struct coordinator_core *core)
         return;
     core->status.disk = core->dispatch.disk;
     core->status.disk_free_bytes = core->dispatch.disk_free_bytes;
+    members_calls_set_disk(core->dispatch.members, core->dispatch.disk,
+                           core->dispatch.disk_free_bytes);
     core->status.alarms = core->dispatch.alarms;
     status_source_tick(&core->status);
     core_peers_tick(core);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/base/vitals.h"
 #include "coordinator/state/rebucket.h"
 
 static const char DISK_LOW[] = "less than 10% of its disk is free";
@@ -14,6 +15,17 @@ static const char DISK_LOW[] = "less than 10% of its disk is free";
 static bool is_disk_low(const struct health_node *node)
 {
     return node->disk_free_bytes < node->disk_total_bytes / 10;
+}
+
+static bool is_full(const struct health_node *node)
+{
+    return node != NULL && (node->disk_free_bytes < node->disk_reserve_bytes ||
+                            (node->alarms & ALARM_STORE_FULL) != 0);
+}
+
+bool health_is_full(const struct health *health, node_id node)
+{
+    return is_full(health_find(health, node));
 }
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms)
@@ -354,20 +366,23 @@ const char *health_target_error(const struct health *health, node_id node, uint6
         return NULL;
     if (now_ms < n->excluded_until_ms)
         return n->exclusion_reason;
-    return is_disk_low(n) ? DISK_LOW : NULL;
+    return is_disk_low(n) ? DISK_LOW : is_full(n) ? "it has no space for loads" : NULL;
 }
 
 uint32_t health_candidates(const struct health *health, const struct participants *participants,
-                           uint64_t now_ms, node_id out[NODES_MAX])
+                           uint64_t now_ms, uint32_t needed, node_id out[NODES_MAX])
 {
+    enum { GOOD, AVOIDED, FULL };
     uint32_t count = 0;
 
-    for (int pass = 0; pass < 2; pass++)
-        for (uint32_t i = 0; i < participants->count; i++) {
+    for (int pass = GOOD; pass <= FULL; pass++)
+        for (uint32_t i = 0; i < participants->count && (pass != FULL || count < needed); i++) {
             node_id node = participants->list[i].node;
-            bool avoided = health_target_error(health, node, now_ms) != NULL;
+            int rank = health_is_full(health, node)                        ? FULL
+                       : health_target_error(health, node, now_ms) != NULL ? AVOIDED
+                                                                           : GOOD;
 
-            if (avoided == (pass == 1) && health_is_online(health, node, now_ms) &&
+            if (rank == pass && health_is_online(health, node, now_ms) &&
                 !participants->list[i].draining)
                 out[count++] = node;
         }

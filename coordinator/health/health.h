@@ -119,12 +119,15 @@ void health_offer_rebucketing(struct health *health, const struct state *state, 
 
 /* ---- targets for new replicas ---- */
 
-/* Returns why the node should receive no new replicas (it is excluded, or has less than 10% of its
+/* Whether the node refuses loads for lack of space, according to its last heartbeat. */
+bool health_is_full(const struct health *health, node_id node);
+/* Returns why the node should receive no new replicas (it is excluded, full, or has less than 10% of its
  * disk free), or NULL. The string is valid until `health` changes. */
 const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
-/* Lists the online participants that are not draining, those with a target error last. */
+/* Lists the online participants that are not draining, those with a target error last. Full ones are
+ * listed only to reach `needed`. */
 uint32_t health_candidates(const struct health *health, const struct participants *participants,
-                           uint64_t now_ms, node_id out[NODES_MAX]);
+                           uint64_t now_ms, uint32_t needed, node_id out[NODES_MAX]);
 /* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
  * already excluded. A restart of the node lifts the exclusion. */
 void health_exclude_target(struct health *health, node_id node, const char *reason,

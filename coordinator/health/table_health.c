@@ -2,7 +2,7 @@
 /* Combines the replicated state of replicas with the leader's view of their participants. */
 #include "coordinator/health/table_health.h"
 
-#include "common/base/vitals.h"
+#include <sys/param.h>
 
 struct participant_sets participant_sets_of(const struct health *health,
                                             const struct participants *participants,
@@ -11,12 +11,9 @@ struct participant_sets participant_sets_of(const struct health *health,
     struct participant_sets sets = {.participants = participants};
 
     for (uint32_t i = 0; i < participants->count; i++) {
-        const struct health_node *node = health_find(health, participants->list[i].node);
-
         if (!health_is_online(health, participants->list[i].node, now_ms))
             sets.offline |= UINT64_C(1) << i;
-        else if (node != NULL && (node->disk_free_bytes < node->disk_reserve_bytes ||
-                                  (node->alarms & ALARM_STORE_FULL) != 0))
+        else if (health_is_full(health, participants->list[i].node))
             sets.full |= UINT64_C(1) << i;
     }
     return sets;
@@ -35,7 +32,7 @@ static void add_tablet(struct table_health *health, const struct tablet *tablet,
     uint64_t all = 0, readable = 0;
 
     if ((sets->offline | sets->full) == 0 && !tablet->disputed &&
-        __builtin_popcount(healthy) >= tablet->table->replication)
+        __builtin_popcount(healthy) >= MAX(tablet->table->replication, tablet_replication(tablet)))
         return;
     for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
         const int index = participants_index(sets->participants, tablet->replicas[slot].node);
@@ -46,9 +43,11 @@ static void add_tablet(struct table_health *health, const struct tablet *tablet,
     }
     const uint64_t writable = readable & ~sets->full;
     const uint32_t count = (uint32_t)__builtin_popcountll(writable);
-    if (readable == 0)
+    const bool fails =
+        count < tablet_write_quorum(tablet) && tablet_partition(tablet)->dropped == 0;
+    if (fails && readable == 0)
         add(&health->unreadable, all);
-    if (count < tablet_write_quorum(tablet))
+    if (fails)
         add(&health->without_quorum, all & ~writable);
     else if (count < tablet->table->replication)
         add(&health->under_replicated, all & ~writable);

@@ -28,7 +28,8 @@ struct table_health {
         under_replicated; /* it has a quorum, but fewer such replicas than it should */
     struct tablet_defect disputed;
 };
-/* Visits all tablets of the table. */
+/* Visits all tablets of the table. Those of dropped partitions are at worst under-replicated, because
+ * neither loads nor reads of the latest version need them. */
 struct table_health table_health_of(const struct table *table, const struct participant_sets *sets);
 
 #endif

@@ -230,8 +230,8 @@ struct nodes {
 static struct nodes usable_nodes(const struct job_view *view)
 {
     struct nodes nodes = {0};
-    uint32_t online =
-        health_candidates(view->health, &view->state->participants, view->now_ms, nodes.list);
+    uint32_t online = health_candidates(view->health, &view->state->participants, view->now_ms,
+                                        NODES_MAX, nodes.list);
 
     for (uint32_t i = 0; i < online; i++)
         if (health_is_reachable(view->health, nodes.list[i], view->now_ms))

@@ -18,6 +18,8 @@ struct members_calls {
     struct clock *clock;
     uint64_t self;
     const struct peer_table *peers;
+    enum status_disk disk; /* this coordinator's, which `peers` lacks */
+    uint64_t disk_free_bytes;
 };
 
 struct call {
@@ -36,7 +38,7 @@ struct members_calls *members_calls_open(struct consensus *consensus, struct net
 {
     struct members_calls *calls = tg_must_malloc(sizeof *calls);
 
-    *calls = (struct members_calls){consensus, network, clock, self, peers};
+    *calls = (struct members_calls){consensus, network, clock, self, peers, STATUS_DISK_OK, 0};
     return calls;
 }
 
@@ -94,6 +96,10 @@ static void fill_status(const struct members_calls *calls, const struct consensu
             status->match_index = servers->list[i].match_index;
         }
     status->alive = id == calls->self || peer_table_is_alive(calls->peers, id, now_us);
+    if (id == calls->self) {
+        status->disk = calls->disk;
+        status->disk_free_bytes = calls->disk_free_bytes;
+    }
     if (peer == NULL)
         return;
     status->disk = peer->disk;
@@ -378,6 +384,12 @@ static void describe(const struct msg_coordinator *message, struct audit_note *n
         snprintf(detail, sizeof detail, "raft=%s rpc=%s http=%s", message->raft, message->rpc,
                  message->http);
     audit_note_init(note, actions[message->action], message->requester.client, object, detail);
+}
+
+void members_calls_set_disk(struct members_calls *calls, enum status_disk disk, uint64_t free_bytes)
+{
+    calls->disk = disk;
+    calls->disk_free_bytes = free_bytes;
 }
 
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,

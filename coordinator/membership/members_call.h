@@ -24,6 +24,9 @@ struct members_calls *members_calls_open(struct consensus *consensus, struct net
                                          const struct peer_table *peers);
 /* Close consensus and the network first. Accepts NULL. */
 void members_calls_close(struct members_calls *calls);
+/* Records the state of this coordinator's disk, for the list. */
+void members_calls_set_disk(struct members_calls *calls, enum status_disk disk,
+                            uint64_t free_bytes);
 /* done is called if and only if this returns 0. */
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,
                  members_done *done, void *data);

@@ -8,10 +8,11 @@
 #include "coordinator/parser/ddl_index.h"
 #include "coordinator/state/replication.h"
 
-static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
+static uint32_t find_candidates(const struct query_call *call, uint32_t replication,
+                                node_id out[NODES_MAX])
 {
     return health_candidates(call->context.health, &query_state(call)->participants,
-                             query_now_ms(call), out);
+                             query_now_ms(call), replication, out);
 }
 
 /* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
@@ -65,7 +66,7 @@ static void build_create_table(const struct query_call *call, struct command *co
     create->dynamic = ddl->dynamic;
     create->indexes = ddl->indexes;
     build_window(call, &create->window);
-    create->candidate_count = find_candidates(call, create->candidates);
+    create->candidate_count = find_candidates(call, create->replication, create->candidates);
 }
 
 static void build_alter_table(const struct query_call *call, struct command *command)
@@ -217,7 +218,9 @@ static int propose_partitions(struct query_call *call, struct tg_errmsg *msg)
 
     if (command.type == COMMAND_PARTITION_DROP)
         command.partitions.recycle_s = recycle_s(call);
-    command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
+    const struct table *table = catalog_table_by_id(&query_state(call)->catalog, call->draft.table);
+    command.partitions.candidate_count = find_candidates(
+        call, table != NULL ? table->replication : 0, command.partitions.candidates);
     return propose(call, &command, msg);
 }
 

@@ -22,6 +22,7 @@ struct plan {
     uint8_t group
         [NODES_MAX]; /* the first node that is as close to all others; see group_participants */
     bool alive[NODES_MAX];
+    bool full[NODES_MAX];
     bool dead[NODES_MAX];           /* down long enough to be replaced */
     bool source[NODES_MAX];         /* may give up replicas for balance */
     bool target[NODES_MAX];         /* may receive replicas */
@@ -84,6 +85,7 @@ static void classify_participants(struct plan *p)
 
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
+        p->full[i] = health_is_full(p->health, node);
         p->dead[i] =
             !p->alive[i] && p->options->replace_dead_ms > 0 &&
             health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
@@ -180,16 +182,44 @@ static int worst_crowding(const struct plan *p, const struct spread *spread, int
 
 /* ---- removing replicas ---- */
 
-/* Higher is removed first: draining nodes, dead nodes, lagging replicas, the zone and host with
- * the most replicas of the tablet, then the node with the most replicas. */
-static uint64_t removal_priority(const struct plan *p, const struct replica *replica, int index,
-                                 const struct spread *spread)
+/* The slots on participants for which `nodes` is set. */
+static unsigned slots_on(const struct plan *p, const struct tablet *tablet, const bool *nodes)
 {
-    uint64_t rank = is_draining(p, index) ? 4
-                    : p->dead[index]      ? 3
-                    : !p->alive[index]    ? 2
-                    : replica->lagging    ? 1
-                                          : 0;
+    unsigned slots = 0;
+
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        int index = participant_index(p, tablet->replicas[i].node);
+
+        slots |= index >= 0 && nodes[index] ? 1u << i : 0;
+    }
+    return slots;
+}
+
+/* Returns why the replica must be replaced, or 0. */
+static enum move_reason reason_to_leave(const struct plan *p, const struct replica *replica)
+{
+    int index = participant_index(p, replica->node);
+
+    if (index >= 0 && p->dead[index])
+        return MOVE_DEAD;
+    if (index >= 0 && is_draining(p, index))
+        return MOVE_DRAIN;
+    return replica->lagging && health_is_excluded(p->health, replica->node, p->now_ms)
+               ? MOVE_UNREPAIRABLE
+               : 0;
+}
+
+/* Higher is removed first: draining nodes, dead nodes, lagging replicas, full nodes if the replication
+ * falls, the zone and host with the most replicas of the tablet, then the node with the most replicas. */
+static uint64_t removal_priority(const struct plan *p, const struct tablet *tablet, int slot,
+                                 int index, const struct spread *spread)
+{
+    uint64_t rank = is_draining(p, index)                       ? 5
+                    : p->dead[index]                            ? 4
+                    : !p->alive[index]                          ? 3
+                    : tablet->replicas[slot].lagging            ? 2
+                    : p->full[index] && tablet->lowered_at != 0 ? 1
+                                                                : 0;
 
     return rank << 60 | (uint64_t)crowding(p, spread, index) << 56 | (uint64_t)p->has[index] << 28 |
            (uint64_t)p->has_total[index];
@@ -207,7 +237,7 @@ static int choose_victim(const struct plan *p, const struct tablet *tablet, unsi
 
         if (index < 0)
             continue;
-        uint64_t priority = removal_priority(p, &tablet->replicas[i], index, &spread);
+        uint64_t priority = removal_priority(p, tablet, i, index, &spread);
         if (victim < 0 || priority > worst) {
             victim = i;
             worst = priority;
@@ -216,7 +246,20 @@ static int choose_victim(const struct plan *p, const struct tablet *tablet, unsi
     return victim;
 }
 
-/* Returns the bitmask of slots for which REPLICA_REMOVE would succeed. */
+/* The log counts a replica as healthy although its participant may never return. So one that is online
+ * stays while the others that are online have no majority, unless it cannot be repaired. */
+static bool is_needed_online(const struct plan *p, const struct tablet *tablet, unsigned slot)
+{
+    const struct replica *replica = &tablet->replicas[slot];
+    unsigned online = slots_on(p, tablet, p->alive);
+
+    if ((online >> slot & 1) == 0 || (replica->lagging && reason_to_leave(p, replica) != 0))
+        return false;
+    return 2 * count_of(online & tablet_healthy(tablet) & ~(1u << slot)) <=
+           move_healthy_needed(tablet, slot);
+}
+
+/* Returns the bitmask of slots for which REPLICA_REMOVE would succeed, and do no harm. */
 static unsigned removable(const struct plan *p, const struct tablet *tablet)
 {
     unsigned allowed = 0;
@@ -225,7 +268,7 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
         unsigned others = tablet_healthy(tablet) & ~(1u << i);
 
         if (tablet->replicas[i].node != 0 && count_of(others) >= move_healthy_needed(tablet, i) &&
-            move_blocker(p->state, tablet, i) == NULL)
+            !is_needed_online(p, tablet, i) && move_blocker(p->state, tablet, i) == NULL)
             allowed |= 1u << i;
     }
     return allowed;
@@ -271,20 +314,6 @@ static bool is_better_target(const struct plan *p, uint32_t a, int b)
 static bool can_receive(const struct plan *p, const struct tablet *tablet, uint32_t index)
 {
     return p->target[index] && tablet_slot(tablet, p->state->participants.list[index].node) < 0;
-}
-
-/* Returns why the replica must be replaced, or 0. */
-static enum move_reason reason_to_leave(const struct plan *p, const struct replica *replica)
-{
-    int index = participant_index(p, replica->node);
-
-    if (index >= 0 && p->dead[index])
-        return MOVE_DEAD;
-    if (index >= 0 && is_draining(p, index))
-        return MOVE_DRAIN;
-    return replica->lagging && health_is_excluded(p->health, replica->node, p->now_ms)
-               ? MOVE_UNREPAIRABLE
-               : 0;
 }
 
 /* Lower is better. A move for the sake of the spread is judged by what it gains, a negative number. */
@@ -335,15 +364,7 @@ static void begin_move(struct plan *p, const struct tablet *tablet, int target,
 /* Whether a healthy replica is available to clone from. */
 static bool has_source(const struct plan *p, const struct tablet *tablet)
 {
-    for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int index = (tablet_healthy(tablet) >> i & 1) != 0
-                        ? participant_index(p, tablet->replicas[i].node)
-                        : -1;
-
-        if (index >= 0 && p->alive[index])
-            return true;
-    }
-    return false;
+    return (tablet_healthy(tablet) & slots_on(p, tablet, p->alive)) != 0;
 }
 
 static bool can_spread(const struct plan *p, const struct tablet *tablet)
@@ -464,14 +485,9 @@ static void change_replication(struct plan *p, const struct tablet *tablet)
         p->steps[p->count - 1].replication = (uint8_t)next;
 }
 
-static bool are_all_alive(const struct plan *p, const struct tablet *tablet)
+static bool can_all_load(const struct plan *p, const struct tablet *tablet)
 {
-    struct spread spread = spread_of(p, tablet, tablet_all(tablet));
-
-    for (unsigned i = 0; i < spread.count; i++)
-        if (!p->alive[spread.nodes[i]])
-            return false;
-    return true;
+    return slots_on(p, tablet, p->alive) == tablet_all(tablet) && slots_on(p, tablet, p->full) == 0;
 }
 
 /* Ends what has begun, and replaces replicas. */
@@ -488,7 +504,7 @@ static void plan_table(struct plan *p, const struct table *table)
             if (has_source(p, tablet)) /* else nobody knows which of the replicas will return */
                 end_move(p, tablet);
         } else if (has_surplus(tablet)) {
-            if (are_all_alive(p, tablet)) /* else the larger quorum could stop its loads */
+            if (can_all_load(p, tablet)) /* else the larger quorum could stop its loads */
                 change_replication(p, tablet);
         } else if (p->joining < MOVES_MAX && wanted_change(tablet) >= 0) {
             add_replica(p, tablet, find_reason(p, tablet));

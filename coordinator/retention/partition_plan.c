@@ -50,7 +50,8 @@ void partition_plan(const struct clean_view *view, const struct table *table,
     emit_partitions(&command, &expired, emit, data);
     command.type = COMMAND_PARTITION_ADD;
     command.partitions.recycle_s = 0;
-    command.partitions.candidate_count = health_candidates(
-        view->health, &view->state->participants, view->now_ms, command.partitions.candidates);
+    command.partitions.candidate_count =
+        health_candidates(view->health, &view->state->participants, view->now_ms,
+                          table->replication, command.partitions.candidates);
     emit_partitions(&command, &missing, emit, data);
 }

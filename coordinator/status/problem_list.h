@@ -6,8 +6,8 @@
  * Scripts rely on the names. OUTAGE is for the whole cluster, CRITICAL for some tables; clients see both as
  * "critical". A node that raises the alarm has the problem. The alert is its counterpart in
  * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
- * transaction or job, and {participant} for the first participant. Each user of this list defines
- * PROBLEM and includes the file, which therefore has no guard. */
+ * transaction or job, {participant} for the first participant, and {replicas} for the highest possible
+ * replication_num. Each user of this list defines PROBLEM and includes the file, which therefore has no guard. */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -23,7 +23,7 @@ PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "runbook.md#coordinator-down")
 PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "No majority of the coordinators is running and has disk space, so new loads are refused.",
-    "Add disk space or delete files on these hosts. Start the coordinators that are down.",
+    "Add disk space or delete files on these hosts. If a participant shares the disk, DROP and PURGE tables. Start the coordinators that are down.",
     "runbook.md#disk-full")
 PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "No participant is running, so nothing can be loaded or read.",
@@ -31,8 +31,12 @@ PROBLEM(no_participants, OUTAGE, 0, "TidegateNodeDown",
     "runbook.md#participant-down")
 PROBLEM(state_full, OUTAGE, 0, "TidegateStateNearLimit",
     "The metadata has reached state_memory_max, so new loads are refused.",
-    "Raise state_memory_max on every coordinator, shorten retention, or remove tables and partitions.",
+    "Raise state_memory_max on every coordinator, shorten retention, or DROP and PURGE tables and partitions.",
     "monitoring.md#tidegatestatenearlimit")
+PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
+    "Finished transactions that wait to be archived have reached label_memory_max, so new loads are refused.",
+    "Bring back the participants that hold the archive, or make room on them.",
+    "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
     "Start the participants that are down. Only if the data is gone for good: tidegate declare-lost {db} {table}",
@@ -41,6 +45,10 @@ PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
     "Start the participants that are down, and make room on those that are full. Lagging replicas then catch up by themselves.",
     "runbook.md#participant-down")
+PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
+    "Compaction of these tables is too far behind, so their loads are refused.",
+    "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer and larger loads, or add participants.",
+    "tuning.md#back-pressure")
 PROBLEM(publish_stuck, CRITICAL, 0, "TidegatePublishStuck",
     "Replicas have not bound these commits for over a minute, so reads may fail.",
     "Look for participants that are down, or whose disks are full or hang. Publishing resumes when they recover.",
@@ -63,11 +71,11 @@ PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "runbook.md#participant-down")
 PROBLEM(disk_full, WARNING, 0, "TidegateDiskFilling",
     "These nodes have less than disk_reserve_bytes free. A participant then stores no loads, and a coordinator does not lead.",
-    "Add disk space, remove tables, or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "Add disk space, or DROP and PURGE tables: what tidegate recycle-bin lists still takes space. Or delete old versions: tidegate clean DB.TABLE --keep 1",
     "runbook.md#disk-full")
 PROBLEM(disk_filling, WARNING, ALARM_DISK_FILLING, "TidegateDiskFilling",
     "These nodes have less than twice disk_reserve_bytes free, or will run out of space within four hours.",
-    "Add disk space, remove tables, or delete old versions: tidegate clean DB.TABLE --keep 1",
+    "Add disk space, or DROP and PURGE tables: what tidegate recycle-bin lists still takes space. Or delete old versions: tidegate clean DB.TABLE --keep 1",
     "runbook.md#disk-full")
 PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLimit",
     "A file of these participants uses over 60% of its maximum size. Compaction may stop at 75%, and loads near 100%.",
@@ -89,10 +97,14 @@ PROBLEM(recycle_bin_under_replicated, WARNING, 0, "TidegateTabletsUnderReplicate
     "Some tablets of these dropped tables have too few usable replicas, which can hold up a decommission.",
     "Start the participants that are down. Purge what nobody will recover; to list it: tidegate recycle-bin",
     "monitoring.md#tidegatetabletsunderreplicated")
+PROBLEM(too_few_participants, WARNING, 0, "TidegateTabletsUnderReplicated",
+    "The replication_num of these tables exceeds the number of participants, so their missing replicas cannot be replaced.",
+    "Add participants, or lower it: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")",
+    "operations.md#change-the-number-of-replicas")
 PROBLEM(single_replica, WARNING, 0, "",
     "These tables have one replica, so each stops when any of its participants does, and is lost with a disk.",
-    "Add replicas, up to the number of participants: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"3\")",
-    "operations.md")
+    "Add replicas: ALTER TABLE {db}.{table} SET (\"replication_num\" = \"{replicas}\")",
+    "operations.md#change-the-number-of-replicas")
 PROBLEM(replicas_differed, WARNING, ALARM_MISMATCH, "TidegateReplicasDiffer",
     "Replicas of a tablet returned different rows in the last six hours. That means a bug or faulty memory.",
     "Keep the logs. Those of this coordinator name the tablet and the participants.",
@@ -107,11 +119,11 @@ PROBLEM(snapshots_refused, WARNING, ALARM_SNAPSHOTS_REFUSED, "TidegateSnapshotsR
     "monitoring.md#tidegatesnapshotsrefused")
 PROBLEM(state_near_limit, WARNING, 0, "TidegateStateNearLimit",
     "The metadata uses over 80% of state_memory_max. At the limit, new loads are refused.",
-    "Raise state_memory_max on every coordinator, shorten retention, or remove tables and partitions.",
+    "Raise state_memory_max on every coordinator, shorten retention, or DROP and PURGE tables and partitions.",
     "monitoring.md#tidegatestatenearlimit")
 PROBLEM(tablets_near_limit, WARNING, 0, "TidegateTabletsNearLimit",
     "The cluster has over 80% of max_tablets. At the limit, no table or partition is added.",
-    "Remove tables and old partitions, give new ones fewer buckets, or raise max_tablets.",
+    "DROP and PURGE tables and old partitions, give new ones fewer buckets, or raise max_tablets.",
     "monitoring.md#tidegatetabletsnearlimit")
 PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing",
     "Finished transactions could not be archived in the last minutes. They accumulate until new loads are refused.",

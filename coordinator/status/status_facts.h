@@ -21,10 +21,11 @@ struct node_facts {
 /* A table, transaction or job that has some defect. */
 struct object_facts {
     char db[NAME_BYTES], table[NAME_BYTES];
-    bool is_for_admins; /* it is internal, or has other tables too */
+    bool is_for_admins; /* it is internal or dropped, or has other tables too */
     /* Tables only. */
     struct table_health health;
-    bool has_one_replica, in_recycle_bin;
+    bool has_one_replica, lacks_participants, in_recycle_bin;
+    bool is_overloaded; /* back-pressure refuses its loads */
     /* Transactions and jobs only. */
     char *name; /* owned: an id or a name */
     uint64_t open_s, unpublished_s;
@@ -41,7 +42,7 @@ struct status_facts {
     struct node_facts coordinators[2 * COORDINATORS_MAX];
     struct node_facts participants[NODES_MAX];
     bool log_is_old; /* rule 28 */
-    bool is_state_full;
+    bool is_state_full, is_label_memory_full;
     uint64_t state_bytes, state_bytes_max;
     uint64_t tablets, tablets_max;
     uint64_t user_tables; /* including those without a defect */

@@ -151,6 +151,8 @@ static void judge_object(struct report *report, const struct object_facts *objec
                       object, health->under_replicated.participants);
     add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
                   health->disputed.participants);
+    add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, 0);
+    add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, 0);
     /* With one participant, nothing can be done about it. */
     add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
                   PROBLEM_single_replica, object, 0);
@@ -183,7 +185,8 @@ static void judge_objects(struct report *report, const struct users *users, cons
         const bool is_seen =
             report->is_admin || (!object->is_for_admins &&
                                  users_allow(users, user, NEED_ANY, object->db, object->table));
-        const bool no_loads = !object->is_for_admins && object->health.without_quorum.tablets > 0;
+        const bool no_loads = !object->is_for_admins &&
+                              (object->health.without_quorum.tablets > 0 || object->is_overloaded);
         const bool no_reads = !object->is_for_admins && object->health.unreadable.tablets > 0;
 
         loads.all += no_loads;
@@ -212,6 +215,7 @@ static void judge(struct report *report, const struct status_facts *facts,
         judge_participants(report);
         judge_objects(report, users, user);
         add_if(report, facts->is_state_full, PROBLEM_state_full, 0, 0);
+        add_if(report, facts->is_label_memory_full, PROBLEM_label_memory_full, 0, 0);
         add_if(report, !facts->is_state_full && 5 * facts->state_bytes > 4 * facts->state_bytes_max,
                PROBLEM_state_near_limit, 0, 0);
         add_if(report, 5 * facts->tablets > 4 * facts->tablets_max, PROBLEM_tablets_near_limit, 0,
@@ -223,7 +227,8 @@ static void judge(struct report *report, const struct status_facts *facts,
     if (problems[PROBLEM_no_leader].is_present || problems[PROBLEM_no_participants].is_present ||
         facts->log_is_old)
         report->loads = report->reads = FAILING;
-    if (problems[PROBLEM_coordinators_full].is_present || problems[PROBLEM_state_full].is_present)
+    if (problems[PROBLEM_coordinators_full].is_present || problems[PROBLEM_state_full].is_present ||
+        problems[PROBLEM_label_memory_full].is_present)
         report->loads = FAILING;
 }
 
@@ -244,6 +249,8 @@ static void append_action(const struct report *report, enum problem_kind kind, s
         if (strcmp(name, "participant") == 0)
             buf_printf(out, "%" PRIu64,
                        report->facts->participants[__builtin_ctzll(problem->participants)].id);
+        else if (strcmp(name, "replicas") == 0)
+            buf_printf(out, "%u", MIN(report->facts->participant_count, (unsigned)REPLICATION_MAX));
         else if (strcmp(name, "table") == 0)
             buf_append_str(out, object->table);
         else

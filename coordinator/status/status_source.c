@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/job/job_daemon.h"
+#include "coordinator/txn/backpressure.h"
 
 enum {
     KEEP_MS_MIN = 200,
@@ -147,16 +148,24 @@ static bool has_defect(const struct table_health *health)
 }
 
 static void collect_tables(struct status_source *source, const struct catalog *catalog,
-                           const struct participant_sets *sets)
+                           const struct participant_sets *sets, uint64_t now_ms)
 {
+    const struct health *health = source->context->health;
+    const bool has_backlog = health_has_backlog(health, now_ms);
+
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next) {
         for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next) {
-            const struct object_facts object = {.health = table_health_of(table, sets),
-                                                .has_one_replica = db->id != SYSTEM_DB_ID &&
-                                                                   table->replication == 1};
+            struct object_facts object = {.health = table_health_of(table, sets)};
 
-            source->facts.user_tables += db->id != SYSTEM_DB_ID;
-            if (object.has_one_replica || has_defect(&object.health))
+            if (db->id != SYSTEM_DB_ID) {
+                source->facts.user_tables++;
+                object.has_one_replica = table->replication == 1;
+                object.lacks_participants = table->replication > sets->participants->count;
+                object.is_overloaded =
+                    has_backlog && backpressure_of_table(health, table, now_ms).refuse;
+            }
+            if (object.has_one_replica || object.lacks_participants || object.is_overloaded ||
+                has_defect(&object.health))
                 add_object(source, catalog, db->id, table, NULL, object);
         }
     }
@@ -183,6 +192,14 @@ static void add_txn(struct status_source *source, const struct catalog *catalog,
                object);
 }
 
+static bool has_live_table(const struct catalog *catalog, const struct txn *txn)
+{
+    for (uint32_t i = 0; i < txn->table_count; i++)
+        if (table_is_live(catalog_table_by_id(catalog, txn->tables[i].table)))
+            return true;
+    return false;
+}
+
 static uint64_t seconds_since(uint64_t then_ms, uint64_t now_ms)
 {
     return now_ms > then_ms ? (now_ms - then_ms) / 1000 : 0;
@@ -200,7 +217,8 @@ static void collect_txns(struct status_source *source, const struct state *state
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         const uint64_t age_s = seconds_since(txn->commit_elapsed_ms, elapsed_ms);
 
-        if (age_s > STATUS_UNPUBLISHED_S && !txn_is_published(txn, &state->catalog))
+        if (age_s > STATUS_UNPUBLISHED_S && has_live_table(&state->catalog, txn) &&
+            !txn_is_published(txn, &state->catalog))
             add_txn(source, &state->catalog, txn, (struct object_facts){.unpublished_s = age_s});
     }
 }
@@ -262,11 +280,12 @@ const struct status_facts *status_source_facts(struct status_source *source)
         return facts;
     clear_objects(source);
     facts->is_state_full = state->limits.state_full;
+    facts->is_label_memory_full = backpressure_of_archive(state).refuse;
     facts->state_bytes = state_bytes(state);
     facts->state_bytes_max = context->options.state_memory_max;
     facts->tablets = HASH_CNT(hh, state->catalog.tablets);
     facts->tablets_max = state_tablets_max(state);
-    collect_tables(source, &state->catalog, &sets);
+    collect_tables(source, &state->catalog, &sets, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
     source->until_ms = now_ms + KEEP_MS_MIN + facts->tablets / KEEP_TABLETS_PER_MS;

@@ -72,22 +72,20 @@ static struct backpressure plan_tablet(const struct health *health, const struct
     return plans[tablet_replication(tablet) / 2];
 }
 
-struct backpressure backpressure_plan(const struct state *state, const struct health *health,
-                                      const struct command *command, uint64_t now_ms)
+struct backpressure backpressure_of_archive(const struct state *state)
 {
-    bool joins = command->type == COMMAND_LOAD_START;
     uint64_t max_kib = state->limits.label_memory_max / 1024 + 1;
-    uint64_t archive_ms =
-        joins ? 0 : delay_for(state->txns.finished_bytes / 1024 + 1, max_kib / 2, max_kib);
-    const struct database *db =
-        archive_ms > 0 || health_has_backlog(health, now_ms) ? new_work_in(state, command) : NULL;
+    uint64_t delay_ms = delay_for(state->txns.finished_bytes / 1024 + 1, max_kib / 2, max_kib);
 
-    if (db == NULL)
-        return (struct backpressure){0};
-    const struct table *table =
-        catalog_table(db, joins ? command->load_start.table : begin_of(command)->table);
-    struct backpressure worst = {.delay_ms = archive_ms,
-                                 .refuse = archive_ms == TXN_BEGIN_DELAY_MS_MAX};
+    return (struct backpressure){.delay_ms = delay_ms,
+                                 .refuse = delay_ms == TXN_BEGIN_DELAY_MS_MAX};
+}
+
+struct backpressure backpressure_of_table(const struct health *health, const struct table *table,
+                                          uint64_t now_ms)
+{
+    struct backpressure worst = {0};
+
     for (uint32_t i = 0; table != NULL && i < table->tablet_count; i++) {
         struct backpressure plan = plan_tablet(health, table->tablets[i], now_ms);
 
@@ -95,4 +93,21 @@ struct backpressure backpressure_plan(const struct state *state, const struct he
             worst = plan;
     }
     return worst;
+}
+
+struct backpressure backpressure_plan(const struct state *state, const struct health *health,
+                                      const struct command *command, uint64_t now_ms)
+{
+    bool joins = command->type == COMMAND_LOAD_START;
+    struct backpressure archive = joins ? (struct backpressure){0} : backpressure_of_archive(state);
+    const struct database *db = archive.delay_ms > 0 || health_has_backlog(health, now_ms)
+                                    ? new_work_in(state, command)
+                                    : NULL;
+
+    if (db == NULL)
+        return (struct backpressure){0};
+    struct backpressure table = backpressure_of_table(
+        health, catalog_table(db, joins ? command->load_start.table : begin_of(command)->table),
+        now_ms);
+    return table.delay_ms > archive.delay_ms ? table : archive;
 }

@@ -22,6 +22,12 @@ struct backpressure {
     struct tablet_backlog backlog; /* the cause of a delay; zeroed if that is the archive */
 };
 
+/* What a new transaction meets in any table. */
+struct backpressure backpressure_of_archive(const struct state *state);
+/* What a new load meets in the table, which may be NULL. Visits all its tablets. */
+struct backpressure backpressure_of_table(const struct health *health, const struct table *table,
+                                          uint64_t now_ms);
+
 /* Plans a TXN_BEGIN, LOAD_START or LOAD. A command that would not start a load, such as a
  * retry or one whose label is taken, is admitted so that it gets its usual response. Plan again
  * while a load waits, because backlogs change. */

@@ -385,10 +385,12 @@ static void add_partitions(struct txn_call *call, const struct msg_txn_begin *me
                               .partitions = {.table = message->planned_table,
                                              .partitions = message->create,
                                              .automatic = true}};
+    const struct table *table =
+        catalog_table_by_id(&state_of(call)->catalog, message->planned_table);
 
     command.partitions.candidate_count =
         health_candidates(call->manager->health, &state_of(call)->participants, call->arrived_ms,
-                          command.partitions.candidates);
+                          table != NULL ? table->replication : 0, command.partitions.candidates);
     call->request.done = on_partitions_added;
     consensus_propose(call->manager->consensus, &command, &call->request);
 }

@@ -327,9 +327,9 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, char 
     }
     const size_t len = strlen(out);
     snprintf(out + len, size - len, "%s",
-             any_full  ? "; add disk space, drop a table, or delete old versions with tidegate "
-                         "clean; if its disk has "
-                         "room, raise blocks_map_bytes and meta_map_bytes"
+             any_full  ? "; add disk space, drop and purge a table, or delete old versions with "
+                         "tidegate clean; if its disk has room, raise blocks_map_bytes and "
+                         "meta_map_bytes"
              : len > 0 ? "; see tidegate status"
                        : "see tidegate status");
 }

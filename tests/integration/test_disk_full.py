@@ -256,22 +256,44 @@ def test_purge_ends_outage_of_only_host(cluster):
         if (response := load_random(c, "big", f"big{i}"))["Status"] != "Success":
             break
     assert "disk full: no space left on participant 1" in response["Message"]
+    assert "purge" in response["Message"]
 
     def refused():
-        """Another program leaves less than the coordinator's reserve of 16 MiB."""
-        with open(disk.filler, "ab") as file:
-            file.write(bytes(max(0, free_bytes(coordinator) - 10 * MIB)))
+        """Another program takes the rest, including what the participant still returns."""
+        disk.fill()
         message = c.load("big", b"1\tx\n")["Message"]
-        return f"no space left on coordinator 1 ({coordinator.http})" in message
+        actions = {p["name"]: p["action"] for p in c.status("/api/status")["problems"]}
+        return (
+            f"no space left on coordinator 1 ({coordinator.http})" in message
+            and c.members()[coordinator.id]["disk"] == "full"
+            and "PURGE" in actions.get("coordinators_full", "")
+        )
 
-    wait_until("the coordinator refuses loads", refused)
+    wait_until("the coordinator's disk is full", refused)
     purge(c, "big")
     c.load_eventually("t", b"2\n", {"label": "again"})
     assert c.scan("t") == [["2"]]
 
 
+def test_new_tablets_avoid_a_full_participant(cluster):
+    c = cluster(1, 2, participant=["heartbeat_ms=100"])
+    if shutil.disk_usage(c.top).free > 999 << 30:
+        pytest.skip("free space exceeds the largest disk reserve")
+    full = c.participants[0]
+    full.stop()
+    full.set_option("disk_reserve_bytes", "1000g")
+    full.start()
+    wait_until("the leader knows", lambda: "disk_full" in str(c.status("/api/status")["problems"]))
+    c.wait_online(2)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", buckets=4, replicas=1)
+    c.load_ok("t", "".join(f"{k}\n" for k in range(100)))
+    c.create_table("both", "k INT", replicas=2)
+
+
 def purge(c, table):
     c.sql(f"DROP TABLE {table}", "d")
+    c.sql(f"PURGE TABLE {table}", "d")
 
 
 def count_rows_at(node, table):

@@ -394,7 +394,7 @@ static void test_low_disk_refuses_new_work(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
-    struct outcome begin, abort, later;
+    struct outcome begin, abort, later, drop;
     struct command command = {.type = COMMAND_TXN_ABORT};
     lead(f);
     proposer_set_disk(&f->proposer, PROPOSER_DISK_LOW);
@@ -409,6 +409,11 @@ static void test_low_disk_refuses_new_work(void **state)
     proposer_add_command(&f->proposer, &command, &later.request);
     proposer_deliver(&f->proposer);
     assert_int_equal(later.err, TG_NOSPACE);
+    outcome_init(&drop);
+    command = (struct command){.type = COMMAND_DROP_TABLE, .name = {.db = "a", .table = "t"}};
+    proposer_add_command(&f->proposer, &command, &drop.request);
+    proposer_deliver(&f->proposer);
+    assert_false(drop.done);
     fixture_close(f);
 }
 

@@ -24,6 +24,7 @@ struct fixture {
     struct health health;
     struct move_options options;
     uint64_t now_ms;
+    node_id full; /* below its reserve, although over 10% of its disk is free */
     struct move_step steps[MOVE_STEPS_MAX];
     uint32_t count;
 };
@@ -73,6 +74,7 @@ static void advance(struct fixture *f, uint64_t ms, node_id silent)
     for (uint32_t i = 0; i < f->b.state.participants.count; i++) {
         struct msg_heartbeat message = {.node = f->b.state.participants.list[i].node, .epoch = 1};
 
+        message.disk_reserve_bytes = message.node == f->full;
         if (message.node != silent)
             assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
     }
@@ -337,6 +339,8 @@ static void test_full_node_not_target(void **state)
     assert_int_equal(health_record_heartbeat(&f->health, &full, f->now_ms), 0);
     plan(f);
     assert_int_equal(f->count, 0);
+    f->full = 4;
+    assert_int_equal(settle(f, 0), 0);
 }
 
 static void test_failed_target_chosen_last(void **state)
@@ -633,6 +637,66 @@ static void test_replication_changes_around_a_failed_node(void **state)
     assert_int_equal(replicas(f, "t", 1), 0);
 }
 
+static void test_last_online_replica_stays(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.balance = false;
+    table(f, "t", 1, 2);
+    advance(f, LEASE_MS + 1, 2);
+    drain(f, 1, true);
+    assert_int_equal(state_builder_replication(&f->b, "t", 1), 0);
+    settle(f, 2);
+    assert_changed(f, "t", 1);
+    assert_int_equal(replicas(f, "t", 3), 1);
+}
+
+static void test_lowering_waits_for_a_repair_that_restores_the_quorum(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", 1, 3);
+    state_builder_load(&f->b, "d", "t", "a");
+    const struct tablet *tablet = state_builder_find(&f->b, "d", "t")->tablets[0];
+    struct command command = state_builder_replica_command(COMMAND_REPLICA_LACKS, tablet, 3, 1);
+    assert_int_equal(state_builder_apply(&f->b, &command), 0);
+    advance(f, LEASE_MS + 1, 2);
+    assert_int_equal(state_builder_replication(&f->b, "t", 2), 0);
+    assert_int_equal(settle(f, 2), 1);
+    for (int i = 0; i < 2; i++) {
+        command = state_builder_replica_command(
+            i == 0 ? COMMAND_REPLICA_CATCH_UP : COMMAND_REPLICA_VERIFY, tablet, 3, 1);
+        assert_int_equal(state_builder_apply(&f->b, &command), 0);
+    }
+    assert_int_equal(settle(f, 2), 1);
+    assert_int_equal(replicas(f, "t", 2), 0);
+}
+
+static void test_replication_changes_around_a_full_node(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.balance = false;
+    f->full = 1;
+    table(f, "t", 6, 3);
+    assert_int_equal(state_builder_replication(&f->b, "t", 1), 0);
+    settle(f, 0);
+    assert_changed(f, "t", 1);
+    assert_int_equal(replicas(f, "t", 1), 0);
+
+    /* A quorum of two would include the full node. */
+    f->full = 2;
+    const uint32_t on_full = replicas(f, "t", f->full);
+    assert_true(on_full > 0);
+    assert_int_equal(state_builder_replication(&f->b, "t", 2), 0);
+    settle(f, 0);
+    assert_int_equal(replicas(f, "t", 2), on_full);
+    assert_int_equal(replication_count_changing(state_builder_find(&f->b, "d", "t")), on_full);
+    f->full = 0;
+    settle(f, 0);
+    assert_changed(f, "t", 2);
+}
+
 static void test_replacing_comes_before_growing(void **state)
 {
     struct fixture *f = *state;
@@ -673,6 +737,9 @@ int main(void)
         TEST(test_any_hosts_converge),
         TEST(test_replication_changes_without_other_moves),
         TEST(test_replication_changes_around_a_failed_node),
+        TEST(test_last_online_replica_stays),
+        TEST(test_lowering_waits_for_a_repair_that_restores_the_quorum),
+        TEST(test_replication_changes_around_a_full_node),
         TEST(test_replacing_comes_before_growing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

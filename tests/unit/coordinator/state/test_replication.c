@@ -190,6 +190,22 @@ static void test_lowering_to_the_last_healthy_replica(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 2), 0);
 }
 
+static void test_step_ends_only_its_tables_leases(void **state)
+{
+    struct state_builder *b = *state;
+
+    create(b, 2);
+    assert_int_equal(
+        state_builder_table(b, &(struct state_builder_table){"d", "other", 1, .replication = 1}),
+        0);
+    assert_int_equal(state_builder_replication(b, "t", 1), 0);
+    assert_int_equal(state_builder_lease(b, 1, "d", "t", 4), 0);
+    assert_int_equal(state_builder_lease(b, 1, "d", "other", 4), 0);
+    assert_int_equal(step(b, 1), 0);
+    assert_int_equal(b->state.load_leases.count, 1);
+    assert_int_equal(b->state.load_leases.list[0].table, state_builder_find(b, "d", "other")->id);
+}
+
 static void assert_targets(struct state_builder *b, unsigned grows, unsigned fixed,
                            unsigned archive)
 {
@@ -246,6 +262,7 @@ int main(void)
         TEST(test_removal_keeps_acknowledged_loads),
         TEST(test_removal_waits_for_loads_with_the_old_quorum),
         TEST(test_lowering_to_the_last_healthy_replica),
+        TEST(test_step_ends_only_its_tables_leases),
         TEST(test_default_follows_the_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -101,6 +101,7 @@ static void test_every_problem_is_reported(void **state)
     CASE(f.log_is_old = true, "failing failing log_is_old");
     CASE(f.participant_count = 0, "failing failing no_participants");
     CASE(f.is_state_full = true, "failing working state_full");
+    CASE(f.is_label_memory_full = true, "failing working label_memory_full");
     CASE(f.state_bytes = 81, FINE " state_near_limit");
     CASE(f.tablets = 81, FINE " tablets_near_limit");
     CASE(o->health.unreadable = o->health.without_quorum = defect,
@@ -112,6 +113,8 @@ static void test_every_problem_is_reported(void **state)
     CASE((o->in_recycle_bin = o->is_for_admins = true, o->health.without_quorum = defect),
          FINE " recycle_bin_under_replicated");
     CASE(o->health.disputed = defect, FINE " replicas_differ");
+    CASE(o->is_overloaded = true, "partial working tables_overloaded");
+    CASE(o->lacks_participants = true, FINE " too_few_participants");
     CASE(o->has_one_replica = true, FINE " single_replica");
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);
     CASE(o->unpublished_s = 61, "working partial publish_stuck");
