@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Computes the expected result of a tablet read. */
 #include "tests/sim/sim_check_rows.h"
+#include "participant/rowset/apply_row.h"
 
 #include <sys/param.h>
 
@@ -64,6 +65,8 @@ static struct sim_row combine(const struct check_table *model, struct sim_row ol
 {
     if (row.unless_after != 0)
         return old.version > row.unless_after ? old : row;
+    if (old.deleted == DELETE_SIGN_ABSENT)
+        return row;
     bool updates = row.omitted != 0 && !old.deleted && !row.deleted;
     if (row.omitted == SIM_ID && (updates || model->has_sequence))
         row.id = old.id;
@@ -394,7 +397,7 @@ static bool has_returned(const struct sim_query *query, struct sim_row row, stru
 {
     if (earlier.key >= 0 && (has_sequence || !earlier.deleted))
         return is_same(query, &row, &earlier);
-    return row.deleted && (!has_sequence || (int64_t)row.id == INT64_MIN);
+    return row.deleted == (has_sequence ? DELETE_SIGN_ABSENT : 1);
 }
 
 void sim_check_revert(struct sim_check *check, table_id table, version_t version)

@@ -44,8 +44,8 @@ enum {
 
 struct sim_row {
     int32_t key;
-    bool deleted;
-    uint64_t id; /* distinguishes all rows, and determines the filler's bytes */
+    uint8_t deleted; /* the delete sign */
+    uint64_t id;     /* distinguishes all rows, and determines the filler's bytes */
     uint32_t filler_bytes;
     int64_t extra;
     version_t version; /* read back only by the change feed */
