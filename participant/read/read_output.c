@@ -61,9 +61,10 @@ static int add_arrow_rows(struct output *out, const struct vector *columns, uint
     for (uint32_t row = 0; row < rows && err == 0; row++)
         if (!out->request->for_backup || columns[sign].fixed[row] != DELETE_SIGN_ABSENT)
             kept[count++] = row;
-    for (uint32_t i = 0; i < column_count && count > 0 && err == 0; i++) {
+    for (uint32_t i = 0; copy != NULL && i < column_count; i++) {
         vector_init(&copy[i], columns[i].type);
-        err = vector_gather(&copy[i], &columns[i], kept, count);
+        if (count > 0 && err == 0)
+            err = vector_gather(&copy[i], &columns[i], kept, count);
     }
     for (uint32_t row = 0; row < count && err == 0; row++)
         copy[sign].fixed[row] = copy[sign].fixed[row] != 0;

@@ -339,6 +339,12 @@ def test_dropped_tables_reverts_and_replication(cluster):
     c.commit(txn)
     c.wait_load_state("both", "VISIBLE")
     c.sql("DROP TABLE d.gone")
+    # Its only row is the tombstone of a revert, which a backup leaves out.
+    c.sql(
+        'CREATE TABLE d.seq (k INT, s INT) UNIQUE KEY(k) PROPERTIES ("function_column.sequence_col" = "s")'
+    )
+    c.load_ok("seq", "1\t9\n")
+    c.sql("REVERT TABLE d.seq VERSION 1")
     c.sql("CREATE TABLE d.grows (k INT)")
     c.sql('ALTER TABLE d.keys SET ("replication_num" = "2")')
 
@@ -349,6 +355,8 @@ def test_dropped_tables_reverts_and_replication(cluster):
     backup(c.address(), "create", f"{folder}2", "-D", "e")
     backup(c.address(), "restore", f"{folder}2", "-D", "f")
     for db in "ef":
+        c.load_ok("seq", "1\t1\n", db=db)
+        assert c.scan("seq", db=db) == [["1", "1"]]
         c.create_table("gone", "k INT, v INT", db=db)
         for label in "gone-good", "both":
             response = c.load("gone", "1\t1\n", {"label": label}, db)
