@@ -66,6 +66,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     message->disk_reserve_bytes = core->heartbeat.disk_reserve_bytes;
     message->seen = store_log_point(core->store);
     message->alarms = atomic_load(&core->heartbeat.alarms);
+    strcpy(message->program_version, TIDEGATE_VERSION);
     if (err == 0)
         compactor_report(core->compactor, message);
     indexer_report(core->indexer, message);

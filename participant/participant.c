@@ -179,6 +179,7 @@ static void open_api(struct participant *p)
     p->api.load = &p->load;
     p->api.coordinators = core->coordinators;
     p->api.loop = p->loop;
+    p->api.history = &core->load_history;
     p->api.tablets = core->tablets;
     p->api.scrubber = core->scrubber;
     p->api.rowsets = api_rowsets_open(p->loop, core->store);

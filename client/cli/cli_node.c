@@ -32,6 +32,8 @@ static void print_node(const struct json_value *node, int address_width)
            (const char *)zone.data);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
+    if (json_value_bool(json_value_get(node, "disk_full")))
+        printf("  disk full: stores no loads");
     if (error.len > 0)
         printf("  receives no new replicas: %.*s", (int)error.len, (const char *)error.data);
     putchar('\n');

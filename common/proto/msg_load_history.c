@@ -11,11 +11,11 @@ static uint64_t lower_bound(uint32_t bucket)
     return bucket < 4 ? bucket : (uint64_t)(4 + bucket % 4) << (bucket / 4 - 1);
 }
 
-void load_interval_add_latency(struct load_interval *interval, uint64_t ms)
+void load_interval_add_latency(struct load_interval *interval, uint64_t latency)
 {
     uint32_t bucket = 0;
 
-    while (bucket + 1 < LOAD_LATENCY_BUCKETS && lower_bound(bucket + 1) <= ms)
+    while (bucket + 1 < LOAD_LATENCY_BUCKETS && lower_bound(bucket + 1) <= latency)
         bucket++;
     interval->latency[bucket]++;
     interval->bucket_count = MAX(interval->bucket_count, bucket + 1);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_LOAD_STATS and MSG_LOAD_ERRORS: what a participant remembers of its recent loads. */
+/* MSG_LOAD_STATS and MSG_LOAD_ERRORS: what a participant remembers of its recent loads and reads. */
 #ifndef TG_COMMON_PROTO_MSG_LOAD_HISTORY_H
 #define TG_COMMON_PROTO_MSG_LOAD_HISTORY_H
 
@@ -10,11 +10,12 @@
 enum {
     LOAD_INTERVAL_US = 10 * 1000 * 1000,
     LOAD_INTERVALS = 361,       /* an hour, and the interval in progress */
-    LOAD_LATENCY_BUCKETS = 112, /* up to six days */
+    LOAD_LATENCY_BUCKETS = 112, /* up to six days for loads, and nine minutes for reads */
     LOAD_ERRORS_MAX = 256
 };
 
-/* The loads that ended within one interval. */
+/* The loads that ended within one interval, with their latency in milliseconds. Or the reads, with theirs
+ * in microseconds, and without rows and bytes. */
 #define LOAD_INTERVAL_FIELDS(F)                                                    \
     F(UINT(uint64_t), number) /* wall clock time divided by LOAD_INTERVAL_US */    \
     F(UINT(uint64_t), succeeded)                                                   \
@@ -25,14 +26,15 @@ enum {
     F(ARRAY(UINT(uint32_t), bucket_count, LOAD_LATENCY_BUCKETS), latency)
 RECORD_DECLARE(load_interval, LOAD_INTERVAL_FIELDS);
 
-void load_interval_add_latency(struct load_interval *interval, uint64_t ms);
+void load_interval_add_latency(struct load_interval *interval, uint64_t latency);
 void load_interval_merge(struct load_interval *sum, const struct load_interval *part);
-/* A percentile of the latency in milliseconds, within 12.5 %; 0 if there are no loads. */
+/* A percentile of the latency, within 12.5 %; 0 if nothing succeeded. */
 uint64_t load_interval_percentile(const struct load_interval *interval, unsigned percent);
 
 /* In any order. May include empty and outdated intervals. */
-#define MSG_LOAD_STATS_REPLY_FIELDS(F) \
-    F(LIST(RECORD(load_interval), count, LOAD_INTERVALS), intervals)
+#define MSG_LOAD_STATS_REPLY_FIELDS(F)                               \
+    F(LIST(RECORD(load_interval), count, LOAD_INTERVALS), intervals) \
+    F(ADDED(LIST(RECORD(load_interval), read_count, LOAD_INTERVALS)), reads)
 MESSAGE_DECLARE(msg_load_stats_reply, MSG_LOAD_STATS_REPLY_FIELDS);
 
 /* A load that failed or filtered rows. */

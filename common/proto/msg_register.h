@@ -9,7 +9,7 @@
 #include "common/proto/msg_retention.h"
 #include "common/types/ids.h"
 
-enum { UUID_BYTES = 37 };
+enum { UUID_BYTES = 37, PROGRAM_VERSION_BYTES = 32 };
 
 /* The highest feature level that this build understands. See docs/operate/upgrading.md. */
 enum { FEATURE_LEVEL_MAX = 2 };
@@ -90,7 +90,8 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
     F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
     F(ADDED(UINT(uint32_t)), alarms) /* see common/base/vitals.h */                       \
-    F(ADDED(RECORD(log_point)), seen)
+    F(ADDED(RECORD(log_point)), seen)                                                     \
+    F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \

@@ -47,6 +47,7 @@ static void print_coordinator(const struct dispatch_peer *peer, const struct sta
         json_member_str(out, "cluster_uuid", probe->status.cluster_uuid);
         json_member_bool(out, "disk_full", probe->status.disk != STATUS_DISK_OK);
         json_member_uint(out, "disk_free_bytes", probe->status.disk_free_bytes);
+        json_member_str(out, "version", probe->status.program_version);
     }
     json_writer_object_end(out);
 }

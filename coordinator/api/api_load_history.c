@@ -27,8 +27,11 @@ struct history_call {
     struct api_request *request;
     void (*print)(const struct history_call *call, struct json_writer *out);
 
+    node_id only; /* 0 asks all participants */
+
     uint64_t first_interval;
-    struct load_interval *intervals; /* LOAD_INTERVALS sums, oldest first */
+    struct load_interval
+        *intervals; /* LOAD_INTERVALS sums of loads, oldest first; then those of reads */
     struct error_filter filter;
     struct buf errors; /* of struct load_error, newest first */
 };
@@ -69,10 +72,21 @@ static void start(const struct history_call *initial)
     *call = *initial;
     call->fan_out.done = finish;
     api_request_ref(call->request);
-    fan_out_start(&call->fan_out, call->request->frontend, slice_of(NULL, 0), 0);
+    fan_out_start(&call->fan_out, call->request->frontend, slice_of(NULL, 0), call->only);
 }
 
 /* ---- _load_stats ---- */
+
+static void merge_intervals(struct load_interval *sums, uint64_t first,
+                            const struct load_interval *parts, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        uint64_t index = parts[i].number - first; /* wraps if older */
+
+        if (index < LOAD_INTERVALS)
+            load_interval_merge(&sums[index], &parts[i]);
+    }
+}
 
 static int add_stats(struct fan_out *fan_out, node_id node, struct slice header)
 {
@@ -81,12 +95,9 @@ static int add_stats(struct fan_out *fan_out, node_id node, struct slice header)
     int err = msg_load_stats_reply_decode(header, &reply);
 
     (void)node;
-    for (uint32_t i = 0; i < reply.count; i++) {
-        uint64_t index = reply.intervals[i].number - call->first_interval; /* wraps if older */
-
-        if (index < LOAD_INTERVALS)
-            load_interval_merge(&call->intervals[index], &reply.intervals[i]);
-    }
+    merge_intervals(call->intervals, call->first_interval, reply.intervals, reply.count);
+    merge_intervals(call->intervals + LOAD_INTERVALS, call->first_interval, reply.reads,
+                    reply.read_count);
     msg_load_stats_reply_close(&reply);
     return err;
 }
@@ -107,6 +118,7 @@ static void print_stats(const struct history_call *call, struct json_writer *out
     json_member_array(out, "intervals");
     for (uint32_t i = 0; i < LOAD_INTERVALS; i++) {
         const struct load_interval *interval = &call->intervals[i];
+        const struct load_interval *reads = interval + LOAD_INTERVALS;
 
         json_writer_object(out);
         json_member_uint(out, "start_us", (call->first_interval + i) * LOAD_INTERVAL_US);
@@ -116,6 +128,10 @@ static void print_stats(const struct history_call *call, struct json_writer *out
         json_member_uint(out, "bytes", interval->bytes);
         print_percentile(interval, "p50_ms", 50, out);
         print_percentile(interval, "p99_ms", 99, out);
+        json_member_uint(out, "reads_succeeded", reads->succeeded);
+        json_member_uint(out, "reads_failed", reads->failed);
+        print_percentile(reads, "read_p50_us", 50, out);
+        print_percentile(reads, "read_p99_us", 99, out);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
@@ -129,12 +145,13 @@ void api_load_stats(void *ctx, struct http_exchange *exchange, const struct http
                                 .print = print_stats};
 
     (void)params;
+    call.only = (node_id)http_query_uint(&request->query, "participant", 1, UINT32_MAX, 0);
     if (!api_request_check_params(request))
         return;
     call.first_interval =
         clock_wall_us(request->frontend->link->dispatch->clock) / LOAD_INTERVAL_US -
         (LOAD_INTERVALS - 1);
-    call.intervals = tg_must_calloc(LOAD_INTERVALS, sizeof *call.intervals);
+    call.intervals = tg_must_calloc(2 * (size_t)LOAD_INTERVALS, sizeof *call.intervals);
     start(&call);
 }
 

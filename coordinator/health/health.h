@@ -37,8 +37,9 @@ struct health_node {
     uint64_t disk_total_bytes;
     uint64_t disk_reserve_bytes; /* 0 if it does not say */
     uint32_t alarms;
-    uint64_t excluded_until_ms; /* receives no new replicas until then */
-    uint64_t exclusion_ms;      /* length of the last exclusion; 0 after a successful repair */
+    char program_version[PROGRAM_VERSION_BYTES]; /* "" if it does not say */
+    uint64_t excluded_until_ms;                  /* receives no new replicas until then */
+    uint64_t exclusion_ms; /* length of the last exclusion; 0 after a successful repair */
     char exclusion_reason[HEALTH_REASON_BYTES];
     struct corrupt_version *corrupt; /* reported corruption, until it is taken; owned */
     uint32_t corrupt_count;

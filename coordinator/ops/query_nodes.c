@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/health/table_health.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/move.h"
 
@@ -63,7 +64,7 @@ static const char *state_name(const struct participant_info *participant, uint64
 }
 
 static void print_node(const struct query_call *call, const struct participant_info *participant,
-                       const struct node_counts *node_counts, struct json_writer *out)
+                       const struct node_counts *node_counts, bool is_full, struct json_writer *out)
 {
     const struct health_node *health = health_find(call->context.health, participant->node);
 
@@ -90,6 +91,8 @@ static void print_node(const struct query_call *call, const struct participant_i
     json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
     json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
     json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
+    json_member_str(out, "version", health != NULL ? health->program_version : "");
+    json_member_bool(out, "disk_full", is_full);
     const char *error =
         health_target_error(call->context.health, participant->node, query_now_ms(call));
     json_writer_key(out, "placement_error");
@@ -103,6 +106,8 @@ static void print_node(const struct query_call *call, const struct participant_i
 int op_nodes(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
+    const struct participant_sets sets =
+        participant_sets_of(call->context.health, &state->participants, query_now_ms(call));
     struct node_counts by_node[NODES_MAX] = {{0}};
     struct tablet_counts counts = {0};
 
@@ -111,7 +116,7 @@ int op_nodes(const struct query_call *call, struct json_writer *out, struct tg_e
     json_writer_object(out);
     json_member_array(out, "nodes");
     for (uint32_t i = 0; i < state->participants.count; i++)
-        print_node(call, &state->participants.list[i], &by_node[i], out);
+        print_node(call, &state->participants.list[i], &by_node[i], (sets.full >> i & 1) != 0, out);
     json_writer_array_end(out);
     json_member_uint(out, "tablets_moving", counts.moving);
     json_writer_key(out, "moves_wait_for_txn");

@@ -58,6 +58,7 @@ static void print_table(const struct query_call *call, const struct database *db
     json_member_uint(out, "replication", table->replication);
     print_replicas(call, table, out);
     json_member_uint(out, "tablets_without_quorum", health.without_quorum.tablets);
+    json_member_uint(out, "tablets_degraded", health.under_replicated.tablets);
     json_member_uint(out, "tablets_unreadable", health.unreadable.tablets);
     json_writer_object_end(out);
 }

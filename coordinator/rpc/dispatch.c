@@ -77,6 +77,7 @@ static void handle_status(struct dispatch_request *request)
     reply->disk_free_bytes = dispatch->disk_free_bytes;
     reply->log_check = (uint8_t)dispatch->consensus->log_check;
     reply->alarms = dispatch->alarms;
+    strcpy(reply->program_version, TIDEGATE_VERSION);
     reply->feature_level = dispatch->feature_level;
     reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);

@@ -326,8 +326,10 @@ paths:
     get:
       operationId: getLoadStats
       tags: [Loads]
-      summary: Get the load rate and latency of the last hour
+      summary: Get the rate and latency of loads and reads in the last hour
       x-requires: [ADMIN_PRIV]
+      parameters:
+        - {name: participant, in: query, description: Only those that it received, schema: {type: integer, format: int64}}
       responses:
         '200':
           description: Success if `code` is 0
@@ -2513,6 +2515,7 @@ components:
         replicas_offline: {type: integer, format: int64}
         tablets_low: {type: integer, format: int64, description: Under-replicated}
         tablets_without_quorum: {type: integer, format: int64, description: Their loads fail}
+        tablets_degraded: {type: integer, format: int64, description: 'With a quorum, but a replica is down, full or lagging'}
         tablets_unreadable: {type: integer, format: int64}
         tablets_changing: {type: integer, format: int64, description: Yet to follow a change of replication_num}
     Replication:
@@ -2552,7 +2555,7 @@ components:
           description: Oldest first; the last is in progress
         missing_participants: {type: array, items: {type: integer, format: int64}}
     LoadInterval:
-      description: The loads that ended in an interval. Sizes and latency are of successful ones.
+      description: The loads and reads that ended in an interval. Sizes and latency are of successful ones.
       type: object
       properties:
         start_us: {type: integer, format: int64}
@@ -2562,6 +2565,10 @@ components:
         bytes: {type: integer, format: int64}
         p50_ms: {type: [integer, 'null'], format: int64}
         p99_ms: {type: [integer, 'null'], format: int64}
+        reads_succeeded: {type: integer, format: int64, description: 'HTTP reads and SELECTs, without feeds and connectors'}
+        reads_failed: {type: integer, format: int64}
+        read_p50_us: {type: [integer, 'null'], format: int64}
+        read_p99_us: {type: [integer, 'null'], format: int64}
     LoadErrors:
       type: object
       properties:
@@ -2690,6 +2697,7 @@ components:
         cluster_uuid: {type: string}
         disk_full: {type: boolean, description: Below its reserve}
         disk_free_bytes: {type: integer, format: int64}
+        version: {type: string, description: Of the program; empty if it is 0.1.0 or unknown}
     LeaderStatus:
       description: Null without a leader
       type: [object, 'null']
@@ -2751,6 +2759,7 @@ components:
         http: {type: string}
         rpc: {type: string}
         zone: {type: string}
+        version: {type: string, description: Of the program; empty if it is 0.1.0 or unknown}
         feature_level: {type: integer, format: int64}
         alive: {type: boolean}
         silent_ms: {type: integer, format: int64}
@@ -2762,6 +2771,7 @@ components:
         live_loads: {type: integer, format: int64}
         disk_free_bytes: {type: integer, format: int64}
         disk_total_bytes: {type: integer, format: int64}
+        disk_full: {type: boolean, description: It has no space for loads}
         placement_error: {type: [string, 'null']}
     ParticipantState:
       type: object
@@ -2801,6 +2811,7 @@ components:
       type: object
       properties:
         tablet: {type: integer, format: int64}
+        db: {type: string}
         table: {type: string}
         in_recycle_bin: {type: boolean}
         partition: {type: string}

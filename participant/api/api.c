@@ -21,40 +21,35 @@ static void respond_buf(struct http_exchange *exchange, int status, struct buf *
     buf_close(body);
 }
 
+static void start_read(struct api *api, enum read_kind kind, struct http_exchange *exchange,
+                       const struct http_params *params)
+{
+    api_read(api->loop, api->read, api->login.guard, api->history, kind, exchange, params);
+}
+
 static void get_scan(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
-
-    api_read(api->loop, api->read, api->login.guard, READ_SCAN, exchange, params);
+    start_read(ctx, READ_SCAN, exchange, params);
 }
 
 static void get_get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
-
-    api_read(api->loop, api->read, api->login.guard, READ_GET, exchange, params);
+    start_read(ctx, READ_GET, exchange, params);
 }
 
 static void get_range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
-
-    api_read(api->loop, api->read, api->login.guard, READ_RANGE, exchange, params);
+    start_read(ctx, READ_RANGE, exchange, params);
 }
 
 static void get_changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
-
-    api_read(api->loop, api->read, api->login.guard,
-             params->count > 1 ? READ_CHANGES : READ_DB_CHANGES, exchange, params);
+    start_read(ctx, params->count > 1 ? READ_CHANGES : READ_DB_CHANGES, exchange, params);
 }
 
 static void get_history(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api *api = ctx;
-
-    api_read(api->loop, api->read, api->login.guard, READ_HISTORY, exchange, params);
+    start_read(ctx, READ_HISTORY, exchange, params);
 }
 
 static void post_plan(void *ctx, struct http_exchange *exchange, const struct http_params *params)

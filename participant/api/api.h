@@ -19,6 +19,7 @@ struct api {
     struct leader_client *coordinators;
     struct api_load *load;
     struct read_service *read;
+    struct load_history *history; /* may be NULL */
     struct connector_resources connectors;
     struct tablet_set *tablets;
     struct api_rowsets *rowsets;

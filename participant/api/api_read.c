@@ -159,7 +159,8 @@ static void on_done(void *data, int err, const char *message, struct buf *rest)
 }
 
 void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
-              enum read_kind kind, struct http_exchange *exchange, const struct http_params *params)
+              struct load_history *history, enum read_kind kind, struct http_exchange *exchange,
+              const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
     struct http_read *read = tg_must_malloc(sizeof *read);
@@ -178,7 +179,9 @@ void api_read(struct loop *loop, struct read_service *service, struct guard *gua
     }
     if (read->request.where.root != NULL)
         read->request.now_us = clock_wall_us(clock_system());
-    read->guard = kind == READ_CHANGES || kind == READ_DB_CHANGES ? guard : NULL;
+    const bool is_feed = kind == READ_CHANGES || kind == READ_DB_CHANGES;
+    read->guard = is_feed ? guard : NULL;
+    read_stream_record(read->stream, is_feed ? NULL : history);
     memcpy(read->user, params->user, sizeof read->user);
     read_stream_list(read->stream, guard_processes(guard), read->user, read->request.db,
                      api_respond_error);

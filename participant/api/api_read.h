@@ -12,10 +12,13 @@
 
 #define API_JSON "application/json;charset=utf-8"
 
+struct load_history;
+
 /* Handles an authenticated request, on the loop. params: database, table. Unless guard is NULL, a
- * feed checks the privilege again before it sends changes. */
+ * feed checks the privilege again before it sends changes. Other reads are recorded in history, unless
+ * that is NULL; the latency of a feed would include its wait for changes. */
 void api_read(struct loop *loop, struct read_service *service, struct guard *guard,
-              enum read_kind kind, struct http_exchange *exchange,
+              struct load_history *history, enum read_kind kind, struct http_exchange *exchange,
               const struct http_params *params);
 
 /* Responds with err's HTTP status and {"msg":title,"code":status,"data":message,"count":0}. */

@@ -11,7 +11,9 @@
 #include <utlist.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/cond.h"
+#include "participant/ingest/load_history.h"
 
 enum { HEADERS_BYTES = 1024, CONTENT_TYPE_BYTES = 64 };
 
@@ -39,6 +41,8 @@ struct read_stream {
     void (*respond)(struct http_exchange *exchange, int err, const char *message);
     bool responded; /* with a complete response */
     char user[NAME_BYTES], db[NAME_BYTES];
+    struct load_history *history; /* loop only; may be NULL */
+    uint64_t started_us;
     char headers[HEADERS_BYTES];
     char content_type[CONTENT_TYPE_BYTES];
     atomic_bool stop;
@@ -155,6 +159,12 @@ void read_stream_list(struct read_stream *s, struct process_list *list, const ch
     process_add(list, &s->process);
 }
 
+void read_stream_record(struct read_stream *stream, struct load_history *history)
+{
+    stream->history = history;
+    stream->started_us = clock_monotonic_us(clock_system());
+}
+
 const atomic_bool *read_stream_stop(const struct read_stream *stream)
 {
     return &stream->stop;
@@ -220,6 +230,10 @@ static void on_chunk(struct loop_call *post)
     const enum chunk_kind kind = chunk->kind;
 
     s->responded |= kind != CHUNK_TEXT;
+    if (kind != CHUNK_TEXT && s->exchange != NULL && s->history != NULL)
+        load_history_add_read(s->history, clock_wall_us(clock_system()),
+                              clock_monotonic_us(clock_system()) - s->started_us,
+                              kind == CHUNK_FAIL);
     if (s->exchange == NULL) {
         mark_sent(s, chunk->text.len);
     } else if (kind == CHUNK_FAIL) {

@@ -19,6 +19,7 @@ enum {
     READ_BLOCKED_MS = 100           /* a worker that waits this long counts as blocked */
 };
 
+struct load_history;
 struct read_stream;
 
 /* Takes over the exchange's on_close callback. Loop only. */
@@ -29,6 +30,8 @@ void read_stream_list(struct read_stream *stream, struct process_list *list, con
                       const char *db,
                       void (*respond)(struct http_exchange *exchange, int err,
                                       const char *message));
+/* Records the outcome and the time from now on, unless the client leaves first. Loop only. */
+void read_stream_record(struct read_stream *stream, struct load_history *history);
 /* Returns a flag that is set when the exchange closes. */
 const atomic_bool *read_stream_stop(const struct read_stream *stream);
 /* Calls `on_stop` on the loop if the flag is set before the stream has ended or failed. */

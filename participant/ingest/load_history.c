@@ -64,11 +64,19 @@ static void add_error(struct load_history *history, node_id node, uint64_t now_u
     COPY_TEXT(error->error_file, result->error_file);
 }
 
+static struct load_interval *interval_at(struct load_interval *ring, uint64_t now_us)
+{
+    const uint64_t number = now_us / LOAD_INTERVAL_US;
+    struct load_interval *interval = &ring[number % LOAD_INTERVALS];
+
+    if (interval->number != number)
+        *interval = (struct load_interval){.number = number};
+    return interval;
+}
+
 void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result)
 {
-    uint64_t number = now_us / LOAD_INTERVAL_US;
-    struct load_interval *interval = &history->intervals[number % LOAD_INTERVALS];
     bool failed = result->status == LOAD_FAIL || result->status == LOAD_UNKNOWN;
 
     if (request->system || request->copy != NULL)
@@ -79,8 +87,7 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
     load_metrics_add(result);
     if (result->status == LOAD_LABEL_EXISTS)
         return;
-    if (interval->number != number)
-        *interval = (struct load_interval){.number = number};
+    struct load_interval *interval = interval_at(history->intervals, now_us);
     if (failed) {
         interval->failed++;
     } else {
@@ -93,9 +100,25 @@ void load_history_add(struct load_history *history, node_id node, uint64_t now_u
         add_error(history, node, now_us, request, result);
 }
 
+void load_history_add_read(struct load_history *history, uint64_t now_us, uint64_t latency_us,
+                           bool failed)
+{
+    struct load_interval *interval = interval_at(history->reads, now_us);
+
+    if (failed) {
+        interval->failed++;
+    } else {
+        interval->succeeded++;
+        load_interval_add_latency(interval, latency_us);
+    }
+}
+
 void load_history_encode(struct load_history *history, uint16_t type, struct buf *out)
 {
-    struct msg_load_stats_reply stats = {.count = LOAD_INTERVALS, .intervals = history->intervals};
+    struct msg_load_stats_reply stats = {.count = LOAD_INTERVALS,
+                                         .intervals = history->intervals,
+                                         .read_count = LOAD_INTERVALS,
+                                         .reads = history->reads};
     struct msg_load_errors_reply errors = {
         .count = (uint32_t)MIN(history->error_count, LOAD_ERRORS_MAX), .errors = history->errors};
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The recent loads of this node, in memory: an hour of statistics, and the last loads that failed or
- * filtered rows. Coordinators combine those of all nodes on request. Not thread-safe. */
+/* The recent work of this node, in memory: an hour of statistics of loads and reads, and the last loads that
+ * failed or filtered rows. Coordinators combine those of all nodes on request. Not thread-safe. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
 #define TG_PARTICIPANT_INGEST_LOAD_HISTORY_H
 
@@ -9,9 +9,10 @@
 struct load_request;
 struct load_result;
 
-/* Two ring buffers. Zeroed is empty. */
+/* Three ring buffers. Zeroed is empty. */
 struct load_history {
     struct load_interval intervals[LOAD_INTERVALS];
+    struct load_interval reads[LOAD_INTERVALS];
     struct load_error errors[LOAD_ERRORS_MAX];
     uint64_t error_count; /* including overwritten ones */
     uint64_t last_error_us;
@@ -21,6 +22,9 @@ struct load_history {
  * One that was refused for its label, which is how a retry normally ends, counts only in the metrics. */
 void load_history_add(struct load_history *history, node_id node, uint64_t now_us,
                       const struct load_request *request, const struct load_result *result);
+/* Records a read or SELECT that ended at the wall clock time now_us. */
+void load_history_add_read(struct load_history *history, uint64_t now_us, uint64_t latency_us,
+                           bool failed);
 /* Appends the reply to MSG_LOAD_STATS or MSG_LOAD_ERRORS. */
 void load_history_encode(struct load_history *history, uint16_t type, struct buf *out);
 

@@ -223,6 +223,8 @@ static void execute(void *data)
     if (err == 0 && !work->express && work->sink.drain != NULL)
         err = work->sink.drain(work->sink.data);
     read_memory_end(memory, err, &msg);
+    if (err == TG_UNREACHABLE && !work->request->of_database)
+        tg_wrap(&msg, err, "cannot read table %s.%s", work->request->db, work->request->table);
     if (overflow || (work->express && err == TG_NOMEM))
         enqueue(work, execute);
     else

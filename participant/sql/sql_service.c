@@ -9,6 +9,7 @@
 #include "common/base/fair_share.h"
 #include "common/base/metrics.h"
 #include "common/select/result_encoder.h"
+#include "participant/ingest/load_history.h"
 #include "participant/sql/revert_call.h"
 #include "participant/sql/sql_cursor.h"
 #include "participant/sql/sql_write.h"
@@ -27,9 +28,11 @@ struct rpc_cursor {
     struct sql_service *service;
     struct msg_sql_open open;
     size_t open_bytes; /* charged for it while it is queued */
+    uint64_t opened_us;
     /* The worker's, except while it waits and after it has finished. */
     struct result_encoder encoder;
     struct msg_sql_reply last;
+    bool is_query;
     /* The loop's. */
     bool has_sent_columns;
     struct rpc_request *fetch;
@@ -100,6 +103,7 @@ static bool send_output(struct sql_cursor *base, bool is_last)
 static void destroy(struct sql_cursor *base)
 {
     struct rpc_cursor *c = (struct rpc_cursor *)base;
+    const struct load_context *loads = base->work.node->loads;
     const int err = base->work.ctx.err;
     const struct metric_label label = {"status", err == 0             ? "success"
                                                  : err == TG_CANCELED ? "canceled"
@@ -108,6 +112,9 @@ static void destroy(struct sql_cursor *base)
     metric_add(metric_counter("tidegate_sql_statements_total",
                               "finished SELECT, INSERT and DELETE statements", &label, 1),
                1);
+    if (c->is_query && err != TG_CANCELED && loads->history != NULL)
+        load_history_add_read(loads->history, clock_wall_us(loads->clock),
+                              clock_monotonic_us(loads->clock) - c->opened_us, err != 0);
     (void)charge_text(c, base->work.node->memory, 0);
     result_encoder_close(&c->encoder);
     msg_sql_open_close(&c->open);
@@ -165,7 +172,8 @@ static void run_statement(struct sql_cursor *base)
         sql_work_parse(&c->base.work, buf_slice(&c->open.text), &statement)) {
         if (statement.kind == DML_INSERT)
             ctx->env.random = random_system();
-        if (statement.kind == DML_SELECT)
+        c->is_query = statement.kind == DML_SELECT;
+        if (c->is_query)
             run_query(c, &statement);
         else
             sql_write(&c->base.work, &statement, c->open.id, &c->last);
@@ -182,6 +190,7 @@ static int open_cursor(struct sql_service *service, struct slice header, struct 
     struct rpc_cursor *c = tg_must_calloc(1, sizeof *c);
 
     c->service = service;
+    c->opened_us = clock_monotonic_us(service->node.loads->clock);
     c->encoder =
         (struct result_encoder){.ctx = &c->base.work.ctx, .flush = hand_over_chunk, .data = c};
     c->timer = loop_timer_open(service->node.loop, on_timer, c);

@@ -105,6 +105,8 @@ static void scan_table(void *data, const struct dml_scan *scan)
         read_memory_begin(reader, fair_share_user(ctx->session->user), ctx->stop, true);
     int err = read_output_run(reader, &request, point, &sink, &no_text, NULL, &msg);
     read_memory_end(memory, err, &msg);
+    if (err == TG_UNREACHABLE)
+        tg_wrap(&msg, err, "cannot read table %s.%s", table->db, table->name);
     if (err != 0 && !s.has_enough)
         dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
     buf_close(&no_text);
@@ -162,6 +164,8 @@ static bool open_table(struct sql_work *work, const struct dml_table_name *name,
     const struct sql_session *session = work->ctx.session;
 
     *table = (struct sql_table){.work = work};
+    memcpy(table->db, name->db, sizeof table->db);
+    memcpy(table->name, name->table, sizeof table->name);
     memcpy(request.db, name->db, sizeof request.db);
     memcpy(request.table, name->table, sizeof request.table);
     request.where.root = where;

@@ -41,6 +41,7 @@ bool sql_work_pin(struct sql_work *work, const struct read_request *request,
 /* One version of a table. It must not move, and may be closed while all zero. */
 struct sql_table {
     struct sql_work *work;
+    char db[NAME_BYTES], name[NAME_BYTES];
     struct read_snapshot snapshot;
     struct dml_column *columns;
     const bool *only_tablets; /* as in a read_request */

@@ -31,6 +31,19 @@ def test_loads_of_all_participants(cluster):
     intervals = c.status("/api/_load_stats")["intervals"]
     totals = [sum(i[name] for i in intervals) for name in ("succeeded", "failed", "rows", "bytes")]
     assert totals == [2, 2, 3, 8]
+
+    def reads(query=""):
+        intervals = c.status(f"/api/_load_stats{query}")["intervals"]
+        assert all((i["reads_succeeded"] > 0) == bool(i["read_p99_us"]) for i in intervals)
+        return [sum(i[name] for i in intervals) for name in ("reads_succeeded", "reads_failed")]
+
+    for route in "_scan", "_scan?version=99", "_changes?after=0":
+        tide.request(first, "GET", f"/api/d/t/{route}")
+    assert [reads("?participant=1"), reads("?participant=2")] == [[1, 1], [0, 0]]
+    c.sql("INSERT INTO d.t VALUES (6)")
+    c.sql("SELECT * FROM d.t")
+    tide.wait_until("only the SELECT is counted", lambda: reads() == [2, 1])
+
     loads = c.status("/api/_load_errors")["loads"]
     assert [load["label"] for load in loads] == ["header", "rows", "partly"]
     (load,) = c.status(f"/api/_load_errors?txn={txn}")["loads"]
@@ -44,6 +57,21 @@ def test_loads_of_all_participants(cluster):
     tide.wait_until("all replicas have reported", has_size)
     c.participants[1].kill()
     assert c.status("/api/_load_errors") == {"loads": [load], "missing_participants": [2]}
+
+
+def test_a_read_without_a_replica_names_the_table(cluster):
+    c = cluster(participants=2)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT NOT NULL", buckets=8, replicas=1)
+    c.load_ok("t", "".join(f"{k}\n" for k in range(100)))
+    c.wait_published()
+    c.participants[1].kill()
+    error = tide.request(c.participants[0].http, "GET", "/api/d/t/_scan").json()["data"]
+    assert "table d.t" in error and "participant 2" in error
+    tide.wait_until(
+        "participant 1 runs the SELECT",
+        lambda: "table d.t" in c.sql("SELECT sum(k) FROM d.t", fails=True),
+    )
 
 
 def test_lists_follow_the_grants(cluster):

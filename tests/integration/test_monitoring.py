@@ -84,6 +84,7 @@ def test_status_follows_the_cluster(cluster):
         outage = ("failing", "partial"), "tables_without_quorum"
         tide.wait_until("the causes are named", lambda: nodes(wait_status(*outage)) == expected)
         assert tables(wait_status(*outage)) == {"t", "secret"}
+        assert re.search(rf"{third.http} .*disk full", command("node", "list"))
         login = "--user", "u", "--password", "password"
         assert tables(wait_status(("failing", "working"), outage[1], *login)) == {"t"}
         tide.wait_until("SQL agrees", lambda: outage[1] in str(c.sql("SHOW CLUSTER STATUS")))

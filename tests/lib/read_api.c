@@ -97,28 +97,28 @@ static void scan(void *ctx, struct http_exchange *exchange, const struct http_pa
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, NULL, READ_SCAN, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, NULL, READ_SCAN, exchange, params);
 }
 
 static void get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, NULL, READ_GET, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, NULL, READ_GET, exchange, params);
 }
 
 static void range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, NULL, READ_RANGE, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, NULL, READ_RANGE, exchange, params);
 }
 
 static void changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct read_api *api = ctx;
 
-    api_read(api->thread.loop, api->api, NULL, READ_CHANGES, exchange, params);
+    api_read(api->thread.loop, api->api, NULL, NULL, READ_CHANGES, exchange, params);
 }
 
 static void on_request(void *ctx, struct http_exchange *exchange)
