@@ -24,7 +24,7 @@ static void print_tablet(const struct database *db, const struct table *table,
 {
     json_writer_object(out);
     json_member_uint(out, "tablet", tablet->id);
-    json_member_str(out, "db", db != NULL ? db->name : "");
+    json_member_str(out, "db", db->name);
     json_member_str(out, "table", table->name);
     if (table->in_recycle_bin)
         json_member_bool(out, "in_recycle_bin", true);
@@ -77,7 +77,7 @@ int op_replicas(const struct query_call *call, struct json_writer *out, struct t
             continue;
         for (uint32_t i = 0; i < table->tablet_count; i++)
             if (count++ < QUERY_ROWS_MAX)
-                print_tablet(catalog_database_by_id(catalog, table->db), table, table->tablets[i],
+                print_tablet(catalog_stored_database(catalog, table->db), table, table->tablets[i],
                              out);
         err = query_check_size(out->out, msg);
     }

@@ -103,6 +103,20 @@ def refresh_until(page, what, condition=None):
     tide.wait_until(what, refreshed, every=0.3)
 
 
+def fits_a_phone(page):
+    """Nothing is beyond the edges, not even inside a box that scrolls or clips."""
+    size = page.viewport_size
+    page.set_viewport_size({"width": 390, "height": 844})
+    outside = """all => all.filter(e => {
+        const box = e.getBoundingClientRect()
+        return box.width > 0 && (box.left < 0 || box.right > 390)
+    }).map(e => e.outerHTML.slice(0, 80))"""
+    # Charts follow the size of the window only later, so their canvases are left out.
+    elements = page.locator("body *:not(canvas)")
+    assert elements.evaluate_all(outside) == [], page.url
+    page.set_viewport_size(size)
+
+
 def undo_all(page):
     click(page, "Undo…", "button")
     click(page, "Undo all later versions too…", "button")
@@ -142,7 +156,8 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     plotted = (
         "cs => cs.filter(c => Chart.getChart(c).data.datasets[0].data.some(p => p.y > 0)).length"
     )
-    refresh_until(page, "charts", lambda: page.locator("canvas").evaluate_all(plotted) == 3)
+    refresh_until(page, "charts", lambda: page.locator("canvas").evaluate_all(plotted) == 5)
+    fits_a_phone(page)
 
     for name in ("Tables", "demo.orders", "price-update"):
         click(page, name)
@@ -150,6 +165,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     sees(page, "5.05 → 505.00")
     if path := os.environ.get("CONSOLE_SCREENSHOT"):
         page.screenshot(path=path, full_page=True)
+    fits_a_phone(page)
     undo_all(page)
     sees(page, "This also undoes 1 later version.")
     command = page.inner_text("dialog pre").split()
@@ -175,6 +191,7 @@ def test_undo_the_bad_load_of_the_playground(cluster, console):
     for node in c.coordinators[1:]:
         node.kill()
     refresh_until(page, "No coordinator leads")
+    fits_a_phone(page)
 
 
 def test_values_are_exact_and_inert(c, console):
@@ -225,15 +242,18 @@ def test_timeline_pages_links_and_bars(c, console):
     outer = c.load_ok("t", "0\tslow\n", {"label": "outer", "two_phase_commit": "true"})["TxnId"]
     c.load_ok("t", "".join(f"{k}\tv\n" for k in range(1, 151)), {"label": "inner"})
     c.commit(outer)
-    for version in range(3, 24):
+    for version in range(3, 54):
         c.load_ok("t", f"1\tv{version}\n", {"label": f"load_{version}"})
 
-    page = console(c, "#/tables/d/t")
+    page = console(c, "#/tables/d/t?action=deltacommit")
     versions = page.locator(".selectable td:first-child")
-    for newest in (23, 13):
-        expect(versions).to_have_text([str(newest - i) for i in range(10)])
-        click(page, "Older")
+    for newest, step in (53, "Older"), (28, "Older"), (3, "Newer"), (28, "Newer"), (53, "100"):
+        expect(versions).to_have_text([str(v) for v in range(newest, 0, -1)][:25])
+        click(page, step)
+    expect(versions).to_have_count(53)
+    page.goto("/ui#/tables/d/t?version=3")
     expect(versions).to_have_text(["3", "2", "1"])
+    sees(page, "Version 3")
     edges = "bars => bars.map(b => [b.style.marginLeft, b.style.width].map(parseFloat))"
     after, outer, inner = [(x, x + w) for x, w in page.locator(".bar").evaluate_all(edges)]
     assert outer[0] < inner[0] < inner[1] < outer[1] < after[0]
@@ -249,8 +269,8 @@ def test_timeline_pages_links_and_bars(c, console):
     enter(page, "Go to version", "7")
     sees(page, "v6 → v7")
     expect(page.locator("tr[aria-current]")).to_contain_text("load_7")
-    enter(page, "Label contains", "d_2")
-    expect(versions).to_have_text(["23", "22", "21", "20"])
+    enter(page, "Label contains", "d_5")
+    expect(versions).to_have_text(["53", "52", "51", "50", "5"])
     enter(page, "Go to time", "2001-02-03")
     sees(page, "Nothing matches")
     enter(page, "Go to version", "99")
@@ -258,8 +278,8 @@ def test_timeline_pages_links_and_bars(c, console):
     c.sql("ALTER TABLE d.t RENAME COLUMN v w")
     c.sql("TRUNCATE TABLE d.t")
     for version, column, text in (
-        ("24", "", "No difference"),
-        ("25", "w", "100 deleted"),
+        ("54", "", "No difference"),
+        ("55", "w", "100 deleted"),
         ("8", "v", "v8"),
     ):
         enter(page, "Go to version", version)
@@ -306,6 +326,11 @@ def test_empty_pages_and_an_outage(c, console):
         "tables/d/t/schema": "k key",
         "tables/d/t/partitions": "Buckets",
         "tables/d/t/replicas": "1: healthy",
+        "recycle-bin": "Nothing to recover",
+        "sql": "No statements yet",
+        "events?by=nobody": "No events",
+        "overview/coordinator/1": "Leader",
+        "overview/participant/9": "There is no participant 9",
         "nowhere": "No such page",
         "%ff": "Could not open this page",
         "tables?q=zebra": "Nothing matches",
@@ -313,11 +338,139 @@ def test_empty_pages_and_an_outage(c, console):
     }.items():
         page.goto(f"/ui#/{fragment}")
         sees(page, text)
+        fits_a_phone(page)
     c.coordinators[0].kill()
     refresh_until(page, "No response from")
     expect(page.locator(".card .stale")).to_contain_text("d.t")
     c.coordinators[0].start()
     refresh_until(page, "the error is gone", lambda: page.get_by_role("alert").count() == 0)
+
+
+def test_newer_continues_from_any_version(c, console):
+    for _ in range(130):  # more than one search lists
+        c.load_ok("t", "1\tv\n")
+    page = console(c, "#/tables/d/t?version=2&action=deltacommit")
+    sees(page, "Version 2")
+    click(page, "Newer")
+    versions = page.locator(".selectable td:first-child")
+    expect(versions).to_have_text([str(v) for v in range(27, 2, -1)])
+
+
+def test_tables_and_nodes_in_an_outage(cluster, console):
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("three", "k INT", replicas=3)
+    c.create_table("two", "k INT", buckets=3, replicas=2)
+    c.load_ok("three", "1\n2\n")
+    page = console(c)
+    version = tide.run("tidegate", "--version").split()[1]
+    expect(page.get_by_role("cell", name=version, exact=True)).to_have_count(4)
+
+    c.participants[2].kill()
+    refresh_until(page, "participant_down")
+    click(page, "Participant 3")
+    expect(page.get_by_label("State")).to_contain_text("Down")
+    expect(page.get_by_label("Status", exact=True)).to_contain_text("tidegate node drop 3")
+    expect(page.get_by_label("Tables")).to_contain_text("d.three")
+    fits_a_phone(page)
+
+    click(page, "Tables")
+    names = page.locator("td a")
+    expect(page.locator("td .bad")).to_have_text(["No quorum: loads fail"])
+    expect(page.locator("td .warn")).to_have_text(["Works, 1 replica offline"])
+    expect(names).to_have_text(["d.two", "d.three"])
+    page.get_by_role("link", name="Rows loaded").focus()
+    for order in ["d.three", "d.two"], ["d.two", "d.three"]:
+        page.keyboard.press("Enter")
+        expect(names).to_have_text(order)
+    click(page, "Degraded 1")
+    expect(names).to_have_text(["d.three"])
+    fits_a_phone(page)
+
+
+def test_recycle_bin_events_and_users(c, console):
+    c.load_ok("t", "1\told\n")
+    for _ in range(2):
+        c.sql("DROP TABLE d.t")
+        c.create_table("t", "k INT")
+    c.sql("CREATE USER ann IDENTIFIED BY 'pw'")
+    c.sql("GRANT LOAD_PRIV, SELECT_PRIV ON d.t TO ann")
+    page = console(c, "#/recycle-bin")
+    rows = page.locator("tbody tr")
+    expect(rows).to_have_count(2)
+    fits_a_phone(page)
+
+    rows.last.get_by_text("Recover…").press("Enter")
+    page.keyboard.press("Enter")
+    expect(page.get_by_role("alert")).to_contain_text("is in use")
+    fits_a_phone(page)
+    page.get_by_role("dialog").get_by_label("Name").fill("old")
+    page.keyboard.press("Enter")
+    expect(rows).to_have_count(1)
+    assert c.scan("old") == [["1", "old"]]
+
+    rows.get_by_text("Purge…").press("Enter")
+    page.keyboard.press("Enter")  # the focus is on Cancel
+    expect(page.get_by_role("dialog")).to_have_count(0)
+    assert len(c.status("/api/_recycle_bin")["entries"]) == 1
+    rows.get_by_text("Purge…").click()
+    click(page, "Purge permanently", "button")
+    sees(page, "Nothing to recover")
+
+    click(page, "Users")
+    expect(rows).to_contain_text(["rootAdmin_priv", "annd.t: Select_priv, Load_priv"])
+    fits_a_phone(page)
+    rows.first.get_by_role("link").click()
+    enter(page, "Object", "user:ann")
+    expect(rows).to_contain_text(["grant", "create_user"])
+    fits_a_phone(page)
+
+
+def test_sql_and_its_history(c, console):
+    c.load_ok("t", "".join(f"{k}\t{'v' * 6000}\n" for k in range(1500)))
+    page = console(c, "#/sql")
+
+    def run(statement, text):
+        page.get_by_label("Statement").fill(statement)
+        page.get_by_label("Statement").press("Control+Enter")
+        sees(page, text)
+
+    page.get_by_label("Database").fill("d")
+    tricky = HOSTILE + '],"data":[{'
+    exact = (
+        f"SELECT {2**63 - 1} AS `<b>`, CAST(1.5 AS DECIMAL(9,2)), NULL, '{tricky}' AS `{tricky}`"
+    )
+    run(exact, "1 row in")
+    expect(page.locator(".rows td")).to_have_text([str(2**63 - 1), "1.50", "NULL", tricky])
+    expect(page.locator(".rows th").first).to_have_text("<b>")
+    fits_a_phone(page)
+    kept = {
+        "SELECT k FROM t": "Only the first 1,000 rows",
+        "SELECT concat(v, v) FROM t": re.compile(r"Only the first \d{3} rows"),
+        "INSERT INTO t VALUES (0, 'v')": "1 row affected",
+        "SHOW TABLES": "Tables_in_d",
+    }
+    kafka = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 'hunter2'"
+    for statement, text in {
+        **kept,
+        "CREATE USER ann IDENTIFIED BY 'hunter2'": "Done in",
+        "CREATE USER bob IDENTFIED BY 'hunter2'": "IDENTIFIED BY",
+        "SET PASSWORD FOR ann = PASSWORD('hunter2')": "Done in",
+        "SELECT missing FROM t WHERE v = 'hunter2'": re.compile("nknown column"),
+        f"CREATE ROUTINE LOAD feed ON t FROM KAFKA ({kafka})": "Done in",
+    }.items():
+        run(statement, text)
+    assert "hunter2" not in page.evaluate(
+        "JSON.stringify([localStorage, sessionStorage, location])"
+    )
+
+    page.reload()
+    expect(page.locator(".statement code")).to_have_text([*reversed(kept), exact])
+    page.locator(".statement").first.press("Enter")
+    page.keyboard.press("Control+Enter")
+    sees(page, "Tables_in_d")
+    click(page, "Clear", "button")
+    assert page.evaluate("localStorage.length") == 0
 
 
 def test_a_limited_user_over_tls(cluster, console):
@@ -328,7 +481,7 @@ def test_a_limited_user_over_tls(cluster, console):
     c.sql("GRANT LOAD_PRIV ON d.t TO ann")
     page = console(c, user="ann", password="pw", host="https://127.0.0.1")
     expect(page.locator("#pages a")).to_have_text(
-        ["Tables", "Transactions", "Jobs", "Failed loads"]
+        ["Tables", "Transactions", "Jobs", "Failed loads", "Recycle bin", "SQL"]
     )
     expect(page.locator("td a")).to_have_text(["d.t"])
     click(page, "d.t")
@@ -341,8 +494,14 @@ def test_a_limited_user_over_tls(cluster, console):
     undo_all(page)
     click(page, "Restore version 0", "button")
     expect(page.get_by_role("alert")).to_contain_text("_PRIV")
-    page.goto("/ui#/overview")
-    sees(page, "This page needs ADMIN_PRIV")
+    c.sql("DROP TABLE d.secret")
+    for fragment, text in {
+        "overview/participant/1": "This page needs ADMIN_PRIV",
+        "recycle-bin": "Nothing to recover",
+        "users": "This page needs ADMIN_PRIV",
+    }.items():
+        page.goto(f"/ui#/{fragment}")
+        sees(page, text)
 
 
 @pytest.fixture

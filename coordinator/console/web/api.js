@@ -2,6 +2,7 @@
 // A client of the public HTTP API. The browser adds the credentials.
 import { parseCsv } from "./csv.js";
 import { message } from "./format.js";
+import { parseResult } from "./result.js";
 import { url } from "./url.js";
 
 const TIMEOUT_MS = 60_000;
@@ -25,6 +26,21 @@ async function errorOf(response) {
     text = body.data ?? body.msg ?? text;
   }
   return new ApiError(response.status, text);
+}
+
+/** Stops after READ_CHARS_MAX, which also ends the request on the server. */
+async function readBounded({ body }) {
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let text = "";
+  while (text.length < READ_CHARS_MAX) {
+    const { done, value } = await reader.read().catch(() => {
+      throw new ApiError(0, "The response broke off.");
+    });
+    if (done) break;
+    text += value;
+  }
+  await reader.cancel();
+  return { text, truncated: text.length >= READ_CHARS_MAX };
 }
 
 /** Paths are arrays of the segments after /api. Aborting the signal cancels all requests. */
@@ -58,6 +74,19 @@ export class Api {
     return data.map((row) => Object.fromEntries(meta.map(({ name }, i) => [name, row[i]])));
   }
 
+  /** Runs any statement, without a time limit. Returns what parseResult does, or else its status. */
+  async run({ db, stmt }, stop) {
+    const signal = AbortSignal.any([this.signal, stop]);
+    const options = { method: "POST", body: JSON.stringify({ stmt }), signal };
+    const response = await this.request(["query", "internal", ...(db ? [db] : [])], {}, options);
+    const { text, truncated } = await readBounded(response);
+    const result = parseResult(text);
+    if (result) return { ...result, truncated };
+    const { code, data } = JSON.parse(text);
+    if (code !== 0) throw new ApiError(code, data);
+    return data;
+  }
+
   async abort({ db, txn }) {
     const options = { method: "PUT", headers: { txn_id: txn, txn_operation: "abort" } };
     const response = await this.request([db, "_stream_load_2pc"], {}, options);
@@ -67,19 +96,13 @@ export class Api {
 
   /** Reads at most `max` CSV records. `truncated` says that the response had more. */
   async rows(path, params, max) {
-    const { body, headers } = await this.request(path, { format: "csv", ...params });
-    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
-    let text = "";
-    while (text.length < READ_CHARS_MAX) {
-      const { done, value } = await reader.read();
-      if (done) break;
-      text += value;
-    }
-    await reader.cancel();
+    const response = await this.request(path, { format: "csv", ...params });
+    const { headers } = response;
+    const { text, truncated } = await readBounded(response);
     const rows = parseCsv(text);
     return {
       rows: rows.slice(0, max),
-      truncated: rows.length > max || text.length >= READ_CHARS_MAX,
+      truncated: truncated || rows.length > max,
       next: headers.get("X-Tidegate-More") === "true" ? headers.get("X-Tidegate-Token") : null,
     };
   }

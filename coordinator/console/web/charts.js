@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// The charts of load rate and latency. Chart is Chart.js, which index.html loads.
+// The charts of the rate and latency of loads and reads. Chart is Chart.js, which index.html loads.
 import { card, h, notice, tab } from "./dom.js";
 import { compact, duration, time } from "./format.js";
 
 const WINDOWS = { 10: "10 minutes", 60: "1 hour" };
 const rate = (name) => (interval, seconds) => interval[name] / seconds;
+const inMs = (name) => (interval) => interval[name] && interval[name] / 1000;
 
 /** A series is [name, tone, (interval, seconds) => value]. */
-const CHARTS = [
+const LOAD_CHARTS = [
   {
     title: "Loads per second",
     format: compact,
@@ -23,6 +24,25 @@ const CHARTS = [
     series: [
       ["Median", "info", (interval) => interval.p50_ms],
       ["99th percentile", "warn", (interval) => interval.p99_ms],
+    ],
+  },
+];
+
+const READ_CHARTS = [
+  {
+    title: "Reads per second",
+    format: compact,
+    series: [
+      ["Succeeded", "info", rate("reads_succeeded")],
+      ["Failed", "bad", rate("reads_failed")],
+    ],
+  },
+  {
+    title: "Read latency",
+    format: (ms) => (ms < 1 ? `${compact(ms)} ms` : duration(ms * 1000)),
+    series: [
+      ["Median", "info", inMs("read_p50_us")],
+      ["99th percentile", "warn", inMs("read_p99_us")],
     ],
   },
 ];
@@ -101,16 +121,20 @@ function updateChart({ chart, series }, intervals, seconds) {
 
 export const missingNotice = ({ missing_participants: ids }) =>
   ids.length > 0 &&
-  notice("warn", `Loads are missing here: no response from participant ${ids.join(", ")}.`);
+  notice("warn", `This is incomplete: no response from participant ${ids.join(", ")}.`);
 
-export function loadCharts(view) {
+/** Of the requests that one participant received, or all. */
+export function activityCharts(view, participant) {
   Chart.defaults.font.family = getComputedStyle(document.body).fontFamily;
   const minutes = Object.hasOwn(WINDOWS, view.params.minutes) ? view.params.minutes : "10";
-  const charts = CHARTS.map((chart) => createChart(chart, Number(minutes)));
+  const groups = [LOAD_CHARTS, READ_CHARTS].map((group) =>
+    group.map((chart) => createChart(chart, Number(minutes))),
+  );
+  const charts = groups.flat();
   view.signal.addEventListener("abort", () => charts.forEach(({ chart }) => chart.destroy()));
 
   async function update() {
-    const stats = await view.api.call(["_load_stats"]);
+    const stats = await view.api.call(["_load_stats"], { participant });
     const complete = stats.intervals.slice(0, -1).slice((-minutes * 60) / stats.interval_s);
     for (const chart of charts) updateChart(chart, complete, stats.interval_s);
     return missingNotice(stats);
@@ -118,9 +142,15 @@ export function loadCharts(view) {
   const windows = Object.entries(WINDOWS).map(([value, text]) =>
     tab(view.href({ minutes: value }), text, value === minutes),
   );
-  const figures = h(
-    "div.charts",
-    charts.map(({ figure }) => figure),
+  const figures = groups.map((group) =>
+    h(
+      "div.charts",
+      group.map(({ figure }) => figure),
+    ),
   );
-  return card("Loads", [view.panel(update, { live: true }), figures], h("nav.choice", windows));
+  return card(
+    "Loads and reads",
+    [view.panel(update, { live: true }), figures],
+    h("nav.choice", windows),
+  );
 }

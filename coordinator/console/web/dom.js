@@ -46,10 +46,19 @@ export function facts(values) {
   );
 }
 
-/** A column is [title, item => content, optional class]. */
-export function grid(items, columns, rowAttributes = () => ({})) {
-  const head = columns.map(([title, , style]) => h("th", { class: style, scope: "col" }, title));
-  const cells = (item) => columns.map(([, cell, style]) => h("td", { class: style }, cell(item)));
+/**
+ * A column is [title, item => content, optional class]. `header` gives the attributes and content
+ * of a column's head. Narrow screens show the title with each cell instead.
+ */
+export function grid(items, columns, { rowAttributes = () => ({}), header = () => [] } = {}) {
+  const head = columns.map((column) => {
+    const [attributes, content = column[0]] = header(column);
+    return h("th", { class: column[2], scope: "col", ...attributes }, content);
+  });
+  const cells = (item) =>
+    columns.map(([title, cell, style]) =>
+      h("td", { class: style, "data-title": title }, cell(item)),
+    );
   const rows = items.map((item) => h("tr", rowAttributes(item), cells(item)));
   return h("div.scroll", h("table", h("thead", h("tr", head)), h("tbody", rows)));
 }
@@ -68,13 +77,16 @@ export function field(name, value, href, attributes) {
  * Asks before running an action. If that fails, the dialog stays open with the error. It cannot be
  * confirmed until the optional promise `ready` is fulfilled.
  */
-export function confirmAction({ title, body, verb, action, ready }) {
+export function confirmAction({ title, body, verb, action, ready, style = "danger" }) {
   const outcome = h("div");
-  const proceed = h("button.danger", { onclick: run, disabled: Boolean(ready) }, verb);
+  const proceed = h(`button.${style}`, { onclick: run, disabled: Boolean(ready) }, verb);
   const cancel = h("button", { autofocus: true, onclick: () => dialog.close() }, "Cancel");
-  const attributes = { "aria-label": title, onclose: () => dialog.remove() };
+  const attributes = { "aria-label": title, onclose: () => dialog.remove(), onkeydown };
   const dialog = h("dialog", attributes, h("h2", title), body, outcome, footer(cancel, proceed));
 
+  function onkeydown({ key, target }) {
+    if (key === "Enter" && target.matches("input")) proceed.click();
+  }
   async function run() {
     proceed.disabled = true;
     try {

@@ -22,6 +22,7 @@ export function duration(us) {
 
 /** Times are in UTC, like those in the logs. */
 export const time = (us) => new Date(us / 1000).toISOString().slice(0, 19).replace("T", " ");
+export const isoTime = (rfc3339) => time(Date.parse(rfc3339) * 1000);
 export const exactTime = (us) => `${time(us)}.${String(us % 1e6).padStart(6, "0")}`;
 
 /** An error message without the prefixes that Doris clients expect. */

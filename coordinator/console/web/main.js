@@ -1,18 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 // Routes addresses to pages. A page is a function from a View to elements.
 import { empty, h, notice, tab } from "./dom.js";
+import { eventsPage } from "./events.js";
 import { failedLoadsPage } from "./failed_loads.js";
 import { jobsPage } from "./jobs.js";
+import { nodePage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { recycleBinPage } from "./recycle_bin.js";
+import { sqlPage } from "./sql.js";
 import { statusBanner } from "./status.js";
 import { tablePage } from "./table.js";
 import { tablesPage } from "./tables.js";
 import { transactionsPage } from "./transactions.js";
 import { pageHref } from "./url.js";
+import { usersPage } from "./users.js";
 import { View, replaceContent } from "./view.js";
 
 const PAGES = [
-  { name: "overview", title: "Overview", render: overviewPage, admin: true },
+  {
+    name: "overview",
+    title: "Overview",
+    render: (view) => (view.path.length > 2 ? nodePage(view) : overviewPage(view)),
+    admin: true,
+  },
   {
     name: "tables",
     title: "Tables",
@@ -21,6 +31,10 @@ const PAGES = [
   { name: "transactions", title: "Transactions", render: transactionsPage },
   { name: "jobs", title: "Jobs", render: jobsPage },
   { name: "failed-loads", title: "Failed loads", render: failedLoadsPage },
+  { name: "recycle-bin", title: "Recycle bin", render: recycleBinPage },
+  { name: "sql", title: "SQL", render: sqlPage },
+  { name: "events", title: "Events", render: eventsPage, admin: true },
+  { name: "users", title: "Users", render: usersPage, admin: true },
 ];
 
 /** The old page stays this long while the new one loads, which avoids flicker. */
@@ -36,9 +50,10 @@ async function show(view, previous) {
   view.path[0] ??= pages[0].name;
   const page = PAGES.find(({ name }) => name === view.path[0]);
   const tabs = pages.map((p) => tab(pageHref([p.name]), p.title, p === page));
-  document.getElementById("pages").replaceChildren(...tabs);
+  replaceContent(document.getElementById("pages"), h("div.tabs", tabs));
   document.getElementById("session").textContent = `${user} · coordinator ${coordinator} · UTC`;
-  document.title = `${view.path.slice(1, 3).join(".") || page?.title || "Not found"} · Tidegate`;
+  const subject = view.path.slice(1, 3).join(view.path[0] === "tables" ? "." : " ");
+  document.title = `${subject || page?.title || "Not found"} · Tidegate`;
 
   const banner = statusBanner(view);
   const content = pages.includes(page)

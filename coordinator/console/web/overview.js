@@ -1,20 +1,27 @@
 // SPDX-License-Identifier: Apache-2.0
-// The health of nodes and replicas, and the load charts.
-import { loadCharts } from "./charts.js";
-import { badge, card, grid, h, heading, link, muted, stat } from "./dom.js";
-import { bytes, count, duration, plural } from "./format.js";
+// The health of nodes and replicas, the charts, and recent events.
+import { activityCharts } from "./charts.js";
+import { badge, h, heading, link, muted, stat } from "./dom.js";
+import { recentEvents } from "./events.js";
+import { bytes, count, plural } from "./format.js";
+import { nodesCard } from "./nodes.js";
 import { stuckReason } from "./transactions.js";
 import { pageHref } from "./url.js";
 
 export function overviewPage(view) {
-  // Two panels show the status. They share a request when they refresh together.
-  let pending;
-  const status = () => (pending ??= fetchStatus(view.api).finally(() => (pending = null)));
+  async function render() {
+    const status = await fetchStatus(view.api);
+    return [
+      summary(status),
+      status.nodes && nodesCard("participant", status.nodes),
+      nodesCard("coordinator", status.coordinators),
+    ];
+  }
   return [
     heading("Overview"),
-    view.panel(async () => summary(await status()), { live: true }),
-    loadCharts(view),
-    view.panel(async () => nodeCards(await status()), { live: true }),
+    view.panel(render, { live: true }),
+    activityCharts(view),
+    recentEvents(view),
   ];
 }
 
@@ -39,11 +46,11 @@ function liveness(name, nodes) {
 }
 
 function replicaHealth({ nodes, tablets_low, tablets_moving, replicas_behind }) {
-  const offline = sum(
-    nodes.filter((node) => !node.alive),
-    "tablets",
-  );
+  const replicasOn = (condition) => sum(nodes.filter(condition), "tablets");
+  const offline = replicasOn((node) => !node.alive);
+  const full = replicasOn((node) => node.disk_full);
   if (offline > 0) return badge("bad", `${count(offline)} offline`);
+  if (full > 0) return badge("bad", `${count(full)} on full disks`);
   if (tablets_low > 0) return badge("warn", `${plural(tablets_low, "tablet")} under-replicated`);
   if (tablets_moving > 0) return badge("info", `${count(tablets_moving)} moving`);
   if (replicas_behind > 0) return badge("warn", `${count(replicas_behind)} lagging`);
@@ -58,11 +65,18 @@ function jobHealth(jobs) {
   return badge("good", "All running");
 }
 
+/** A total would hide the one disk that is full. */
+function diskSpace(nodes) {
+  const full = nodes.filter((node) => node.disk_full).length;
+  const least = Math.min(...nodes.map((node) => node.disk_free_bytes));
+  const note = full > 0 ? badge("bad", `${plural(full, "node")} full`) : muted("on any node");
+  return stat("Least free disk space", bytes(least), note);
+}
+
 function summary(status) {
   const { coordinators, nodes, transactions, transactions_left_off, jobs } = status;
   if (!nodes) return null; // the banner says why
   const stuck = transactions.filter(stuckReason).length;
-  const live = nodes.filter((node) => node.alive);
   return h(
     "div.stats",
     liveness("Coordinators", coordinators),
@@ -75,56 +89,6 @@ function summary(status) {
     ),
     jobs.length > 0 &&
       stat("Routine Loads", link(pageHref(["jobs"]), count(jobs.length)), jobHealth(jobs)),
-    stat(
-      "Free disk space",
-      bytes(sum(live, "disk_free_bytes")),
-      muted(`of ${bytes(sum(live, "disk_total_bytes"))}`),
-    ),
+    diskSpace([...coordinators, ...nodes].filter((node) => node.alive)),
   );
 }
-
-function participantStatus(node) {
-  if (!node.alive) {
-    return [badge("bad", "Down"), muted(` last heartbeat ${duration(node.silent_ms * 1000)} ago`)];
-  }
-  return [
-    node.state === "active" ? badge("good", "Live") : badge("info", node.state),
-    node.waits_for_txn && h("p.hint", `Waits for transaction ${node.waits_for_txn}`),
-    node.placement_error && h("p.hint", `Gets no new replicas: ${node.placement_error}`),
-  ];
-}
-
-function disk({ disk_free_bytes: free, disk_total_bytes: total }) {
-  const meter = { value: (1 - free / total).toFixed(2), high: 0.9, "aria-label": "Disk used" };
-  return total > 0 && [h("meter", meter), `${bytes(free)} free`];
-}
-
-const freeSpace = (node) => [
-  node.disk_full && [badge("bad", "Full"), " "],
-  `${bytes(node.disk_free_bytes)} free`,
-];
-
-const PARTICIPANT_COLUMNS = [
-  ["ID", (node) => node.id],
-  ["Address", (node) => [node.http, node.zone && muted(` · ${node.zone}`)]],
-  ["Status", participantStatus],
-  ["Replicas", (node) => count(node.tablets), "number"],
-  ["Lagging", (node) => (node.behind > 0 ? badge("warn", count(node.behind)) : 0), "number"],
-  ["Running loads", (node) => node.alive && count(node.live_loads), "number"],
-  ["Disk", disk, "number"],
-];
-
-const COORDINATOR_COLUMNS = [
-  ["ID", (node) => node.id],
-  ["Address", (node) => node.http],
-  ["Status", (node) => (node.alive ? badge("good", "Live") : badge("bad", "Down"))],
-  ["Role", (node) => node.alive && (node.leads ? badge("info", "Leader") : "Follower")],
-  ["Term", (node) => node.term, "number"],
-  ["Applied log index", (node) => node.alive && count(node.applied_index), "number"],
-  ["Disk", (node) => node.alive && freeSpace(node), "number"],
-];
-
-const nodeCards = ({ coordinators, nodes }) => [
-  nodes && card("Participants", grid(nodes, PARTICIPANT_COLUMNS)),
-  card("Coordinators", grid(coordinators, COORDINATOR_COLUMNS)),
-];

@@ -31,7 +31,7 @@ export function value(text) {
   return preview;
 }
 
-function valueColumns(names, rows, cell) {
+export function valueColumns(names, rows, cell) {
   const isNumber = (text) => text === null || /^-?\d+(\.\d+)?(e[-+]?\d+)?$/.test(text);
   const style = (i) => (rows.every((row) => isNumber(row[i])) ? "value number" : "value");
   return names.map((name, i) => [name, (row) => cell(row, i), style(i)]);

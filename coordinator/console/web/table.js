@@ -28,8 +28,8 @@ function partitionsTab(view, table) {
     ["Name", (it) => it.PartitionName],
     ["Values", (it) => it.Range || muted("all"), "value"],
     ["Buckets", (it) => it.Buckets, "number"],
-    ["Rows loaded", (it) => count(it.RowCount), "number"],
-    ["Last changed in version", (it) => it.VisibleVersion, "number"],
+    ["Rows loaded", (it) => count(it.RowCount), "number", (it) => it.RowCount],
+    ["Last changed in version", (it) => it.VisibleVersion, "number", (it) => it.VisibleVersion],
   ];
   async function render() {
     const partitions = await view.api.sql(`SHOW PARTITIONS FROM ${quotedName(table)}`);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The tables on which the user has a privilege.
-import { badge, empty, h, heading, link, muted } from "./dom.js";
-import { bytes, count, time } from "./format.js";
+import { badge, empty, h, heading, link, muted, tab } from "./dom.js";
+import { bytes, count, plural, time } from "./format.js";
 import { filterField, pagedGrid } from "./list.js";
 import { tableHref } from "./url.js";
 
@@ -11,24 +11,54 @@ export const tableLink = (table, params) => link(tableHref(table, params), fullN
 export const storedSize = (table) =>
   `${table.unreported_replicas > 0 ? "≥ " : ""}${bytes(table.stored_bytes)}`;
 
-export function replicaBadge(table) {
-  const { replicas_offline: offline, replicas_behind: lagging, tablets_low } = table;
-  if (table.tablets_unreadable > 0) return badge("bad", "Loads and reads fail");
-  if (table.tablets_without_quorum > 0) return badge("bad", "No quorum: loads fail");
-  if (offline > 0) return badge("warn", `${count(offline)} offline`);
-  if (lagging > 0) return badge("warn", `${count(lagging)} lagging`);
-  return tablets_low > 0 ? badge("warn", "Under-replicated") : badge("good", "Healthy");
+/** Returns a tone and a text. */
+function healthOf(table) {
+  const { replicas_offline: offline, replicas_behind: lagging } = table;
+  if (table.tablets_unreadable > 0) return ["bad", "Loads and reads fail"];
+  if (table.tablets_without_quorum > 0) return ["bad", "No quorum: loads fail"];
+  if (offline > 0) return ["warn", `Works, ${plural(offline, "replica")} offline`];
+  if (lagging > 0) return ["warn", `Works, ${plural(lagging, "replica")} lagging`];
+  if (table.tablets_low + table.tablets_degraded > 0) return ["warn", "Works, under-replicated"];
+  return ["good", "Healthy"];
 }
 
+export const replicaBadge = (table) => badge(...healthOf(table));
+
+/** By tone, the worst first. */
+const HEALTH = { bad: "Failing", warn: "Degraded", good: "Healthy" };
+const rank = (table) => Object.keys(HEALTH).indexOf(healthOf(table)[0]);
+
 const COLUMNS = [
-  ["Table", tableLink],
+  ["Table", tableLink, "wrap lead", fullName],
+  ["Health", replicaBadge, null, rank],
   ["Key model", (table) => muted(table.key_model)],
-  ["Replicas", replicaBadge],
-  ["Rows loaded", (table) => count(table.rows), "number"],
-  ["Size of all replicas", storedSize, "number"],
-  ["Version", (table) => table.version, "number"],
-  ["Last change", (table) => time(table.changed_us), "number"],
+  ["Rows loaded", (table) => count(table.rows), "number", (table) => table.rows],
+  ["Size of all replicas", storedSize, "number", (table) => table.stored_bytes],
+  ["Version", (table) => table.version, "number", (table) => table.version],
+  ["Last change", (table) => time(table.changed_us), "number", (table) => table.changed_us],
 ];
+
+function filtered(view, tables, leftOff) {
+  const { health } = view.params;
+  const having = (name) => tables.filter((it) => !name || HEALTH[healthOf(it)[0]] === name);
+  const choice = (name) =>
+    tab(
+      view.href({ health: name, page: null }),
+      [name ?? "All", " ", muted(count(having(name).length))],
+      name === health,
+    );
+  return [
+    h(
+      "div.toolbar",
+      h(
+        "nav.choice",
+        { "aria-label": "Health" },
+        [undefined, ...Object.values(HEALTH)].map(choice),
+      ),
+    ),
+    pagedGrid(view, having(health), { columns: COLUMNS, text: fullName, leftOff }),
+  ];
+}
 
 export function tablesPage(view) {
   async function render() {
@@ -39,8 +69,8 @@ export function tablesPage(view) {
         ? empty("No tables yet", ["Create one from a file with ", command])
         : empty("No tables", "You have no privilege on any table. Ask an administrator for one.");
     }
-    tables.sort((a, b) => fullName(a).localeCompare(fullName(b)));
-    return pagedGrid(view, tables, { columns: COLUMNS, text: fullName, leftOff });
+    tables.sort((a, b) => rank(a) - rank(b) || fullName(a).localeCompare(fullName(b)));
+    return filtered(view, tables, leftOff);
   }
   return [
     heading("Tables", filterField(view, "Filter by name")),

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 // A table's timeline, one page at a time, with a bar from request to completion for each instant.
-import { card, empty, field, footer, grid, h, link, muted } from "./dom.js";
+import { card, empty, field, footer, grid, h, link, muted, tab } from "./dom.js";
 import { count, duration, time } from "./format.js";
 import { instantCard, versionOf } from "./instant.js";
 import { tableHref } from "./url.js";
 
-const PAGE_INSTANTS = 10;
+const PAGE_SIZES = [25, 100, 500];
 const TONES = {
   deltacommit: "info",
   commit: "info",
@@ -71,15 +71,16 @@ function bars({ instants, closed_us: now }, selected, hrefOf) {
     ["Completed", completion],
     ["Request to completion (idle time shortened)", bar, "track"],
   ];
-  return grid(instants, columns, (it) => ({
+  const rowAttributes = (it) => ({
     class: "selectable",
     "aria-current": isSame(it, selected),
     onclick: ({ target }) => target.closest("a") || (location.hash = hrefOf(it)),
-  }));
+  });
+  return grid(instants, columns, { rowAttributes });
 }
 
-function filters(table, { label, action, to }) {
-  const href = (changes) => tableHref(table, { label, action, ...changes });
+function filters(table, { label, action, size, to }) {
+  const href = (changes) => tableHref(table, { label, action, size, ...changes });
   const options = Object.keys(TONES).map((name) =>
     h("option", { selected: name === action }, name),
   );
@@ -99,7 +100,7 @@ function filters(table, { label, action, to }) {
       pattern: String.raw`\d{4}-\d\d-\d\d( \d\d(:\d\d){0,2})?`,
       title: "2026-01-31 or 2026-01-31 12:00, in UTC",
     }),
-    field("Go to version", null, (version) => tableHref(table, { version }), {
+    field("Go to version", null, (version) => tableHref(table, { version, size }), {
       size: 11,
       pattern: String.raw`[1-9]\d*`,
       title: "A version number",
@@ -118,11 +119,32 @@ async function findSelected(query, { version, at }) {
   }
 }
 
+/**
+ * The time at which the page that follows the time `after` ends, or undefined if it is the newest.
+ * The API lists only backwards, so this bisects until one response has all from `after` to there.
+ */
+async function findEndAfter(query, after, size) {
+  let [low, high, to] = [after];
+  do {
+    const page = await query({ from: after + 1, to, limit: 4 * size, state: "COMPLETED" });
+    if (page.left_off) high = to ?? page.closed_us;
+    else if (page.instants.length > size) return timeOf(page.instants.at(-size));
+    else if (to) low = to;
+    else return undefined;
+    to = low + Math.ceil((high - low) / 2);
+  } while (to < high);
+  return high;
+}
+
 async function renderPage(view, table, query, selected) {
-  const { label, action, cursor, show, where } = view.params;
+  const { label, action, size, cursor, after, show, where } = view.params;
   const pattern = label && `%${label.replace(/[\\%_]/g, "\\$&")}%`;
-  const fetchPage = (to) => query({ label: pattern, action, cursor, to, limit: PAGE_INSTANTS });
-  let { to } = view.params;
+  const limit = PAGE_SIZES.find((n) => String(n) === size) ?? PAGE_SIZES[0];
+  const search = (params) => query({ label: pattern, action, ...params });
+  const href = (params) => tableHref(table, { label, action, size, ...params });
+  let to = after ? await findEndAfter(search, Number(after), limit) : view.params.to;
+  // Incomplete instants come first, and would push the oldest off a page that follows another.
+  const fetchPage = (to) => search({ cursor, to, limit, state: after && to && "COMPLETED" });
   let page = await fetchPage(to);
   if (selected && !page.instants.some((it) => isSame(it, selected))) {
     to = timeOf(selected);
@@ -132,20 +154,24 @@ async function renderPage(view, table, query, selected) {
   const end = to ?? Math.max(...page.instants.map(timeOf));
   const hrefOf = (it) => {
     const selection = versionOf(it) ? { version: it.version } : { at: timeOf(it) };
-    return tableHref(table, { ...selection, label, action, cursor, to: end, show, where });
+    return href({ ...selection, cursor, to: end, show, where });
   };
   let body;
   if (page.instants.length > 0) body = bars(page, selected, hrefOf);
   else if (page.left_off) body = empty("No match so far", "Choose Older to continue the search.");
   else if (label || action || to || cursor) body = empty("Nothing matches", "Change the filters.");
   else return empty("Nothing has been loaded yet", "Each load will appear here as a version.");
+  const newest = page.instants.find((it) => it.completed_us);
+  const hasNewer = (to || cursor) && newest && versionOf(newest) !== page.version;
+  const sizes = PAGE_SIZES.map((n) => tab(view.href({ size: n }), n, n === limit));
   return [
     body,
     footer(
       "Choose a version to see its rows and what it changed.",
-      (to || cursor || selected) && link(tableHref(table, { label, action }), "Newest"),
-      page.left_off &&
-        link(tableHref(table, { label, action, to, cursor: page.next_cursor }), "Older"),
+      h("nav.choice", { "aria-label": "Rows per page" }, sizes),
+      (to || cursor || selected) && link(href(), "Newest"),
+      hasNewer && link(href({ after: timeOf(newest) }), "Newer"),
+      page.left_off && link(href({ to, cursor: page.next_cursor }), "Older"),
     ),
   ];
 }
@@ -154,7 +180,7 @@ export function timelineTab(view, table) {
   const { version, at } = view.params;
   const query = (params) => view.api.call([table.db, table.table, "_timeline"], params);
   const selection = version || at ? findSelected(query, view.params) : null;
-  const live = Object.keys(view.params).length === 0; // a search may be expensive
+  const live = Object.keys(view.params).every((name) => name === "size"); // a search may be expensive
   const page = view.panel(async () => renderPage(view, table, query, await selection), { live });
 
   async function details() {

@@ -49,10 +49,10 @@ export function transactionsPage(view) {
     ["Label", (txn) => txn.label, "wrap"],
     ["Tables", (txn) => (txn.tables.length > 0 ? tableLinks(txn) : muted(`none yet in ${txn.db}`))],
     ["User", (txn) => txn.user],
-    ["Began", (txn) => time(txn.begin_us)],
+    ["Began", (txn) => time(txn.begin_us), null, (txn) => txn.begin_us],
     ["State", state],
     ["Time in state", (txn) => duration(txn.state_ms * 1000), "number"],
-    ["Rows", (txn) => count(txn.rows), "number"],
+    ["Rows", (txn) => count(txn.rows), "number", (txn) => txn.rows],
     ["", (txn) => !isCommitted(txn.state) && abortButton(view, txn), "number"],
   ];
   const text = (txn) =>

@@ -9,6 +9,7 @@ export function url(segments, params = {}) {
 }
 
 export const pageHref = (segments, params) => `#${url(segments, params)}`;
+export const nodeHref = (role, id) => pageHref(["overview", role, id]);
 export const tableHref = ({ db, table }, params) => pageHref(["tables", db, table], params);
 
 /** The inverse of pageHref. Throws if the address is malformed. */
