@@ -127,8 +127,8 @@ static void handle_replicate(struct rpc_handlers *handlers, struct rpc_request *
     if (message.receiver != atomic_load(&handlers->identity->node)) {
         rpc_request_fail(request, TG_FENCED, "request is for another participant");
     } else {
-        rowset_store_load(handlers->store, &message, rpc_request_payload(request), replicated,
-                          new_response(handlers, request));
+        rowset_store_replicate_load(handlers->store, &message, rpc_request_payload(request),
+                                    replicated, new_response(handlers, request));
         rpc_request_free_body(request); /* the store has a copy, and may delay the response */
     }
     msg_replicate_close(&message);

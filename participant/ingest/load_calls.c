@@ -16,7 +16,7 @@ static void call_store(void *ctx, const struct msg_replicate *message, struct sl
                        void (*done)(void *data, int err), void *data)
 {
     struct load_services *services = ctx;
-    rowset_store_load(services->store, message, payload, done, data);
+    rowset_store_replicate_load(services->store, message, payload, done, data);
 }
 
 static void call_peer(void *ctx, struct peer_call *call)

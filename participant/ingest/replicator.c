@@ -27,7 +27,7 @@ struct link {
     node_id node;
     char address[ADDRESS_BYTES];
     bool local;
-    /* The message being assembled. Not shared. */
+    /* The message being assembled. Only the replicator's owner uses it. */
     struct replicate_piece *pieces;
     uint32_t piece_count;
     uint32_t piece_capacity;
@@ -44,7 +44,8 @@ struct waker {
     void *data;
 };
 
-struct shared {
+/* What responses update. The replicator and each message in flight hold a reference. */
+struct progress {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     uint32_t refcount;
@@ -58,7 +59,7 @@ struct shared {
 struct replicator {
     struct replicator_options options;
     uint64_t backlog_bytes; /* at most the option */
-    struct shared *shared;
+    struct progress *progress;
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
     uint8_t *link_of;
     bool *touched;
@@ -71,7 +72,7 @@ struct replicator {
 
 /* A message in flight. */
 struct request {
-    struct shared *shared;
+    struct progress *progress;
     uint32_t link;
     uint64_t bytes;
     uint32_t seal_count; /* length of buckets and bits */
@@ -80,34 +81,34 @@ struct request {
     struct peer_call call;
 };
 
-/* ---- Shared state ---- */
+/* ---- Progress ---- */
 
-static void shared_release(struct shared *shared)
+static void progress_release(struct progress *progress)
 {
-    pthread_mutex_lock(&shared->lock);
-    bool last = --shared->refcount == 0;
-    pthread_mutex_unlock(&shared->lock);
+    pthread_mutex_lock(&progress->lock);
+    bool last = --progress->refcount == 0;
+    pthread_mutex_unlock(&progress->lock);
     if (!last)
         return;
-    for (uint32_t i = 0; i < shared->link_count; i++) {
-        free(shared->links[i].pieces);
-        buf_close(&shared->links[i].payload);
+    for (uint32_t i = 0; i < progress->link_count; i++) {
+        free(progress->links[i].pieces);
+        buf_close(&progress->links[i].payload);
     }
-    free(shared->links);
-    free(shared->sealed);
-    pthread_cond_destroy(&shared->changed);
-    pthread_mutex_destroy(&shared->lock);
-    free(shared);
+    free(progress->links);
+    free(progress->sealed);
+    pthread_cond_destroy(&progress->changed);
+    pthread_mutex_destroy(&progress->lock);
+    free(progress);
 }
 
-static struct shared *shared_open(void)
+static struct progress *progress_open(void)
 {
-    struct shared *shared = tg_must_calloc(1, sizeof *shared);
+    struct progress *progress = tg_must_calloc(1, sizeof *progress);
 
-    pthread_mutex_init(&shared->lock, NULL);
-    cond_init(&shared->changed);
-    shared->refcount = 1;
-    return shared;
+    pthread_mutex_init(&progress->lock, NULL);
+    cond_init(&progress->changed);
+    progress->refcount = 1;
+    return progress;
 }
 
 /* Requires the lock. */
@@ -116,41 +117,41 @@ static void wait_for_change(struct replicator *r)
     struct timespec until =
         cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : REPLICATOR_POLL_MS);
 
-    pthread_cond_timedwait(&r->shared->changed, &r->shared->lock, &until);
+    pthread_cond_timedwait(&r->progress->changed, &r->progress->lock, &until);
 }
 
 /* Unlocks first, because the waker may poll. */
-static void unlock_and_wake(struct shared *shared)
+static void unlock_and_wake(struct progress *progress)
 {
-    const struct waker waker = shared->waker;
+    const struct waker waker = progress->waker;
 
-    shared->waker.wake = NULL;
-    pthread_mutex_unlock(&shared->lock);
+    progress->waker.wake = NULL;
+    pthread_mutex_unlock(&progress->lock);
     if (waker.wake != NULL)
         waker.wake(waker.data);
 }
 
 static void complete_request(struct request *request, int err)
 {
-    struct shared *shared = request->shared;
+    struct progress *progress = request->progress;
 
-    pthread_mutex_lock(&shared->lock);
-    struct link *link = &shared->links[request->link];
+    pthread_mutex_lock(&progress->lock);
+    struct link *link = &progress->links[request->link];
     link->backlog -= request->bytes;
     link->in_flight--;
-    shared->in_flight--;
+    progress->in_flight--;
     if (err != 0 && link->err == 0)
         link->err = err;
     for (uint32_t i = 0; err == 0 && i < request->seal_count; i++)
-        shared->sealed[request->buckets[i]] |= request->bits[i];
+        progress->sealed[request->buckets[i]] |= request->bits[i];
     /* While sealing, a wakeup per response is too costly. A quorum is found by polling. */
-    if (shared->in_flight == 0 || err != 0)
-        unlock_and_wake(shared);
+    if (progress->in_flight == 0 || err != 0)
+        unlock_and_wake(progress);
     else
-        pthread_mutex_unlock(&shared->lock);
+        pthread_mutex_unlock(&progress->lock);
     /* Signal after unlocking so that the worker does not block again. We still hold a reference. */
-    pthread_cond_signal(&shared->changed);
-    shared_release(shared);
+    pthread_cond_signal(&progress->changed);
+    progress_release(progress);
     free(request->buckets);
     free(request->bits);
     free(request);
@@ -168,10 +169,10 @@ static void on_peer_done(void *data, const struct rpc_reply *reply)
 
 /* ---- Lifecycle ---- */
 
-static uint32_t find_link(const struct shared *shared, node_id node)
+static uint32_t find_link(const struct progress *progress, node_id node)
 {
-    for (uint32_t i = 0; i < shared->link_count; i++)
-        if (shared->links[i].node == node)
+    for (uint32_t i = 0; i < progress->link_count; i++)
+        if (progress->links[i].node == node)
             return i;
     return UINT32_MAX;
 }
@@ -191,7 +192,7 @@ static int link_replicas(struct replicator *r, uint32_t index)
 
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
         bool vacant = tablet->replicas[i] == 0 && (tablet->lagging >> i & 1) != 0;
-        uint32_t link = vacant ? NO_LINK : find_link(r->shared, tablet->replicas[i]);
+        uint32_t link = vacant ? NO_LINK : find_link(r->progress, tablet->replicas[i]);
 
         if (!vacant && link >= NO_LINK)
             return TG_CORRUPT; /* the plan has a replica on an unlisted node */
@@ -204,24 +205,24 @@ int replicator_follow_plan(struct replicator *replicator)
 {
     struct replicator *r = replicator;
     const struct msg_txn_begin_reply *plan = r->options.plan;
-    struct shared *shared = r->shared;
+    struct progress *progress = r->progress;
     int err = 0;
 
     if (r->tablet_count == plan->tablet_count)
         return 0;
     r->link_of = extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX);
     r->touched = extend(r->touched, r->tablet_count, plan->tablet_count, sizeof *r->touched);
-    pthread_mutex_lock(&shared->lock);
-    shared->sealed = extend(shared->sealed, r->tablet_count, plan->tablet_count, 1);
-    shared->links =
-        extend(shared->links, shared->link_count, plan->node_count, sizeof(struct link));
-    for (uint32_t i = shared->link_count; i < plan->node_count; i++) {
-        struct link *link = &shared->links[shared->link_count++];
+    pthread_mutex_lock(&progress->lock);
+    progress->sealed = extend(progress->sealed, r->tablet_count, plan->tablet_count, 1);
+    progress->links =
+        extend(progress->links, progress->link_count, plan->node_count, sizeof(struct link));
+    for (uint32_t i = progress->link_count; i < plan->node_count; i++) {
+        struct link *link = &progress->links[progress->link_count++];
         link->node = plan->nodes[i].node;
         link->local = link->node == r->options.node;
         memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
     }
-    pthread_mutex_unlock(&shared->lock);
+    pthread_mutex_unlock(&progress->lock);
     while (err == 0 && r->tablet_count < plan->tablet_count)
         err = link_replicas(r, r->tablet_count++);
     return err;
@@ -241,7 +242,7 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     r->options = *options;
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
-    r->shared = shared_open();
+    r->progress = progress_open();
     r->backlog_bytes = r->options.backlog_bytes;
     int err = replicator_follow_plan(r);
     if (err != 0)
@@ -255,8 +256,8 @@ void replicator_close(struct replicator *replicator)
 {
     if (replicator == NULL)
         return;
-    if (replicator->shared != NULL)
-        shared_release(replicator->shared);
+    if (replicator->progress != NULL)
+        progress_release(replicator->progress);
     free(replicator->link_of);
     free(replicator->touched);
     free(replicator->seal_buckets);
@@ -291,8 +292,9 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
         if (!counts_for_quorum(tablet, i))
             continue;
-        const struct link *link = &r->shared->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
-        bool sealed = (r->shared->sealed[bucket] >> i & 1) != 0;
+        const struct link *link =
+            &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
+        bool sealed = (r->progress->sealed[bucket] >> i & 1) != 0;
         if (sealed_only ? sealed : sealed || link->err == 0)
             healthy++;
     }
@@ -307,7 +309,8 @@ static void describe_replicas(const struct replicator *r, uint32_t bucket, char 
 
     out[0] = '\0';
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
-        const struct link *link = &r->shared->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
+        const struct link *link =
+            &r->progress->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
         const size_t len = strlen(out);
         const char *comma = len > 0 ? ", " : "";
 
@@ -353,11 +356,11 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
 /* Fails if a written tablet can no longer reach its quorum. Requires the lock. */
 static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
 {
-    struct shared *shared = r->shared;
+    struct progress *progress = r->progress;
     bool failed = false;
 
-    for (uint32_t i = 0; i < shared->link_count; i++) {
-        struct link *link = &shared->links[i];
+    for (uint32_t i = 0; i < progress->link_count; i++) {
+        struct link *link = &progress->links[i];
         if (link->err != 0 && !link->error_logged) {
             link->error_logged = true;
             log_warn("replicator", "replica dropped txn=%llu node=%u error=%s",
@@ -374,12 +377,12 @@ static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
 /* Waits until the link's backlog is below the limit. Drops a link that makes no progress. */
 static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_errmsg *msg)
 {
-    struct shared *shared = r->shared;
+    struct progress *progress = r->progress;
     uint64_t began = clock_monotonic_ms(r->options.clock);
     uint64_t before = UINT64_MAX;
     int err = 0;
 
-    pthread_mutex_lock(&shared->lock);
+    pthread_mutex_lock(&progress->lock);
     while (err == 0 && link->err == 0 && link->backlog >= r->backlog_bytes) {
         if (link->backlog < before) {
             before = link->backlog;
@@ -395,7 +398,7 @@ static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_e
     }
     if (err == 0)
         err = check_quorums(r, msg);
-    pthread_mutex_unlock(&shared->lock);
+    pthread_mutex_unlock(&progress->lock);
     return err;
 }
 
@@ -406,9 +409,9 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
 {
     struct request *request = tg_must_calloc(1, sizeof *request);
 
-    request->shared = r->shared;
+    request->progress = r->progress;
     request->link = link_index;
-    request->bytes = r->shared->links[link_index].payload.len;
+    request->bytes = r->progress->links[link_index].payload.len;
     request->seal_count = seal_count;
     request->buckets = tg_must_calloc((size_t)seal_count + 1, sizeof *request->buckets);
     request->bits = tg_must_calloc((size_t)seal_count + 1, 1);
@@ -427,8 +430,8 @@ static struct request *new_request(struct replicator *r, uint32_t link_index,
 static void send_message(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
                          uint32_t count, struct rowset_meta *seals, tablet_id *tablets)
 {
-    struct shared *shared = r->shared;
-    struct link *link = &shared->links[link_index];
+    struct progress *progress = r->progress;
+    struct link *link = &progress->links[link_index];
     const struct msg_txn_begin_reply *plan = r->options.plan;
     struct request *request = new_request(r, link_index, buckets, count);
 
@@ -444,12 +447,12 @@ static void send_message(struct replicator *r, uint32_t link_index, const uint32
                                     .seals = seals,
                                     .tablet_count = tablets != NULL ? count : 0,
                                     .tablets = tablets};
-    pthread_mutex_lock(&shared->lock);
-    shared->refcount++;
-    shared->in_flight++;
+    pthread_mutex_lock(&progress->lock);
+    progress->refcount++;
+    progress->in_flight++;
     link->backlog += request->bytes;
     link->in_flight++;
-    pthread_mutex_unlock(&shared->lock);
+    pthread_mutex_unlock(&progress->lock);
     link->piece_count = 0;
     if (link->local) {
         struct buf payload = link->payload;
@@ -480,9 +483,9 @@ static void send_message(struct replicator *r, uint32_t link_index, const uint32
 
 static bool link_is_healthy(struct replicator *r, uint32_t link)
 {
-    pthread_mutex_lock(&r->shared->lock);
-    bool healthy = r->shared->links[link].err == 0;
-    pthread_mutex_unlock(&r->shared->lock);
+    pthread_mutex_lock(&r->progress->lock);
+    bool healthy = r->progress->links[link].err == 0;
+    pthread_mutex_unlock(&r->progress->lock);
     return healthy;
 }
 
@@ -504,7 +507,7 @@ static int grow_pieces(struct link *link)
 static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket, uint64_t offset,
                      struct slice content, struct tg_errmsg *msg)
 {
-    struct link *link = &r->shared->links[link_index];
+    struct link *link = &r->progress->links[link_index];
     int err = wait_for_backlog(r, link, msg);
 
     if (err != 0 || !link_is_healthy(r, link_index))
@@ -603,17 +606,17 @@ void replicator_seal(struct replicator *replicator, const uint32_t *buckets,
     struct replicator *r = replicator;
 
     begin_seals(r, buckets, count);
-    for (uint32_t i = 0; i < r->shared->link_count; i++) {
+    for (uint32_t i = 0; i < r->progress->link_count; i++) {
         if (link_is_healthy(r, i))
             send_seals(r, i, buckets, metas, count);
-        buf_close(&r->shared->links[i].payload);
+        buf_close(&r->progress->links[i].payload);
     }
 }
 
 static void send_shared(struct replicator *r, uint32_t link_index, const struct rowset_meta *whole,
                         struct slice content)
 {
-    struct link *link = &r->shared->links[link_index];
+    struct link *link = &r->progress->links[link_index];
     uint32_t buckets[ROWSET_RANGES_MAX];
     tablet_id tablets[ROWSET_RANGES_MAX];
     struct rowset_block_ref block;
@@ -632,9 +635,9 @@ static void send_shared(struct replicator *r, uint32_t link_index, const struct 
     TG_CHECK(found && link->piece_count == 0);
     buf_append(&link->payload, content.data, content.len);
     if (link->payload.err != 0 || grow_pieces(link) != 0) {
-        pthread_mutex_lock(&r->shared->lock);
+        pthread_mutex_lock(&r->progress->lock);
         link->err = TG_NOMEM;
-        pthread_mutex_unlock(&r->shared->lock);
+        pthread_mutex_unlock(&r->progress->lock);
         return;
     }
     link->pieces[link->piece_count++] =
@@ -649,9 +652,9 @@ void replicator_seal_shared(struct replicator *replicator, const uint32_t *bucke
 
     TG_CHECK(count == rowset_range_count(whole) && count <= ROWSET_RANGES_MAX);
     begin_seals(r, buckets, count);
-    for (uint32_t i = 0; i < r->shared->link_count; i++) {
+    for (uint32_t i = 0; i < r->progress->link_count; i++) {
         send_shared(r, i, whole, content);
-        buf_close(&r->shared->links[i].payload);
+        buf_close(&r->progress->links[i].payload);
     }
 }
 
@@ -665,10 +668,10 @@ static const uint32_t *find_below_quorum(const struct replicator *r, bool sealed
 }
 
 /* Requires the lock. */
-static bool awaits_responses(const struct shared *shared)
+static bool awaits_responses(const struct progress *progress)
 {
-    for (uint32_t i = 0; i < shared->link_count; i++)
-        if (shared->links[i].in_flight > 0 && shared->links[i].err == 0)
+    for (uint32_t i = 0; i < progress->link_count; i++)
+        if (progress->links[i].in_flight > 0 && progress->links[i].err == 0)
             return true;
     return false;
 }
@@ -687,7 +690,7 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
         return true;
     if (unsealed == NULL)
         r->seal_deadline_ms = MIN(r->seal_deadline_ms, now + REPLICATOR_GRACE_MS);
-    if (awaits_responses(r->shared) && now < r->seal_deadline_ms)
+    if (awaits_responses(r->progress) && now < r->seal_deadline_ms)
         return false;
     if (unsealed != NULL)
         *err = no_quorum(r, *unsealed, true, msg);
@@ -697,30 +700,30 @@ static bool decide_seals(struct replicator *r, int *err, struct tg_errmsg *msg)
 bool replicator_poll(struct replicator *replicator, void (*wake)(void *data), void *data, int *err,
                      struct tg_errmsg *msg)
 {
-    struct shared *shared = replicator->shared;
+    struct progress *progress = replicator->progress;
 
-    pthread_mutex_lock(&shared->lock);
-    TG_CHECK(replicator->seal_buckets != NULL && shared->waker.wake == NULL);
+    pthread_mutex_lock(&progress->lock);
+    TG_CHECK(replicator->seal_buckets != NULL && progress->waker.wake == NULL);
     const bool decided = decide_seals(replicator, err, msg);
     if (!decided)
-        shared->waker = (struct waker){wake, data};
-    pthread_mutex_unlock(&shared->lock);
+        progress->waker = (struct waker){wake, data};
+    pthread_mutex_unlock(&progress->lock);
     return decided;
 }
 
 void replicator_wake(struct replicator *replicator)
 {
-    pthread_mutex_lock(&replicator->shared->lock);
-    unlock_and_wake(replicator->shared);
+    pthread_mutex_lock(&replicator->progress->lock);
+    unlock_and_wake(replicator->progress);
 }
 
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t i)
 {
-    struct shared *shared = replicator->shared;
+    struct progress *progress = replicator->progress;
 
     TG_CHECK(i < replicator->seal_count);
-    pthread_mutex_lock(&shared->lock);
-    uint8_t sealed = shared->sealed[replicator->seal_buckets[i]];
-    pthread_mutex_unlock(&shared->lock);
+    pthread_mutex_lock(&progress->lock);
+    uint8_t sealed = progress->sealed[replicator->seal_buckets[i]];
+    pthread_mutex_unlock(&progress->lock);
     return sealed;
 }

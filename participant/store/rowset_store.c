@@ -217,8 +217,8 @@ static void seal_through_log(struct store *store, const struct msg_replicate *me
     memory_account_enter(account);
 }
 
-void rowset_store_load(struct store *store, const struct msg_replicate *message,
-                       struct slice payload, rowset_store_done done, void *data)
+void rowset_store_replicate_load(struct store *store, const struct msg_replicate *message,
+                                 struct slice payload, rowset_store_done done, void *data)
 {
     /* The log is asked before LMDB, so an earlier seal is found even if it is committed meanwhile. */
     if (!intent_log_accepts(store->intents, payload.len) ||

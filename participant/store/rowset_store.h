@@ -49,8 +49,8 @@ void rowset_store_replicate(struct store *store, const struct msg_replicate *mes
 /* The same for the messages of loads. One that holds whole inline rowsets is acknowledged from the intent log,
  * if that has room, and reaches LMDB later (rule 25 in docs/internals/transactions.md). Until then, it can be read only
  * through rowset_reader_open_version. */
-void rowset_store_load(struct store *store, const struct msg_replicate *message,
-                       struct slice payload, rowset_store_done done, void *data);
+void rowset_store_replicate_load(struct store *store, const struct msg_replicate *message,
+                                 struct slice payload, rowset_store_done done, void *data);
 
 /* Blocking version of rowset_store_replicate. */
 int rowset_store_replicate_wait(struct store *store, const struct msg_replicate *message,

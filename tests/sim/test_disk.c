@@ -85,7 +85,8 @@ static int put_rowset(struct rig *rig, uint64_t rowset)
                                     .seal_count = 1,
                                     .seals = &meta};
     struct completion completion = COMPLETION_INIT;
-    rowset_store_load(rig->store, &message, buf_slice(&content), completion_signal, &completion);
+    rowset_store_replicate_load(rig->store, &message, buf_slice(&content), completion_signal,
+                                &completion);
     int err = completion_wait(&completion);
     rowset_meta_close(&meta);
     buf_close(&content);

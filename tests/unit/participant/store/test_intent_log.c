@@ -90,8 +90,9 @@ static void start_load(struct fixture *fixture, txn_id txn, size_t len, size_t o
                                           .pieces = &piece,
                                           .seal_count = 1,
                                           .seals = &meta};
-    rowset_store_load(fixture->store, &message, slice_of(content.data + offset, len - offset),
-                      completion_signal, completion);
+    rowset_store_replicate_load(fixture->store, &message,
+                                slice_of(content.data + offset, len - offset), completion_signal,
+                                completion);
     rowset_meta_close(&meta);
     buf_close(&content);
 }

@@ -75,8 +75,8 @@ static void start_seal(const struct replica *r, rowset_id id, uint64_t seed, tab
         .tablet_count = count,
         .tablets = tablets};
     *completion = (struct completion)COMPLETION_INIT;
-    rowset_store_load(r->fixture->store, &message, buf_slice(&content), completion_signal,
-                      completion);
+    rowset_store_replicate_load(r->fixture->store, &message, buf_slice(&content), completion_signal,
+                                completion);
     rowset_meta_close(&whole);
     buf_close(&content);
 }
