@@ -63,20 +63,20 @@ static void update_alarms(struct coordinator *c, const struct raft_node_stats *r
     struct dispatch *dispatch = &c->core.dispatch;
     const uint64_t now_ms = clock_monotonic_ms(dispatch->clock);
 
-    if (now_ms < c->vitals_due_ms || dispatch->txns == NULL)
+    if (now_ms < c->alarms_due_ms || dispatch->txns == NULL)
         return;
     const struct txn_manager_stats loads = txn_manager_stats(dispatch->txns);
-    struct vital_signs signs = {.snapshots_refused = raft->snapshots_refused,
-                                .delayed_loads = loads.delayed + loads.refused,
-                                .archive_failures = c->core.context.counters.archive_failures,
-                                .mismatches = c->core.context.counters.mismatches,
-                                .term = raft->term,
-                                .longest_turn_us = loop_longest_turn_us(c->loop),
-                                .disk_free_bytes = raft->disk_free_bytes,
-                                .disk_reserve_bytes = raft->disk_reserve_bytes};
-    vital_signs_read_metrics(&signs, clock_wall_us(dispatch->clock));
-    dispatch->alarms = vitals_update(&c->vitals, &signs, now_ms);
-    c->vitals_due_ms = now_ms + 1000;
+    struct alarm_inputs inputs = {.snapshots_refused = raft->snapshots_refused,
+                                  .delayed_loads = loads.delayed + loads.refused,
+                                  .archive_failures = c->core.context.counters.archive_failures,
+                                  .mismatches = c->core.context.counters.mismatches,
+                                  .term = raft->term,
+                                  .longest_turn_us = loop_longest_turn_us(c->loop),
+                                  .disk_free_bytes = raft->disk_free_bytes,
+                                  .disk_reserve_bytes = raft->disk_reserve_bytes};
+    alarm_inputs_read_metrics(&inputs, clock_wall_us(dispatch->clock));
+    dispatch->alarms = alarms_update(&c->alarm_history, &inputs, now_ms);
+    c->alarms_due_ms = now_ms + 1000;
 }
 
 void coordinator_metrics_tick(struct coordinator *c)

@@ -3,7 +3,7 @@
 #ifndef TG_COORDINATOR_COORDINATOR_PARTS_H
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
-#include "common/base/vitals.h"
+#include "common/base/alarms.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
@@ -59,8 +59,8 @@ struct coordinator {
     struct loop_timer *tick;
     struct tablet_counts counted, counting; /* by the last complete pass, and the current one */
     table_id count_next; /* where the current pass continues; 0 if there is none */
-    struct vitals vitals;
-    uint64_t vitals_due_ms;
+    struct alarm_history alarm_history;
+    uint64_t alarms_due_ms;
 
     bool stopping;
     unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */

@@ -75,7 +75,7 @@ struct participant_core {
         atomic_uint_fast64_t reusable_bytes;   /* of the store */
         atomic_uint_fast64_t map_used_percent; /* likewise */
         atomic_uint_fast64_t disk_free_bytes;  /* includes reusable_bytes */
-        atomic_uint alarms;                    /* set by the owner; see common/base/vitals.h */
+        atomic_uint alarms;                    /* set by the owner; see common/base/alarms.h */
         uint64_t disk_reserve_bytes;           /* constant */
         txn_id staged_after;                   /* where the next one's lists begin */
         tablet_id tablets_after;

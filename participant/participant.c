@@ -11,13 +11,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/alarms.h"
 #include "common/base/clock_watch.h"
 #include "common/base/fair_share.h"
 #include "common/base/log.h"
 #include "common/base/memory_trim.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
-#include "common/base/vitals.h"
 #include "common/login/user_sync.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
@@ -50,7 +50,7 @@ struct participant {
     struct api api;
     struct api_load load;
     struct user_sync user_sync;
-    struct vitals vitals;
+    struct alarm_history alarm_history;
     struct clock_watch clock_watch;
     struct loop_timer *check_timer;
     struct loop_work closing;
@@ -112,17 +112,17 @@ static void update_alarms(struct participant *p)
 
     compactor_stats(p->core.compactor, &compaction);
     scrubber_get_state(p->core.scrubber, &scrub);
-    struct vital_signs signs = {.compaction_failures = compaction.failures,
-                                .corruptions = scrub.corrupt,
-                                .longest_turn_us = loop_longest_turn_us(p->loop),
-                                .disk_free_bytes = atomic_load(&p->core.heartbeat.disk_free_bytes),
-                                .map_used_percent =
-                                    atomic_load(&p->core.heartbeat.map_used_percent)};
-    if (signs.disk_free_bytes > 0) /* otherwise it has not been measured */
-        signs.disk_reserve_bytes = p->core.heartbeat.disk_reserve_bytes;
-    vital_signs_read_metrics(&signs, clock_wall_us(clock_system()));
+    struct alarm_inputs inputs = {
+        .compaction_failures = compaction.failures,
+        .corruptions = scrub.corrupt,
+        .longest_turn_us = loop_longest_turn_us(p->loop),
+        .disk_free_bytes = atomic_load(&p->core.heartbeat.disk_free_bytes),
+        .map_used_percent = atomic_load(&p->core.heartbeat.map_used_percent)};
+    if (inputs.disk_free_bytes > 0) /* otherwise it has not been measured */
+        inputs.disk_reserve_bytes = p->core.heartbeat.disk_reserve_bytes;
+    alarm_inputs_read_metrics(&inputs, clock_wall_us(clock_system()));
     atomic_store(&p->core.heartbeat.alarms,
-                 vitals_update(&p->vitals, &signs, clock_monotonic_ms(clock_system())));
+                 alarms_update(&p->alarm_history, &inputs, clock_monotonic_ms(clock_system())));
 }
 
 static void check_self(void *data)

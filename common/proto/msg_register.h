@@ -89,7 +89,7 @@ enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
     /* The state of the replicas in `tablets`, in any order. */                           \
     F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)  \
     F(ADDED(UINT(uint64_t)), disk_reserve_bytes)                                          \
-    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/vitals.h */                       \
+    F(ADDED(UINT(uint32_t)), alarms) /* see common/base/alarms.h */                       \
     F(ADDED(RECORD(log_point)), seen)                                                     \
     F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);

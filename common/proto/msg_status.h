@@ -52,7 +52,7 @@ RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
     F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */              \
     F(ADDED(UINT(uint16_t)), mysql_port)                                                   \
     F(ADDED(UINT(uint32_t)), feature_level)   /* the highest that the sender accepts */    \
-    F(ADDED(UINT(uint32_t)), alarms)          /* see common/base/vitals.h */               \
+    F(ADDED(UINT(uint32_t)), alarms)          /* see common/base/alarms.h */               \
     F(ADDED(RANGE(uint8_t, 0, 2)), log_check) /* enum consensus_log */                     \
     F(ADDED(CHARS(PROGRAM_VERSION_BYTES)), program_version)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/alarms.h"
 #include "common/base/log.h"
-#include "common/base/vitals.h"
 #include "coordinator/state/rebucket.h"
 
 static const char DISK_LOW[] = "less than 10% of its disk is free";

@@ -56,7 +56,7 @@ struct dispatch {
     bool in_cluster;               /* the data directory belongs to a cluster */
     enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
-    uint32_t alarms;              /* see common/base/vitals.h */
+    uint32_t alarms;              /* see common/base/alarms.h */
     struct status_source *status; /* NULL disables the status */
     uint64_t self;
     uint64_t changelog_keep_ms;  /* see struct daemon_options */

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "common/base/vitals.h"
+#include "common/base/alarms.h"
 #include "common/operation/operation.h"
 
 enum severity { FINE, WARNING, CRITICAL, OUTAGE };

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "common/base/vitals.h"
+#include "common/base/alarms.h"
 
 static const struct {
     const char *name;

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a node finds wrong with itself, judged from its recent counters as monitoring/alerts.yml judges
  * them. Nodes report the result to the leader, for GET /api/status. Not thread-safe. */
-#ifndef TG_COMMON_BASE_VITALS_H
-#define TG_COMMON_BASE_VITALS_H
+#ifndef TG_COMMON_BASE_ALARMS_H
+#define TG_COMMON_BASE_ALARMS_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -28,7 +28,7 @@ enum alarm {
 };
 
 /* What does not apply to a node stays 0. */
-struct vital_signs {
+struct alarm_inputs {
     /* Totals since the process started. */
     uint64_t commits, slow_commits, snapshots_refused;
     uint64_t loads, failed_loads, delayed_loads;
@@ -41,21 +41,22 @@ struct vital_signs {
     bool certificate_expires_soon, certificate_refused;
 };
 
-enum { VITALS_MINUTES = 61 };
+enum { ALARM_HISTORY_MINUTES = 61 };
 
 /* Starts zeroed. */
-struct vitals {
-    struct vital_signs minutes[VITALS_MINUTES]; /* a ring */
-    uint64_t count;                             /* of minutes recorded */
+struct alarm_history {
+    struct alarm_inputs minutes[ALARM_HISTORY_MINUTES]; /* a ring */
+    uint64_t count;                                     /* of minutes recorded */
     uint64_t next_ms;
-    struct vital_signs last;
+    struct alarm_inputs last;
     uint64_t snapshots_until_ms, corruption_until_ms, mismatch_until_ms;
 };
 
 /* Call every second or so, with a monotonic time. Returns a set of enum alarm. No I/O. */
-uint32_t vitals_update(struct vitals *vitals, const struct vital_signs *now, uint64_t now_ms);
+uint32_t alarms_update(struct alarm_history *history, const struct alarm_inputs *now,
+                       uint64_t now_ms);
 
-/* Sets the signs that libraries keep as metrics: commits, loads, logins and certificates. */
-void vital_signs_read_metrics(struct vital_signs *signs, uint64_t wall_us);
+/* Sets the inputs that libraries keep as metrics: commits, loads, logins and certificates. */
+void alarm_inputs_read_metrics(struct alarm_inputs *inputs, uint64_t wall_us);
 
 #endif

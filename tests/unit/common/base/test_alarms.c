@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* When a node raises each alarm, and when it stops. */
-#include "common/base/vitals.h"
+#include "common/base/alarms.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,12 +13,12 @@
 
 enum { MINUTE_MS = 60000 };
 
-static struct vitals vitals;
+static struct alarm_history history;
 
 static void test_alarms_begin_and_end(void **state)
 {
     static const struct {
-        struct vital_signs signs;
+        struct alarm_inputs inputs;
         uint32_t alarms;
         unsigned lasts_min; /* if the counters then stand still */
     } cases[] = {
@@ -39,10 +39,10 @@ static void test_alarms_begin_and_end(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        memset(&vitals, 0, sizeof vitals);
-        assert_int_equal(vitals_update(&vitals, &(struct vital_signs){0}, 0), 0);
+        memset(&history, 0, sizeof history);
+        assert_int_equal(alarms_update(&history, &(struct alarm_inputs){0}, 0), 0);
         for (uint64_t minute = 1; minute < 400; minute++)
-            assert_int_equal(vitals_update(&vitals, &cases[i].signs, minute * MINUTE_MS),
+            assert_int_equal(alarms_update(&history, &cases[i].inputs, minute * MINUTE_MS),
                              minute <= cases[i].lasts_min ? cases[i].alarms : 0);
     }
 }
@@ -50,14 +50,14 @@ static void test_alarms_begin_and_end(void **state)
 static void test_alarms_that_need_a_history(void **state)
 {
     (void)state;
-    memset(&vitals, 0, sizeof vitals);
+    memset(&history, 0, sizeof history);
     for (uint64_t minute = 0; minute < 100; minute++) {
-        const struct vital_signs signs = {.term = minute,
-                                          .longest_turn_us = 101000,
-                                          .disk_free_bytes = 319 - minute,
-                                          .disk_reserve_bytes = 1};
+        const struct alarm_inputs inputs = {.term = minute,
+                                            .longest_turn_us = 101000,
+                                            .disk_free_bytes = 319 - minute,
+                                            .disk_reserve_bytes = 1};
 
-        assert_int_equal(vitals_update(&vitals, &signs, minute * MINUTE_MS),
+        assert_int_equal(alarms_update(&history, &inputs, minute * MINUTE_MS),
                          (minute >= 6 ? ALARM_FREQUENT_ELECTIONS : 0) |
                              (minute >= 10 ? ALARM_SLOW_LOOP : 0) |
                              (minute >= 80 ? ALARM_DISK_FILLING : 0));
@@ -69,11 +69,11 @@ static void test_signs_from_metrics(void **state)
     const uint64_t day_us = UINT64_C(86400) * 1000000;
     struct metric *commits = metric_histogram("tidegate_raft_commit_duration_seconds", "",
                                               &metric_buckets_latency, NULL, 0);
-    struct vital_signs signs = {0};
+    struct alarm_inputs inputs = {0};
 
     (void)state;
-    vital_signs_read_metrics(&signs, day_us);
-    assert_false(signs.certificate_expires_soon || signs.certificate_refused);
+    alarm_inputs_read_metrics(&inputs, day_us);
+    assert_false(inputs.certificate_expires_soon || inputs.certificate_refused);
     metric_observe(commits, 500000);
     metric_observe(commits, 500001);
     metric_add(
@@ -83,12 +83,12 @@ static void test_signs_from_metrics(void **state)
         3);
     metrics_set_gauge("tidegate_tls_certificate_expiry_timestamp_seconds", "", 32 * 86400);
     metrics_set_gauge("tidegate_tls_last_reload_successful", "", 0);
-    vital_signs_read_metrics(&signs, day_us);
-    assert_true(signs.commits == 2 && signs.slow_commits == 1 && signs.loads == 5 &&
-                signs.failed_loads == 2);
-    assert_true(!signs.certificate_expires_soon && signs.certificate_refused);
-    vital_signs_read_metrics(&signs, 3 * day_us);
-    assert_true(signs.certificate_expires_soon);
+    alarm_inputs_read_metrics(&inputs, day_us);
+    assert_true(inputs.commits == 2 && inputs.slow_commits == 1 && inputs.loads == 5 &&
+                inputs.failed_loads == 2);
+    assert_true(!inputs.certificate_expires_soon && inputs.certificate_refused);
+    alarm_inputs_read_metrics(&inputs, 3 * day_us);
+    assert_true(inputs.certificate_expires_soon);
 }
 
 int main(void)
