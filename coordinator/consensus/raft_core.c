@@ -216,7 +216,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
     core->guard.fatal_data = core;
     raft_guard_attach(&core->guard, &core->raft);
     /* Besides batches, one barrier and one configuration change can be in flight. */
-    core->guard.rollback.uncommitted_max = PROPOSER_WINDOW_MAX + 2;
+    core->guard.old_log.uncommitted_max = PROPOSER_WINDOW_MAX + 2;
     return 0;
 }
 
@@ -469,7 +469,7 @@ void raft_core_turn(struct raft_core *core)
         core_confirm_reads(core);
     }
     core_notify(core);
-    core->guard.rollback.withholds_entries =
+    core->guard.old_log.withholds_entries =
         core->role == CORE_LEADER && core->consensus.log_check == LOG_OLD;
     if (core->attached && !core->closed && core->shell.started)
         core_flush(core);

@@ -6,62 +6,62 @@
 
 #include "common/base/log.h"
 
-static bool agrees(const struct log_witnesses *witnesses, node_id node)
+static bool agrees(const struct log_reports *reports, node_id node)
 {
-    for (uint32_t i = 0; i < witnesses->agreeing_count; i++)
-        if (witnesses->agreeing[i] == node)
+    for (uint32_t i = 0; i < reports->agreeing_count; i++)
+        if (reports->agreeing[i] == node)
             return true;
     return false;
 }
 
 /* Every participant that was running has a point at most one heartbeat old, so a majority is enough,
  * and one that is down does not prolong a failover. */
-static void accept_log_if_agreed(struct consensus *consensus, const struct log_witnesses *witnesses,
+static void accept_log_if_agreed(struct consensus *consensus, const struct log_reports *reports,
                                  bool is_late)
 {
     const uint32_t count = consensus_state(consensus)->participants.count;
 
-    if (witnesses->missing.closed_us == 0 &&
-        (is_late || count == 0 || 2 * witnesses->agreeing_count > count))
+    if (reports->missing.closed_us == 0 &&
+        (is_late || count == 0 || 2 * reports->agreeing_count > count))
         consensus->log_check = LOG_CURRENT;
 }
 
 void log_check_report(struct consensus *consensus, struct health *health, node_id node,
                       const struct log_point *point)
 {
-    struct log_witnesses *witnesses = &health->witnesses;
+    struct log_reports *reports = &health->log_reports;
 
     if (consensus->log_check == LOG_OLD)
         return;
     if (state_lacks_point(consensus_state(consensus), point)) {
         consensus->log_check = LOG_UNCHECKED;
-        witnesses->missing = *point;
-        witnesses->missing_node = node;
+        reports->missing = *point;
+        reports->missing_node = node;
         return;
     }
-    witnesses->is_silent = false;
-    if (node != 0 && witnesses->agreeing_count < NODES_MAX && !agrees(witnesses, node))
-        witnesses->agreeing[witnesses->agreeing_count++] = node;
-    accept_log_if_agreed(consensus, witnesses, false);
+    reports->is_silent = false;
+    if (node != 0 && reports->agreeing_count < NODES_MAX && !agrees(reports, node))
+        reports->agreeing[reports->agreeing_count++] = node;
+    accept_log_if_agreed(consensus, reports, false);
 }
 
 static void on_barrier(struct daemon *daemon, const void *arg, int err,
                        const struct apply_result *result)
 {
-    struct log_witnesses *witnesses = &daemon->context->health->witnesses;
+    struct log_reports *reports = &daemon->context->health->log_reports;
     const struct log_point *point = arg;
 
     (void)result;
-    witnesses->is_confirming = false;
+    reports->is_confirming = false;
     if (err != 0)
         return;
     if (!state_lacks_point(daemon_state(daemon), point)) {
-        witnesses->missing = (struct log_point){0};
+        reports->missing = (struct log_point){0};
         return;
     }
     daemon->context->consensus->log_check = LOG_OLD;
     log_error("coordinator", "log_is_old node=%u seen_us=%" PRIu64 " log_us=%" PRIu64 " reason=%s",
-              witnesses->missing_node, point->closed_us, daemon_state(daemon)->timestamp_us,
+              reports->missing_node, point->closed_us, daemon_state(daemon)->timestamp_us,
               log_quote(LOG_OLD_REASON));
 }
 
@@ -69,21 +69,21 @@ void log_check_run(struct daemon *daemon)
 {
     struct consensus *consensus = daemon->context->consensus;
     struct health *health = daemon->context->health;
-    struct log_witnesses *witnesses = &health->witnesses;
+    struct log_reports *reports = &health->log_reports;
 
     if (consensus->log_check != LOG_UNCHECKED)
         return;
-    if (witnesses->missing.closed_us != 0 && !witnesses->is_confirming) {
-        witnesses->is_confirming = true;
-        daemon_read_barrier(daemon, on_barrier, DAEMON_ARG(witnesses->missing));
+    if (reports->missing.closed_us != 0 && !reports->is_confirming) {
+        reports->is_confirming = true;
+        daemon_read_barrier(daemon, on_barrier, DAEMON_ARG(reports->missing));
     }
-    accept_log_if_agreed(consensus, witnesses,
+    accept_log_if_agreed(consensus, reports,
                          daemon_now_ms(daemon) >= health->since_ms + LOG_CHECK_MS);
 }
 
 struct log_point log_check_point_for(const struct daemon_context *context, node_id node)
 {
-    return agrees(&context->health->witnesses, node)
+    return agrees(&context->health->log_reports, node)
                ? state_log_point(consensus_state(context->consensus))
                : (struct log_point){0};
 }

@@ -54,7 +54,7 @@ void health_close(struct health *health)
 void health_reset(struct health *health, uint64_t now_ms)
 {
     health_close(health);
-    health->witnesses = (struct log_witnesses){.is_silent = true};
+    health->log_reports = (struct log_reports){.is_silent = true};
     health->since_ms = now_ms;
 }
 

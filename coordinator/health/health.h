@@ -53,7 +53,7 @@ struct health_node {
 };
 
 /* What participants have said about the log; see daemon/log_check.h. */
-struct log_witnesses {
+struct log_reports {
     bool is_silent;              /* none has agreed since the election */
     node_id agreeing[NODES_MAX]; /* the log has their points */
     uint32_t agreeing_count;
@@ -68,7 +68,7 @@ struct health {
     uint32_t count;
     struct health_node nodes[NODES_MAX];
     struct replica_reports reports;
-    struct log_witnesses witnesses;
+    struct log_reports log_reports;
 };
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);

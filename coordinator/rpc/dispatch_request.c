@@ -82,7 +82,7 @@ bool dispatch_check_log(struct dispatch_request *request)
                            info == message_find(MSG_TXN_BEGIN);
     const bool waits = consensus_is_leader(consensus) &&
                        (consensus->log_check == LOG_UNCHECKED ||
-                        (uses_rows && request->dispatch->health->witnesses.is_silent));
+                        (uses_rows && request->dispatch->health->log_reports.is_silent));
     struct tg_errmsg msg;
 
     if (consensus->log_check != LOG_OLD && !waits)

@@ -110,7 +110,7 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
     struct raft *raft = io->data;
     struct raft_guard *guard = raft->data;
     bool snapshot = message->type == RAFT_INSTALL_SNAPSHOT && !raft->legacy.closing;
-    if (!raft->legacy.closing && !raft_rollback_recv(&guard->rollback, raft, message))
+    if (!raft->legacy.closing && !raft_old_log_recv(&guard->old_log, raft, message))
         guard_refuse_leader(guard, &message->append_entries);
     else if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing)
         guard_recv_entries(guard, message);
@@ -209,7 +209,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
         if (guard->raft->legacy.closing || copy.server_address == NULL)          /* S6, S7 */
             return RAFT_CANCELED;
     }
-    raft_rollback_send(&guard->rollback, &copy);
+    raft_old_log_send(&guard->old_log, &copy);
     return guard->backend.send(io, request, &copy, cb);
 }
 

@@ -11,7 +11,7 @@
 
 #include "common/base/address.h"
 #include "coordinator/consensus/libraft_compat/raft_changes.h"
-#include "coordinator/consensus/libraft_compat/raft_rollback.h"
+#include "coordinator/consensus/libraft_compat/raft_old_log.h"
 
 struct guard_append;
 
@@ -34,7 +34,7 @@ struct raft_guard {
     char held_address[ADDRESS_BYTES];
     bool holding;
     uint64_t messages_sent;
-    struct raft_rollback rollback;
+    struct raft_old_log old_log;
 };
 
 /* Whether a snapshot may be taken now. If not, the state machine returns RAFT_BUSY, and libraft

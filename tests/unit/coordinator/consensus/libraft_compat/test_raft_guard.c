@@ -597,7 +597,7 @@ static void test_lost_entries_are_sent_again(void **state)
 static void test_old_leader_sends_no_entries(void **state)
 {
     (void)state;
-    f.guard.rollback.withholds_entries = true;
+    f.guard.old_log.withholds_entries = true;
     lead_and_append_two();
     f.appends_sent = 0;
     respond(PEER, 0, 5);
@@ -638,7 +638,7 @@ static void test_no_vote_for_a_log_that_lacks_commits(void **state)
 static void test_committed_entries_are_not_replaced(void **state)
 {
     (void)state;
-    f.guard.rollback.uncommitted_max = 3;
+    f.guard.old_log.uncommitted_max = 3;
     append(1, 1, 9, 0);
     drain();
     append(2, 6, 1, 0);
@@ -653,7 +653,7 @@ static void test_committed_entries_are_not_replaced(void **state)
 static void test_snapshot_is_not_contradicted(void **state)
 {
     (void)state;
-    f.guard.rollback.uncommitted_max = 3;
+    f.guard.old_log.uncommitted_max = 3;
     start_snapshot();
     drain();
     append(2, 2, 1, 0);

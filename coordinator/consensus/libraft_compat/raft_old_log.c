@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Inspects Raft messages for signs of a log that went backward. */
-#include "coordinator/consensus/libraft_compat/raft_rollback.h"
+#include "coordinator/consensus/libraft_compat/raft_old_log.h"
 
 #include <sys/param.h>
 
@@ -42,16 +42,16 @@ static void recv_result(struct raft *raft, raft_id from,
 /* B2: a candidate that cannot rightly win is made to look as if its log were empty, so that it is refused
  * in the usual way. A term that has a leader needs no more votes, and this server may have forgotten
  * its own. */
-static void screen_candidate(const struct raft_rollback *rollback, struct raft_request_vote *args)
+static void screen_candidate(const struct raft_old_log *old_log, struct raft_request_vote *args)
 {
-    if (args->term <= rollback->leader_term || args->last_log_index < rollback->commit_index ||
-        args->last_log_term < rollback->commit_term)
+    if (args->term <= old_log->leader_term || args->last_log_index < old_log->commit_index ||
+        args->last_log_term < old_log->commit_term)
         args->last_log_index = args->last_log_term = 0;
 }
 
 /* B3: whether the leader's entry at `index` differs from one that is committed here. The commit index is
  * not stored, but an entry was committed if enough others of its term follow it. */
-static bool contradicts(const struct raft_rollback *rollback, const struct raft_trail *trail,
+static bool contradicts(const struct raft_old_log *old_log, const struct raft_trail *trail,
                         raft_index index, raft_term term)
 {
     raft_index first = trail->offset + 1, committed = trail->snapshot.index;
@@ -64,45 +64,45 @@ static bool contradicts(const struct raft_rollback *rollback, const struct raft_
 
         if (first <= index && index <= last)
             local = trail->records[i].term;
-        if (last >= first + rollback->uncommitted_max)
-            committed = MAX(committed, last - rollback->uncommitted_max);
+        if (last >= first + old_log->uncommitted_max)
+            committed = MAX(committed, last - old_log->uncommitted_max);
         first = last + 1;
     }
     return local != 0 && local != term && index <= committed;
 }
 
-static bool recv_entries(struct raft_rollback *rollback, const struct raft *raft,
+static bool recv_entries(struct raft_old_log *old_log, const struct raft *raft,
                          const struct raft_append_entries *args)
 {
     if (args->term < raft->current_term)
         return true;
-    rollback->leader_term = args->term;
-    rollback->commit_index = MAX(rollback->commit_index, args->leader_commit);
+    old_log->leader_term = args->term;
+    old_log->commit_index = MAX(old_log->commit_index, args->leader_commit);
     if (args->prev_log_index <= args->leader_commit)
-        rollback->commit_term = MAX(rollback->commit_term, args->prev_log_term);
-    for (unsigned i = 0; i <= args->n_entries && rollback->uncommitted_max != 0; i++)
-        if (contradicts(rollback, &raft->trail, args->prev_log_index + i,
+        old_log->commit_term = MAX(old_log->commit_term, args->prev_log_term);
+    for (unsigned i = 0; i <= args->n_entries && old_log->uncommitted_max != 0; i++)
+        if (contradicts(old_log, &raft->trail, args->prev_log_index + i,
                         i == 0 ? args->prev_log_term : args->entries[i - 1].term))
             return false;
     return true;
 }
 
-bool raft_rollback_recv(struct raft_rollback *rollback, struct raft *raft,
-                        struct raft_message *message)
+bool raft_old_log_recv(struct raft_old_log *old_log, struct raft *raft,
+                       struct raft_message *message)
 {
     if (message->type == RAFT_APPEND_ENTRIES)
-        return recv_entries(rollback, raft, &message->append_entries);
+        return recv_entries(old_log, raft, &message->append_entries);
     if (message->type == RAFT_APPEND_ENTRIES_RESULT)
         recv_result(raft, message->server_id, &message->append_entries_result);
     else if (message->type == RAFT_REQUEST_VOTE)
-        screen_candidate(rollback, &message->request_vote);
+        screen_candidate(old_log, &message->request_vote);
     return true;
 }
 
-void raft_rollback_send(const struct raft_rollback *rollback, struct raft_message *message)
+void raft_old_log_send(const struct raft_old_log *old_log, struct raft_message *message)
 {
     if (message->type == RAFT_REQUEST_VOTE)
-        screen_candidate(rollback, &message->request_vote);
-    else if (message->type == RAFT_APPEND_ENTRIES && rollback->withholds_entries)
+        screen_candidate(old_log, &message->request_vote);
+    else if (message->type == RAFT_APPEND_ENTRIES && old_log->withholds_entries)
         message->append_entries.n_entries = 0; /* B4 */
 }
