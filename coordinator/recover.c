@@ -37,6 +37,8 @@ static void explain(const struct raft_recover *recover)
          " this coordinator becomes the only member of its\n"
          "cluster. Do this only if a majority of the coordinators is permanently lost. Use the\n"
          "survivor with the most recent log: the highest term, then the highest index.\n"
+         "But if tidegate status reported log_is_old, do not choose by term; see \"A coordinator\n"
+         "has an old directory\" in docs/operate/runbook.md.\n"
          "Entries held only by the lost coordinators are lost, even if they were acknowledged.\n"
          "Never restart any other coordinator on its old directory: the cluster would split.");
 }

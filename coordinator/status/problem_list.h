@@ -15,7 +15,7 @@
 
 PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
     "The coordinators' log lacks commits that participants have seen, because a coordinator was started from an old copy of its directory. Any table may lack rows, so all refuse reads and loads. Nothing is deleted.",
-    "Stop the coordinators. Run tidegate-coordinator --recover-alone on the one that has the newer log, usually the one that is down. If that log is gone, running it on the leader accepts the loss.",
+    "Stop the coordinators. Run tidegate-coordinator --config FILE --recover-alone --accept-loss on the one that has the newer log, usually the one that is down; do not choose by term. If that log is gone, run it on the leader, which loses the missing commits.",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
@@ -84,7 +84,7 @@ PROBLEM(store_near_limit, WARNING, ALARM_STORE_NEAR_LIMIT, "TidegateStoreNearLim
 PROBLEM(coordinator_lagging, WARNING, 0, "TidegateCoordinatorLagging",
     "These coordinators are over five seconds behind the leader's log, so commits may depend on all others.",
     "Check their disks and logs. One that has just started catches up by itself.",
-    "runbook.md#coordinator-down")
+    "monitoring.md#tidegatecoordinatorlagging")
 PROBLEM(clock_skew, WARNING, 0, "",
     "The clocks of these coordinators differ from that of the one that answered by over half a second.",
     "Synchronize the clocks, for example with chrony. A coordinator whose clock is ahead does not lead.",
