@@ -1,4 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Each entry is one range of versions that lack one load. Hiding a load opens a range and showing it closes
+ * that, so what a past version returns never changes. */
 #include "common/catalog/hidden_loads.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The loads of a DUPLICATE table that reverts have removed. Their rows stay on the replicas, and reads leave
- * them out; see "Revert" in docs/internals/maintenance.md. All functions are pure. */
+ * them out; see "Revert" in docs/internals/maintenance.md. No I/O and no locking. */
 #ifndef TG_COMMON_CATALOG_HIDDEN_LOADS_H
 #define TG_COMMON_CATALOG_HIDDEN_LOADS_H
 

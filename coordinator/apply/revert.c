@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps a table's list of reverts, and for a DUPLICATE table the loads that they hide. */
 #include "coordinator/apply/revert.h"
 
 #include <sys/param.h>

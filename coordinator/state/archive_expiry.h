@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Which records of the archive have expired (rule 29). Pure functions.
  *
- * ARCHIVE_EXPIRE raises two marks, timeline.expired_us and txns.expired. A record at or below them has
+ * ARCHIVE_EXPIRE raises two cutoffs, timeline.expired_us and txns.expired. A record at or below them has
  * expired, unless it is that of a version which its table retains. An expired version never returns, so
  * a record stays expired, and a deletion is safe however late it takes effect. */
 #ifndef TG_COORDINATOR_STATE_ARCHIVE_EXPIRY_H

@@ -1,4 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+/* A revert is exact only if nothing has replaced the rows of its target since. The table may change while a
+ * participant works, so the leader checks the target first, and apply checks the plan at the begin and again at
+ * the commit. */
 #include "coordinator/state/revert.h"
 
 #include <inttypes.h>
