@@ -165,6 +165,15 @@ static void print_recycle_bin(const struct json_value *data)
                MEMBER(row, "dropped"), user, MEMBER(row, "user"), MEMBER(row, "expires_in"));
 }
 
+static void print_replication(const struct json_value *data)
+{
+    printf("replication_num %.*s (%.*s); %.*s of %.*s tablets are changing\n",
+           MEMBER(data, "replication_num"), MEMBER(data, "mode"), MEMBER(data, "tablets_changing"),
+           MEMBER(data, "tablets"));
+    if (client_json_uint(data, "waits_for_txn") != 0)
+        printf("the change waits for transaction %.*s\n", MEMBER(data, "waits_for_txn"));
+}
+
 static void print_events(const struct json_value *data)
 {
     const struct json_value *events = json_value_get(data, "events");
@@ -195,6 +204,8 @@ static void (*const printers[QUERY_KIND_END])(const struct json_value *data) = {
     [QUERY_CLEAN] = print_clean,
     [QUERY_RESTORE] = print_restore,
     [QUERY_RECYCLE_BIN] = print_recycle_bin,
+    [QUERY_REPLICATION_SET] = print_replication,
+    [QUERY_REPLICATION_SHOW] = print_replication,
     [QUERY_DECLARE_LOST] = print_lost};
 
 static void append_line(const char *line, const struct json_value *row, struct buf *out)

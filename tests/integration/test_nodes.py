@@ -373,7 +373,8 @@ def test_replication_follows_the_cluster_and_alter(cluster):
         wait_replication(c, 3)
         assert c.sql("SHOW REPLICATION FROM t", "d")["data"] == [[3, "default", 2, 0, None]]
         c.sql("ALTER TABLE t SET ('replication_num' = '1')", "d")
-        tide.run("tidegate", "replication", "set", "d.u", 1, "--url", c.address())
+        output = tide.run("tidegate", "replication", "set", "d.u", 1, "--url", c.address())
+        assert "replication_num 1 (fixed); " in output
         wait_replication(c, 1)
         wait_settled(c, lambda found: sum(node["tablets"] for node in found.values()) == 4)
         work.wait_progress()
