@@ -126,7 +126,8 @@ static int find_entry(const struct state *state, const struct command_recycled *
     if (err == 0 && command->kind == RECYCLE_PARTITION)
         err = catalog_find_table(database, command->table, &table, msg);
     if (err == TG_NOT_FOUND)
-        tg_wrap(msg, err, "if the %s was dropped too, recover or purge that",
+        tg_fail(msg, err, "'%s' does not exist; if the %s was dropped too, recover or purge that",
+                database == NULL ? command->db : command->table,
                 database == NULL ? "database" : "table");
     if (err != 0)
         return err;
