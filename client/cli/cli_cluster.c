@@ -285,7 +285,12 @@ static int run_start(struct cluster_call *call)
     if (err != 0) {
         cli_failed(&msg);
         show_log(cluster, culprit);
-        stop_started(cluster, started);
+        /* In an outage, one node that cannot start must not keep the others down. */
+        if (culprit >= 0 && !cluster_dir_is_forming(cluster) &&
+            !cluster_node_is_running(cluster, &cluster->nodes[culprit]))
+            fputs("The other nodes were left running; see tidegate cluster status.\n", stderr);
+        else
+            stop_started(cluster, started);
         return CLI_FAILED;
     }
     cluster_dir_formed(cluster);

@@ -133,6 +133,18 @@ def test_start_skips_removed_directory(cluster):
     assert listed(c) == [1]
 
 
+def test_start_keeps_the_nodes_that_can_run(cluster):
+    c = cluster(1, 2)
+    intact, lost = c.participants
+    intact.kill()
+    lost.kill()
+    shutil.rmtree(lost.data)
+    output = c.tool("start", status=1)
+    assert "participant-2 exited" in output, output
+    assert intact.alive()
+    wait_until("it serves", intact.ready)
+
+
 @pytest.mark.parametrize("role", ["coordinator", "participant"])
 def test_start_immediately_after_kill(cluster, role):
     """A killed process holds its lock and ports until the kernel has torn it down."""
