@@ -6,8 +6,9 @@
  * Scripts rely on the names. OUTAGE is for the whole cluster, CRITICAL for some tables; clients see both as
  * "critical". A node that raises the alarm has the problem. The alert is its counterpart in
  * monitoring/alerts.yml. {db}, {table} and {name} stand for the first affected table and its
- * transaction or job, {participant} for the first participant, and {replicas} for the highest possible
- * replication_num. Each user of this list defines PROBLEM and includes the file, which therefore has no guard. */
+ * transaction or job, {participant} for the participant ("ID" if there are several), and {replicas} for the
+ * highest possible replication_num. Each user of this list defines PROBLEM and includes the file, which therefore
+ * has no guard. */
 #ifndef PROBLEM
 #define PROBLEM(...)
 #endif
@@ -19,7 +20,7 @@ PROBLEM(log_is_old, OUTAGE, 0, "TidegateLogIsOld",
     "runbook.md#a-coordinator-has-an-old-directory")
 PROBLEM(no_leader, OUTAGE, 0, "TidegateNoLeader",
     "No coordinator leads, so nothing can be committed, and only reads with consistency=local work.",
-    "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them.",
+    "Start a majority of the coordinators. If they are running, check their logs, clocks and the network between them. If the disks of a majority are lost for good, recover from a survivor as the runbook describes; do not bootstrap again.",
     "runbook.md#coordinator-down")
 PROBLEM(coordinators_full, OUTAGE, 0, "TidegateDiskFilling",
     "No majority of the coordinators is running and has disk space, so new loads are refused.",
@@ -39,7 +40,7 @@ PROBLEM(label_memory_full, OUTAGE, 0, "TidegateArchiveFailing",
     "runbook.md#archive-full-or-lost")
 PROBLEM(tables_unreadable, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables have no healthy replica on a running participant, so their reads and loads fail.",
-    "Start the participants that are down. Only if the data is gone for good: tidegate declare-lost {db} {table}",
+    "Start the participants that are down. Wait for those that are lagging: after --recover-alone or --rejoin, replicas are verified first, and tidegate node list counts them down. Only if the data is gone for good: tidegate declare-lost {db} {table}",
     "runbook.md#lost-data")
 PROBLEM(tables_without_quorum, CRITICAL, 0, "TidegateTabletsWithoutQuorum",
     "Some tablets of these tables lack a majority of healthy replicas with disk space, so their loads fail.",
@@ -49,6 +50,10 @@ PROBLEM(tables_overloaded, CRITICAL, 0, "TidegateLoadsDelayed",
     "Compaction of these tables is too far behind, so their loads are refused.",
     "Compaction needs twice disk_reserve_bytes free. If it has that, send fewer and larger loads, or add participants.",
     "tuning.md#back-pressure")
+PROBLEM(too_many_transactions, CRITICAL, 0, "",
+    "The databases of these tables have max_running_txn_num_per_db unfinished transactions, so new loads are refused.",
+    "Restart the job that should commit them, or raise the limit. Aborting a precommitted one loses its rows. To list them: SHOW TRANSACTION FROM {db} WHERE status = 'precommitted'",
+    "runbook.md#too-many-transactions")
 PROBLEM(publish_stuck, CRITICAL, 0, "TidegatePublishStuck",
     "Replicas have not bound these commits for over a minute, so reads may fail.",
     "Look for participants that are down, or whose disks are full or hang. Publishing resumes when they recover.",
@@ -63,7 +68,7 @@ PROBLEM(leader_not_responding, WARNING, 0, "TidegateNoLeader",
     "runbook.md#coordinator-down")
 PROBLEM(coordinator_down, WARNING, 0, "TidegateNodeDown",
     "These coordinators do not respond. Loads and reads need a majority of the coordinators.",
-    "Start them; the end of the log says why one stopped. If its disk is lost, drop it and add one with a new ID.",
+    "Start them; the end of the log says why one stopped. If its disk is lost, drop it, which needs a leader, and add one with a new ID.",
     "runbook.md#coordinator-down")
 PROBLEM(participant_down, WARNING, 0, "TidegateNodeDown",
     "These participants do not respond.",
@@ -131,11 +136,11 @@ PROBLEM(archive_failing, WARNING, ALARM_ARCHIVE_FAILING, "TidegateArchiveFailing
     "runbook.md#archive-full-or-lost")
 PROBLEM(compaction_failing, WARNING, ALARM_COMPACTION_FAILING, "TidegateCompactionFailing",
     "Compaction failed on these participants in the last minutes, so reads get slower.",
-    "Their logs have the cause, usually a lack of disk space.",
+    "Their logs have the cause, usually a lack of disk space. The warning ends within three minutes of the last failure.",
     "monitoring.md#tidegatecompactionfailing")
 PROBLEM(loads_failing, WARNING, ALARM_LOADS_FAILING, "TidegateLoadsFailing",
     "Over 5% of the loads that these participants received in the last two minutes failed.",
-    "The console at /ui and GET /api/_load_errors list the failed loads with their reasons.",
+    "The console at /ui and GET /api/_load_errors list the failed loads with their reasons. The warning ends within two minutes of the last failure.",
     "monitoring.md#tidegateloadsfailing")
 PROBLEM(loads_delayed, WARNING, ALARM_LOADS_DELAYED, "TidegateLoadsDelayed",
     "Loads were delayed or refused in the last two minutes, because compaction or archiving cannot keep up.",

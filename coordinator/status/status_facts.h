@@ -25,7 +25,8 @@ struct object_facts {
     /* Tables only. */
     struct table_health health;
     bool has_one_replica, lacks_participants, in_recycle_bin;
-    bool is_overloaded; /* back-pressure refuses its loads */
+    bool is_overloaded;   /* back-pressure refuses its loads */
+    bool is_at_txn_limit; /* its database admits no further transaction */
     /* Transactions and jobs only. */
     char *name; /* owned: an id or a name */
     uint64_t open_s, unpublished_s;

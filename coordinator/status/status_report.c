@@ -90,12 +90,15 @@ static void judge_coordinators(struct report *report)
         const struct node_facts *node = &facts->coordinators[i];
         const uint64_t bit = UINT64_C(1) << i;
 
-        judge_node(report, node, bit, 0);
+        /* One that is down may hold the only newer log, so do not advise starting or dropping it. */
+        if (node->is_online || !facts->log_is_old)
+            judge_node(report, node, bit, 0);
         voters += node->votes;
         down |= node->votes && !node->is_online ? bit : 0;
         full |= node->votes && node->is_online && node->is_full ? bit : 0;
         leader |= node->id == facts->leader ? bit : 0;
     }
+    add_if(report, facts->log_is_old, PROBLEM_log_is_old, down, 0);
     add_if(report, facts->leader == 0, PROBLEM_no_leader, down, 0);
     add_if(report, facts->leader != 0 && facts->leader != facts->self,
            PROBLEM_leader_not_responding, leader, 0);
@@ -152,6 +155,7 @@ static void judge_object(struct report *report, const struct object_facts *objec
     add_object_if(report, health->disputed.tablets > 0, PROBLEM_replicas_differ, object,
                   health->disputed.participants);
     add_object_if(report, object->is_overloaded, PROBLEM_tables_overloaded, object, 0);
+    add_object_if(report, object->is_at_txn_limit, PROBLEM_too_many_transactions, object, 0);
     add_object_if(report, object->lacks_participants, PROBLEM_too_few_participants, object, 0);
     /* With one participant, nothing can be done about it. */
     add_object_if(report, object->has_one_replica && report->facts->participant_count > 1,
@@ -185,8 +189,9 @@ static void judge_objects(struct report *report, const struct users *users, cons
         const bool is_seen =
             report->is_admin || (!object->is_for_admins &&
                                  users_allow(users, user, NEED_ANY, object->db, object->table));
-        const bool no_loads = !object->is_for_admins &&
-                              (object->health.without_quorum.tablets > 0 || object->is_overloaded);
+        const bool no_loads =
+            !object->is_for_admins && (object->health.without_quorum.tablets > 0 ||
+                                       object->is_overloaded || object->is_at_txn_limit);
         const bool no_reads = !object->is_for_admins && object->health.unreadable.tablets > 0;
 
         loads.all += no_loads;
@@ -210,7 +215,6 @@ static void judge(struct report *report, const struct status_facts *facts,
                               .reads = UNKNOWN};
     judge_coordinators(report);
     /* An old log says nothing reliable about participants and tables. */
-    add_if(report, facts->log_is_old, PROBLEM_log_is_old, 0, 0);
     if (facts->leader == facts->self && !facts->log_is_old) {
         judge_participants(report);
         judge_objects(report, users, user);
@@ -246,7 +250,9 @@ static void append_action(const struct report *report, enum problem_kind kind, s
     const char *pattern = types[kind].action;
 
     for (char name[NAME_BYTES]; op_next_placeholder(&pattern, name, out);) {
-        if (strcmp(name, "participant") == 0)
+        if (strcmp(name, "participant") == 0 && __builtin_popcountll(problem->participants) > 1)
+            buf_append_str(out, "ID");
+        else if (strcmp(name, "participant") == 0)
             buf_printf(out, "%" PRIu64,
                        report->facts->participants[__builtin_ctzll(problem->participants)].id);
         else if (strcmp(name, "replicas") == 0)

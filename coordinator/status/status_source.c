@@ -147,9 +147,10 @@ static bool has_defect(const struct table_health *health)
            health->disputed.tablets > 0;
 }
 
-static void collect_tables(struct status_source *source, const struct catalog *catalog,
+static void collect_tables(struct status_source *source, const struct state *state,
                            const struct participant_sets *sets, uint64_t now_ms)
 {
+    const struct catalog *catalog = &state->catalog;
     const struct health *health = source->context->health;
     const bool has_backlog = health_has_backlog(health, now_ms);
 
@@ -163,9 +164,10 @@ static void collect_tables(struct status_source *source, const struct catalog *c
                 object.lacks_participants = table->replication > sets->participants->count;
                 object.is_overloaded =
                     has_backlog && backpressure_of_table(health, table, now_ms).refuse;
+                object.is_at_txn_limit = db->running_txns >= state->limits.running_txns_per_db_max;
             }
             if (object.has_one_replica || object.lacks_participants || object.is_overloaded ||
-                has_defect(&object.health))
+                object.is_at_txn_limit || has_defect(&object.health))
                 add_object(source, catalog, db->id, table, NULL, object);
         }
     }
@@ -285,7 +287,7 @@ const struct status_facts *status_source_facts(struct status_source *source)
     facts->state_bytes_max = context->options.state_memory_max;
     facts->tablets = HASH_CNT(hh, state->catalog.tablets);
     facts->tablets_max = state_tablets_max(state);
-    collect_tables(source, &state->catalog, &sets, now_ms);
+    collect_tables(source, state, &sets, now_ms);
     collect_txns(source, state, consensus->ops->elapsed_ms(consensus));
     collect_jobs(source, state, consensus->ops->elapsed_ms(consensus));
     source->until_ms = now_ms + KEEP_MS_MIN + facts->tablets / KEEP_TABLETS_PER_MS;

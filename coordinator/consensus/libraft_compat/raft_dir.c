@@ -201,7 +201,8 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
         return tg_fail(
             msg, TG_REFUSED,
             "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a "
-            "new id; to form a new cluster, start all coordinators with `bootstrap`",
+            "new id, or if a majority lost theirs, use --recover-alone on a survivor; only to form "
+            "a new, empty cluster, start all coordinators with `bootstrap`",
             path);
     if (dir.kind == RAFT_DIR_PARTIAL) {
         log_warn("raft", "restarting interrupted bootstrap dir=%s", path);

@@ -98,7 +98,12 @@ static void test_every_problem_is_reported(void **state)
     CASE(c[1].is_lagging = true, FINE " coordinator_lagging");
     CASE(c[1].has_wrong_clock = true, FINE " clock_skew");
     CASE(p[1].is_online = false, FINE " participant_down");
+    assert_non_null(strstr(json, "tidegate node drop 2\""));
+    CASE(p[1].is_online = p[2].is_online = false, FINE " participant_down");
+    assert_non_null(strstr(json, "tidegate node drop ID\""));
     CASE(f.log_is_old = true, "failing failing log_is_old");
+    CASE((f.log_is_old = true, c[2].is_online = false), "failing failing log_is_old");
+    assert_non_null(strstr(json, "\"id\":3,\"http\":\"\",\"condition\":\"down\""));
     CASE(f.participant_count = 0, "failing failing no_participants");
     CASE(f.is_state_full = true, "failing working state_full");
     CASE(f.is_label_memory_full = true, "failing working label_memory_full");
@@ -114,6 +119,7 @@ static void test_every_problem_is_reported(void **state)
          FINE " recycle_bin_under_replicated");
     CASE(o->health.disputed = defect, FINE " replicas_differ");
     CASE(o->is_overloaded = true, "partial working tables_overloaded");
+    CASE(o->is_at_txn_limit = true, "partial working too_many_transactions");
     CASE(o->lacks_participants = true, FINE " too_few_participants");
     CASE(o->has_one_replica = true, FINE " single_replica");
     CASE((o->has_one_replica = true, f.participant_count = 1), FINE);

@@ -182,13 +182,26 @@ static void test_back_pressure_fails_loads(void **state)
     expect("working", "working");
 }
 
+static void test_transaction_limit_fails_loads(void **state)
+{
+    (void)state;
+    create(3, NULL);
+    b.state.limits.running_txns_per_db_max = 2;
+    assert_int_equal(state_builder_begin(&b, 1, "d", "t", "a", true), 0);
+    expect("working", "working");
+    assert_int_equal(state_builder_begin(&b, 1, "d", "t", "b", true), 0);
+    assert_int_equal(state_builder_begin(&b, 1, "d", "t", "c", true), TG_LIMIT);
+    expect("failing", "working");
+    assert_non_null(strstr(json, "SHOW TRANSACTION FROM d"));
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(test_quorum_is_that_of_the_tablet),    TEST(test_too_few_participants),
         TEST(test_dropped_partition_fails_nothing), TEST(test_recycle_bin_fails_nothing),
-        TEST(test_back_pressure_fails_loads),
+        TEST(test_back_pressure_fails_loads),       TEST(test_transaction_limit_fails_loads),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
