@@ -512,6 +512,15 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     return flags != 0 && filter_column(c, rows->rows, index);
 }
 
+/* A load's sign is only true or false. Another stored value could be DELETE_SIGN_ABSENT. */
+static void normalize_signs(struct vector *column)
+{
+    uint8_t *signs = column->fixed;
+
+    for (uint32_t r = 0, rows = column->rows; r < rows; r++)
+        signs[r] = signs[r] != 0;
+}
+
 /* Drops rows that set the delete sign in a DUPLICATE table. */
 static int check_sign(struct row_converter *c, const struct field_rows *rows)
 {
@@ -873,6 +882,8 @@ int row_converter_convert(struct row_converter *converter, const struct field_ro
         err = convert_target(c, rows, (first + i) % count);
         c->any_dropped |= err > 0;
     }
+    if (err >= 0 && c->mapping->unique && row_target_is_loaded(&c->mapping->targets[first]))
+        normalize_signs(&c->columns[first]);
     if (err >= 0 && c->mapping->where != NULL) {
         err = apply_where(c, rows->rows);
         c->any_dropped |= err > 0;

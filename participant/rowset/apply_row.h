@@ -9,8 +9,10 @@
 #include "common/types/vector.h"
 
 /* The delete sign of a tombstone with which a revert removes a key that did not exist before. Unlike other
- * tombstones it has no sequence value, whatever that column holds. Feature level 2. */
-enum { DELETE_SIGN_ABSENT = 2 };
+ * tombstones it has no sequence value, whatever that column holds. Feature level 2.
+ *
+ * Loads store only 0 and 1. Release 0.1 stored a sign as it came, so this is a value that no client uses. */
+enum { DELETE_SIGN_ABSENT = 109 };
 
 /* The state of one key, in some of its columns. Those include the sequence column, if there is one. */
 struct row_image {

@@ -353,6 +353,19 @@ def test_reverted_key_has_no_sequence_value(c):
     assert scan(c, "absent") == [(1, 5, 1), (2, -1, 1), (3, 5, 1), (9, 7, 1)]
 
 
+def test_load_cannot_write_the_tombstone_of_a_revert(c):
+    """Every delete sign but 0 is an ordinary delete, which hides rows that arrive late."""
+    c.sql(
+        "CREATE TABLE d.signs (k INT, a INT) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1 "
+        'PROPERTIES ("function_column.sequence_col" = "a")'
+    )
+    sign, keys = "__DORIS_DELETE_SIGN__", range(-128, 128)
+    for base, columns in (0, f"k,a,{sign}"), (1000, f"k,a,x,{sign}=x"):
+        c.load_ok("signs", "".join(f"{base + k}\t9\t{k}\n" for k in keys), {"columns": columns})
+        c.load_ok("signs", "".join(f"{base + k}\t1\n" for k in keys))
+    assert scan(c, "signs") == [(0, 9), (1000, 9)]
+
+
 def test_count_outlasts_its_request(c):
     """With wait_ms=0, a request responds before a count that it began has ended."""
     c.create_table("counted", "k INT", "UNIQUE")

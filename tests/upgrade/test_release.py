@@ -309,6 +309,27 @@ def test_backup_restores_into_a_new_cluster(release, cluster, s3, tmp_path):
     assert "+08:00" in new.sql("SHOW CREATE TABLE d.daily")["data"][0][1]
 
 
+def test_delete_signs_other_than_1(release, cluster, tmp_path):
+    """0.1.0 stored a delete sign as it was loaded."""
+    c = cluster(programs=release)
+    c.sql("CREATE DATABASE d")
+    c.sql(f"CREATE TABLE d.t {TABLES['updated']}")
+    signs = [0, 2, 0, 3, -1, 0, 4, 127, -128] * 8
+    rows = "".join(f"{k}\t9\t{sign}\n" for k, sign in enumerate(signs))
+    c.load_ok("t", rows, {"columns": "k,s,__DORIS_DELETE_SIGN__"})
+    expected = c.scan("t")
+    for node in c.nodes():
+        node.stop()
+        node.programs = tide.BIN
+    c.start_stopped()
+    c.wait_healthy()
+    for verb, db in ("create", "d"), ("restore", "e"):
+        tide.run("tidegate", "backup", verb, "--url", c.address(), "-D", db, tmp_path)
+    for db in "de":
+        c.load_ok("t", "".join(f"{k}\t1\n" for k in range(len(signs))), {"columns": "k,s"}, db=db)
+        assert sorted(c.scan("t", db=db)) == sorted(expected)
+
+
 # These leave the cluster as they found it, apart from its timeline.
 STATEMENTS = """
     CREATE TABLE u (k INT) DISTRIBUTED BY HASH(k) PROPERTIES ('storage_format' = 'V2')

@@ -49,7 +49,7 @@ static void test_unique_key_keeps_last_row(void **state)
     (void)state;
     setup(&f, KEY_UNIQUE, 1, "k INT, v VARCHAR(20)", 1);
     assert_int_equal(load(&f, "column_separator: ,; hidden_columns: __DORIS_DELETE_SIGN__",
-                          "2,a,0\n1,b,0\n2,c,1\n1,d,0\n"),
+                          "2,a,0\n1,b,0\n2,c,109\n1,d,0\n"),
                      LOAD_SUCCESS);
     check_counts(&f, 4, 4, 0);
     check_rows(&f, "1|d|0\n2|c|1\n");
