@@ -417,6 +417,14 @@ def test_recycle_bin_events_and_users(c, console):
     click(page, "Purge permanently", "button")
     sees(page, "Nothing to recover")
 
+    # A browser resolves this name, so the request would be about the database.
+    c.sql("CREATE TABLE d.`.` (k INT)")
+    c.sql("DROP TABLE d.`.`")
+    rows.get_by_text("Purge…").click()
+    click(page, "Purge permanently", "button")
+    expect(page.get_by_role("alert")).to_contain_text("use the SQL page")
+    click(page, "Cancel", "button")
+
     click(page, "Users")
     expect(rows).to_contain_text(["rootAdmin_priv", "annd.t: Select_priv, Load_priv"])
     fits_a_phone(page)

@@ -50,6 +50,9 @@ export class Api {
   }
 
   async request(path, params, options) {
+    // A browser resolves these even if they are encoded, so the request would be about another object.
+    if (path.some((segment) => segment === "." || segment === ".."))
+      throw new ApiError(1, 'An address cannot contain the name "." or ".."; use the SQL page.');
     const signal = AbortSignal.any([this.signal, AbortSignal.timeout(TIMEOUT_MS)]);
     // fetch refuses a relative address if that of the page includes credentials.
     const address = location.origin + url(["api", ...path], params);
