@@ -663,6 +663,11 @@ static void test_golden_level_2(void **unused)
     run_revert(&b);
     assert_string_equal(state_builder_find(&b, "d", "n")->schema.ttl.zone, "America/New_York");
     run_replication(&b);
+    for (int i = 0; i < 2; i++) { /* time without a leader */
+        b.now_us += 1000000;
+        state_builder_elapse(&b, 1);
+    }
+    assert_true(b.state.gaps.count >= 2);
     apply(&b, &(struct command){
                   .type = COMMAND_AUDIT,
                   .user = "ann",
