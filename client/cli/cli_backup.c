@@ -151,8 +151,19 @@ static int select_database(const struct json_value *snapshot, const char *only,
     return tg_fail(msg, TG_NOT_FOUND, "the backup has no database %s", only != NULL ? only : "");
 }
 
-static int run(enum verb verb, const char *path, const char *only, struct client *clients[2],
-               struct backup_options *options)
+/* A manifest is not signed, so it must not be what decides that a restore creates users. */
+static int check_scope(const struct backup_options *options, bool all, struct tg_errmsg *msg)
+{
+    if (all == (options->database == NULL))
+        return 0;
+    return tg_fail(msg, TG_INVALID, "%s",
+                   all ? "this is a backup of one database; leave out --all"
+                       : "this is a backup of a cluster; give --all to restore it with its users, "
+                         "grants and jobs, or --only to restore one database");
+}
+
+static int run(enum verb verb, const char *path, const char *only, bool all,
+               struct client *clients[2], struct backup_options *options)
 {
     struct backup_manifest manifest = {0};
     struct tg_errmsg msg = {{0}};
@@ -171,7 +182,7 @@ static int run(enum verb verb, const char *path, const char *only, struct client
         err = select_database(manifest.snapshot, only, options, &msg);
     if (err == 0 && verb == VERIFY)
         err = backup_verify(storage, &manifest, show_progress, &msg);
-    if (err == 0 && verb == RESTORE)
+    if (err == 0 && verb == RESTORE && (err = check_scope(options, all, &msg)) == 0)
         err = backup_restore(clients[0], options, storage, &manifest, &msg);
     progress_bar_erase(&bar);
     if (err == 0)
@@ -191,7 +202,7 @@ int cli_backup(int argc, char **argv)
     bool all = false;
     uint64_t file_mb = FILE_MB_DEFAULT;
     const struct cli_flag flags[] = {
-        {"all", 0, CLI_BOOL, &all, 0, NULL, "create: all databases, users and jobs"},
+        {"all", 0, CLI_BOOL, &all, 0, NULL, "create, restore: all databases, users and jobs"},
         {"only", 0, CLI_TEXT, &only, 0, "DB", "restore: one database of a cluster's backup"},
         {"file-mb", 0, CLI_UINT, &file_mb, FILE_MB_MAX, "N",
          "create: MiB per file, before compression (default 64)"},
@@ -226,8 +237,10 @@ int cli_backup(int argc, char **argv)
         return cli_usage_error(&usage, "expected create, verify or restore, and a directory");
     if (verb == CREATE && all == (connect.db[0] != '\0'))
         return cli_usage_error(&usage, "either --db or --all is required");
-    if ((verb != RESTORE && only != NULL) || (verb != CREATE && all))
-        return cli_usage_error(&usage, "--all is for create, and --only for restore");
+    if (verb == VERIFY && all)
+        return cli_usage_error(&usage, "--all is for create and restore");
+    if (only != NULL && (verb != RESTORE || all))
+        return cli_usage_error(&usage, "--only is for restore, without --all");
     options.db = verb == VERIFY ? "" : connect.db;
     options.file_bytes = file_mb << 20;
     if (verb != VERIFY)
@@ -235,7 +248,7 @@ int cli_backup(int argc, char **argv)
     if (rc == CLI_OK && verb == CREATE)
         rc = cli_connect(&connect, &clients[1]);
     if (rc == CLI_OK)
-        rc = run(verb, args.items[1], only, clients, &options);
+        rc = run(verb, args.items[1], only, all, clients, &options);
     client_close(clients[0]);
     client_close(clients[1]);
     return rc;

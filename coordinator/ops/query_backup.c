@@ -292,8 +292,9 @@ static bool prepare_job(const struct state *state, struct load_job *job)
         pin_end(state, &job->start);
     for (uint32_t i = 0; i < job->cursor_count; i++)
         pin_end(state, &job->cursors[i]);
-    /* A later user of the same name must not come to own its credentials. */
-    if (!users_is_owner(&state->users, job->owner, job->owner, job->created_us))
+    /* If its owner was dropped, no user of that name, here or there, may come to own its credentials. */
+    if (!users_allow(&state->users, job->owner, NEED_LOGIN, "", "") ||
+        !users_is_owner(&state->users, job->owner, job->owner, job->created_us))
         job->owner[0] = '\0';
     if (job->state == LOAD_JOB_RUNNING && !job->outdated)
         snprintf(job->reason, sizeof job->reason, "restored from a backup");
@@ -339,6 +340,11 @@ static int print_contents(struct query_call *call, struct json_writer *out, stru
     for (uint32_t i = 0; i < state->load_jobs.count && out->out->len <= QUERY_DATA_MAX; i++)
         print_job(state, &state->load_jobs.list[i], out);
     json_writer_array_end(out);
+    if (err == 0 && out->out->len > QUERY_DATA_MAX)
+        err = tg_fail(msg, TG_TOO_LARGE,
+                      "the definitions of the tables, users and %u load jobs exceed %d bytes; stop "
+                      "the largest jobs, or back up each database by itself",
+                      state->load_jobs.count, QUERY_DATA_MAX);
     return err;
 }
 
@@ -402,6 +408,8 @@ static int parse_renames(const struct catalog *catalog, const struct json_value 
         if (!copy_name(key, old_name) ||
             !copy_name(json_value_text(value), out->list[out->count].name))
             return tg_fail(msg, TG_INVALID, "a database name has 1 to %d bytes", NAME_BYTES - 1);
+        if (ddl_is_information_schema(out->list[out->count].name))
+            return tg_fail(msg, TG_INVALID, INFORMATION_SCHEMA " is reserved; use another name");
         int err = catalog_find_db(catalog, old_name, &db, msg);
         if (err != 0)
             return err;

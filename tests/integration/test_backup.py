@@ -424,7 +424,8 @@ def test_whole_cluster_under_loads(cluster):
         assert {path.stat().st_mode & 0o777 for path in folder.iterdir()} == {0o600}
 
         new = cluster()
-        output = backup(new.address(), "restore", folder)
+        assert "give --all" in backup(new.address(), "restore", folder, status=1)
+        output = backup(new.address(), "restore", folder, "--all")
         assert "Broker Load d.open is paused" in output and "now Asia/Tokyo" in output
         assert databases(new) == {"a b", "d", "e"}
         assert show_load(new, "open")["State"] == "PAUSED"
@@ -469,8 +470,12 @@ def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
         c.load_ok("t", "1\n", db=db)
     add_users(c)
     source = "'kafka_broker_list' = '127.0.0.1:1', 'kafka_topic' = 't', 'kafka_partitions' = '0'"
-    create = f"CREATE ROUTINE LOAD e.j ON t FROM KAFKA ({source})"
-    tide.run("tidegate", "sql", "--url", c.address(), "-u", "boss", "-p", "old", create)
+    c.sql("CREATE USER gone IDENTIFIED BY 'old'")
+    c.sql("GRANT LOAD_PRIV ON d.t TO gone")
+    for user, db in ("boss", "e"), ("gone", "d"):
+        create = f"CREATE ROUTINE LOAD {db}.j ON t FROM KAFKA ({source})"
+        tide.run("tidegate", "sql", "--url", c.address(), "-u", user, "-p", "old", create)
+    c.sql("DROP USER gone")  # the new cluster may have a user of that name
     c.sql("DROP USER boss")  # its successor does not own the job
     c.sql("CREATE USER boss IDENTIFIED BY 'old'")
     c.sql("GRANT ADMIN_PRIV ON *.* TO boss")
@@ -482,7 +487,7 @@ def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
 
     def refused(error, *flags):
         before = databases(new), new.sql("SHOW ALL GRANTS")["data"]
-        assert error in backup(new.address(), "restore", folder, *flags, status=1)
+        assert error in backup(new.address(), "restore", folder, "--all", *flags, status=1)
         assert (databases(new), new.sql("SHOW ALL GRANTS")["data"]) == before
 
     refused("user boss exists")
@@ -502,11 +507,14 @@ def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
     for step in "_stream_load", "GRANT", "/_job":
         with proxy(new, once(step, lambda: process.kill())) as url:  # noqa: B023
             command = [f"{tide.BIN}/tidegate", "backup", "restore", "--url", url, *boss, folder]
+            command.append("--all")
             process = subprocess.Popen(command)
             assert process.wait(tide.DEADLINE_S) < 0
         assert [name[:10] for name in databases(new)] == ["__restore_"] * 2
     with proxy(new, once("/_job", lambda: new.sql("CREATE DATABASE e"))) as url:
-        assert "already used" in backup(url, "restore", folder, *boss, "--retry", 0, status=1)
+        assert "already used" in backup(
+            url, "restore", folder, "--all", *boss, "--retry", 0, status=1
+        )
     assert "d" not in databases(new)
     new.sql("DROP DATABASE e")
 
@@ -518,13 +526,14 @@ def test_conflicts_and_interruptions_of_a_cluster_restore(cluster):
         return is_new and ("/_job" in request or "_finish_restore" in request)
 
     with proxy(new, lose_first_response) as url:
-        assert "boss runs the restore, and keeps" in backup(url, "restore", folder, *boss)
+        assert "boss runs the restore, and keeps" in backup(url, "restore", folder, "--all", *boss)
     assert databases(new) == {"d", "e"}
     assert [contents(new, db) for db in "de"] == [contents(c, db) for db in "de"]
     assert new.sql("SHOW ALL GRANTS")["data"] == c.sql("SHOW ALL GRANTS")["data"]
     (job,) = new.sql("SHOW ROUTINE LOAD", "e")["data"]
     assert "PAUSED" in job and "boss" not in job
     assert '{"0":"OFFSET_TIME"}' in job  # not the end as of RESUME
+    assert "gone" not in new.sql("SHOW ROUTINE LOAD", "d")["data"][0]
     for body in "", "AAAA", "!":
         assert tide.request(new.address(), "POST", "/api/e/_job", body).status == 400
     refused("database d exists", *boss)

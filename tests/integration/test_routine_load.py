@@ -145,7 +145,7 @@ def test_a_backup_of_the_cluster_has_the_job_at_its_offsets(cluster, broker, tmp
     c.sql("ALTER TABLE d.t RENAME u")
     tide.run("tidegate", "backup", "create", "--url", c.address(), "--all", tmp_path)
     broker.produce("t", [f"{k},v" for k in range(100, 120)])
-    tide.run("tidegate", "backup", "restore", "--url", new.address(), tmp_path)
+    tide.run("tidegate", "backup", "restore", "--url", new.address(), "--all", tmp_path)
     new.sql("ALTER TABLE d.u RENAME t")
     job.c = new
     row = job.wait_paused("restored from a backup")

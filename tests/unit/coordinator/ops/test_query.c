@@ -405,11 +405,36 @@ static void test_backup_waits_for_broker_loads(void **state)
                  "files is not visible yet; retry later");
 }
 
+static void test_backup_says_when_jobs_are_too_large(void **state)
+{
+    enum { PATHS = 30, JOBS = 60 };
+    static char url[JOB_URL_BYTES_MAX - 1];
+    struct fixture *f = *state;
+    struct state *cluster = fake_consensus_state(f->scene.fake);
+    const struct database *db = catalog_database(&cluster->catalog, "d");
+    struct job_path paths[PATHS];
+    struct job_target target = {.table = db->tables->id, .path_count = PATHS, .paths = paths};
+    const struct load_job job = {
+        .kind = BROKER_LOAD, .db = db->id, .target_count = 1, .targets = &target};
+    struct response response;
+
+    memset(url, 'x', sizeof url - 1);
+    for (size_t i = 0; i < PATHS; i++)
+        paths[i].url = url;
+    for (size_t i = 0; i < JOBS; i++)
+        load_jobs_add(&cluster->load_jobs, &job);
+    cluster->feature_level = 2;
+    start(f, QUERY_CLUSTER_BACKUP, "", "", "", &response);
+    assert_int_equal(response.err, TG_TOO_LARGE);
+    assert_non_null(strstr(response.error, "60 load jobs exceed"));
+}
+
 static void test_restore_renames_all_or_nothing(void **state)
 {
     static const char *const refused[] = {"[]",
                                           "{\"d\":\"a\",\"x\":\"y\"}",
                                           "{\"d\":\"\"}",
+                                          "{\"d\":\"Information_Schema\"}",
                                           "{\"d\":\"a\",\"e\":\"a\"}",
                                           "{\"d\":\"a\",\"e\":\"d\"}",
                                           "{\"d\":\"a\",\"e\":\"" SYSTEM_DB "\"}"};
@@ -658,6 +683,7 @@ int main(void)
         TEST(test_labels_of_an_instant),
         TEST(test_backup_waits_for_statements),
         TEST(test_backup_waits_for_broker_loads),
+        TEST(test_backup_says_when_jobs_are_too_large),
         TEST(test_restore_renames_all_or_nothing),
         TEST(test_rename_database),
         TEST(test_scan_hold_never_advances),
