@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Moves and repairs give up on a participant that has no space, say why, and go elsewhere."""
+"""Moves avoid a participant that has no space. Repairs give up on it, say why, and go elsewhere."""
 
 from tide import request, run, wait_until
 
@@ -42,8 +42,9 @@ def test_decommission_avoids_full_target(cluster):
     c.create_table("t", "k INT")
     load(c, c.participants[0])
     restart_without_space(c.add_participant())
+    listing = ("tidegate", "node", "list", "--url", c.address())
+    wait_until("node list shows the full target", lambda: "disk full" in run(*listing))
     assert request(c.address(), "POST", "/api/nodes/1/decommission").json()["code"] == 0
-    wait_reason(c)
     wait_tablets(c, [1, 0])
     spare = c.add_participant()
     wait_tablets(c, [0, 0, 1])
