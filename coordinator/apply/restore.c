@@ -62,6 +62,26 @@ static int check_limits(const struct state *state, const struct table *table, ve
     return txn_check_unpublished(state, table, msg);
 }
 
+/* Hidden loads belong to the table, so they must not change for the rows of a partition that stays in the
+ * recycle bin. That can happen only if the parent is from an earlier time at which it was dropped. */
+static int check_recycled(const struct table *table, version_t parent, struct tg_errmsg *msg)
+{
+    if (hidden_loads_agree(&table->retention.hidden, parent, table->committed))
+        return 0;
+    for (uint32_t i = 0; i < table->recycled_partition_count; i++) {
+        const struct partition *partition =
+            partition_by_id(&table->partitions, table->recycled_partitions[i].id);
+
+        if (parent < partition->dropped && partition_is_dropped_at(partition, parent))
+            return tg_fail(msg, TG_REFUSED,
+                           "could not restore table %s: other loads were reverted at version "
+                           "%" PRIu64 ", which could change the rows of partition '%s' in the "
+                           "recycle bin; recover or purge that first",
+                           table->name, parent, partition->name);
+    }
+    return 0;
+}
+
 static int check_restore(const struct state *state, const struct table *table,
                          const struct command_restore *command, version_t parent,
                          struct tg_errmsg *msg)
@@ -72,6 +92,8 @@ static int check_restore(const struct state *state, const struct table *table,
                        ", not %" PRIu64,
                        table->name, table->committed, command->if_version);
     int err = check_limits(state, table, parent, msg);
+    if (err == 0)
+        err = check_recycled(table, parent, msg);
     if (err == 0 && table_schema_at(table, parent) != &table->schema)
         err = txn_check_state_growth(state, msg); /* the current schema joins the history */
     if (err == 0)

@@ -5,12 +5,14 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <cmocka.h>
 
 #include "coordinator/retention/clean_plan.h"
 #include "coordinator/state/rebucket.h"
+#include "coordinator/state/recycle_bin.h"
 #include "coordinator/state/revert.h"
 #include "tests/lib/state_builder.h"
 
@@ -233,19 +235,183 @@ static void test_hidden_loads_follow_restores_and_expire(void **state)
     assert_int_equal(table()->retention.hidden.count, 0);
 }
 
-static void test_load_stays_hidden_while_its_partition_is_in_the_bin(void **state)
+static int drop_partition(char name)
 {
-    struct partition named = {.name = "p"};
-
-    (void)state;
-    open_table(false);
-    assert_int_equal(revert(2), 0);
+    struct partition named = {.name = {name}};
     const struct command drop = {.type = COMMAND_PARTITION_DROP,
                                  .partitions = {.table = table()->id,
                                                 .partitions = {.count = 1, .list = &named},
                                                 .recycle_s = 100}};
-    assert_int_equal(state_builder_apply(&b, &drop), 0);
+    const int err = state_builder_apply(&b, &drop);
+
+    if (err == 0)
+        publish(b.last.txn);
+    return err;
+}
+
+static int use_bin(enum command_type type, char name)
+{
+    const int err = state_builder_apply(
+        &b,
+        &(struct command){
+            .type = type,
+            .user = ROOT_USER,
+            .recycled = {.kind = RECYCLE_PARTITION, .db = "d", .table = "t", .partition = {name}}});
+
+    if (err == 0 && type == COMMAND_RECYCLE_RECOVER)
+        publish(b.last.txn);
+    return err;
+}
+
+/* A partition at one version. Bit N stands for the rows of version N. */
+struct model_partition {
+    uint64_t stored, visible;
+};
+
+enum { MODEL_VERSIONS = 40 };
+
+struct model {
+    struct model_partition at[MODEL_VERSIONS][2];
+    struct model_partition in_bin[2];
+    version_t load_of[MODEL_VERSIONS]; /* the load that a version added, removed or returned */
+};
+
+static void model_load(struct model_partition *partition, version_t version)
+{
+    partition->stored |= UINT64_C(1) << version;
+    partition->visible |= UINT64_C(1) << version;
+}
+
+static int model_revert(struct model *m, version_t target, struct model_partition next[2])
+{
+    const uint64_t bit = UINT64_C(1) << m->load_of[target];
+    struct revert_partition written[2];
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < 2; i++) {
+        if ((m->at[target][i].stored & bit) == 0)
+            continue;
+        const struct partition *found = partition_by_name(&table()->partitions, i == 0 ? "p" : "q");
+        written[count++] = (struct revert_partition){found != NULL ? found->id : 99, 1};
+        next[i].visible ^= bit;
+    }
+    m->load_of[table()->committed + 1] = m->load_of[target];
+    b.intent.revert = (struct revert_intent){.version = target,
+                                             .read = table()->visible,
+                                             .partition_count = count,
+                                             .partitions = written};
+    const int err = state_builder_begin(&b, 1, "d", "t", next_label(), false);
+    b.intent = (struct load_intent){0};
+    return err != 0 ? err : commit(b.last);
+}
+
+/* Tries one operation, and sets `next` to what it should leave if it adds a version. */
+static void model_step(struct model *m, unsigned *seed, struct model_partition next[2])
+{
+    const version_t latest = table()->committed, version = latest + 1;
+    const version_t earlier = latest - (version_t)rand_r(seed) % (latest < 7 ? latest : 7);
+    const int kind = rand_r(seed) % 32, i = rand_r(seed) % 4 == 0;
+    unsigned tablets = 0;
+
+    m->load_of[version] = 0;
+    if (kind < 4) { /* into one partition or both */
+        for (uint32_t j = 0; j < table()->partitions.count; j++) {
+            const struct partition *partition = &table()->partitions.list[j];
+            const int index = partition->name[0] - 'p';
+
+            if (partition->dropped != 0 || (kind < 2 && index != i))
+                continue;
+            tablets |= 1u << partition->first_tablet;
+            model_load(&next[index], version);
+        }
+        m->load_of[version] = version;
+        assert_int_equal(state_builder_begin(&b, 1, "d", "t", next_label(), false), 0);
+        const txn_id txn = b.last.txn;
+        assert_int_equal(state_builder_done(&b, txn, b.last.rowset, tablets, ALL_SLOTS), 0);
+        publish(txn);
+    } else if (kind < 11) {
+        (void)model_revert(m, earlier, next);
+    } else if (kind < 19) {
+        memcpy(next, m->at[earlier], sizeof m->at[earlier]);
+        (void)restore(earlier);
+    } else if (kind < 24) {
+        if (drop_partition((char)('p' + i)) == 0)
+            m->in_bin[i] = next[i];
+        next[i] = (struct model_partition){0};
+    } else if (kind < 27) {
+        next[i] = m->in_bin[i];
+        (void)use_bin(COMMAND_RECYCLE_RECOVER, (char)('p' + i));
+    } else if (kind < 29) {
+        (void)use_bin(COMMAND_RECYCLE_PURGE, (char)('p' + i));
+    } else if (kind < 31) {
+        next[0].stored = next[0].visible = next[1].stored = next[1].visible = 0;
+        truncate_partition(NULL);
+        publish(b.last.txn);
+    } else if (earlier > table()->retention.horizon && table()->retention.action_count == 0) {
+        (void)issue(expire(earlier));
+    }
+}
+
+static void test_random_histories_show_the_right_loads(void **state)
+{
+    for (unsigned round = 0; round < 150; round++) {
+        struct model m = {0};
+        unsigned seed = round;
+
+        if (round > 0)
+            teardown(state);
+        open_table(false);
+        for (version_t v = 1; v <= 3; v++) {
+            m.load_of[v] = v;
+            m.at[v][0] = m.at[v - 1][0];
+            model_load(&m.at[v][0], v);
+            m.at[v][1] = m.at[v][0];
+        }
+        while (table()->committed + 1 < MODEL_VERSIONS) {
+            const version_t v = table()->committed + 1;
+
+            memcpy(m.at[v], m.at[v - 1], sizeof m.at[v]);
+            model_step(&m, &seed, m.at[v]);
+            for (version_t at = table()->retention.horizon; at <= table()->committed; at++) {
+                uint64_t hidden = 0;
+
+                for (uint32_t i = 0; i < table()->retention.hidden.count; i++) {
+                    const struct hidden_load *entry = &table()->retention.hidden.list[i];
+
+                    hidden |= (uint64_t)hidden_load_overlaps(entry, at, at) << entry->load;
+                }
+                for (int i = 0; i < 2; i++)
+                    if ((m.at[at][i].stored & ~hidden) != m.at[at][i].visible)
+                        fail_msg("round %u, version %lu, partition %c", round, at, 'p' + i);
+            }
+        }
+    }
+}
+
+static void test_restore_does_not_undo_a_revert_in_the_bin(void **state)
+{
+    (void)state;
+    open_table(false);
+    assert_int_equal(revert(2), 0);
+    assert_int_equal(drop_partition('p'), 0);
+    assert_int_equal(use_bin(COMMAND_RECYCLE_PURGE, 'p'), 0);
+    truncate_partition(NULL);
     publish(b.last.txn);
+    assert_int_equal(restore(4), 0);
+    assert_int_equal(drop_partition('p'), 0);
+    assert_int_equal(restore(6), TG_REFUSED);
+    assert_int_equal(restore(5), 0);
+    assert_int_equal(use_bin(COMMAND_RECYCLE_RECOVER, 'p'), 0);
+    assert_true(hidden_loads_has(&table()->retention.hidden, 2, table()->committed));
+    assert_int_equal(restore(6), 0);
+}
+
+static void test_load_stays_hidden_while_its_partition_is_in_the_bin(void **state)
+{
+    (void)state;
+    open_table(false);
+    assert_int_equal(revert(2), 0);
+    assert_int_equal(drop_partition('p'), 0);
     truncate_partition(NULL);
     publish(b.last.txn);
     assert_true(hidden_loads_has(&table()->retention.hidden, 2, 6));
@@ -336,6 +502,8 @@ int main(void)
         cmocka_unit_test_teardown(test_hidden_loads_follow_restores_and_expire, teardown),
         cmocka_unit_test_teardown(test_load_stays_hidden_while_its_partition_is_in_the_bin,
                                   teardown),
+        cmocka_unit_test_teardown(test_restore_does_not_undo_a_revert_in_the_bin, teardown),
+        cmocka_unit_test_teardown(test_random_histories_show_the_right_loads, teardown),
         cmocka_unit_test_teardown(test_hidden_loads_are_bounded, teardown),
         cmocka_unit_test_teardown(test_rebucketing_makes_room, teardown),
         cmocka_unit_test_teardown(test_rebucketing_loses_to_a_restore_that_undoes_a_revert,
