@@ -22,8 +22,7 @@ enum {
     SMALL_WRITE_BYTES = 32 * 1024,
     AMPLE_FLOORS = 4,      /* growth that may be estimated, in multiples of the floor */
     UNMEASURED_SHARE = 32, /* of the floor; what a writer may write on an estimate */
-    FILE_MODE = 0600,
-    FULL_DISK_FREE_BYTES = 1024 * 1024 /* below this, a short write is blamed on a full disk */
+    FILE_MODE = 0600
 };
 
 struct disk_reserve {
@@ -154,10 +153,4 @@ bool disk_reserve_release(struct disk_reserve *reserve)
     }
     pthread_mutex_unlock(&reserve->lock);
     return released;
-}
-
-bool disk_reserve_is_full(const struct disk_reserve *reserve)
-{
-    uint64_t released = atomic_load(&reserve->held) ? 0 : reserve->file_bytes;
-    return disk_reserve_free_bytes(reserve) < FULL_DISK_FREE_BYTES + released;
 }

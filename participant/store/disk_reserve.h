@@ -51,7 +51,5 @@ uint64_t disk_reserve_estimate_growth(struct disk_reserve *reserve, struct disk_
 
 /* Deletes the reserve file. Returns false if there was none. */
 bool disk_reserve_release(struct disk_reserve *reserve);
-/* Whether a full disk explains a short write, even if the reserve file has been released since. */
-bool disk_reserve_is_full(const struct disk_reserve *reserve);
 
 #endif

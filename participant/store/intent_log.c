@@ -227,12 +227,11 @@ static int write_image(struct intent_log *log, uint64_t offset, uint64_t len)
     /* Some file systems accept O_DIRECT and then refuse it, or need larger blocks. */
     if (written < 0 && errno == EINVAL && fcntl(log->fd, F_SETFL, 0) == 0)
         written = pwrite(log->fd, log->image + offset, len, (off_t)offset);
-    const int code = written < 0 ? errno : EIO;
+    const int code = written < 0 ? errno : ENOSPC; /* a short write */
     atomic_fetch_add(&log->syncs, 1);
     if (written == (ssize_t)len)
         return 0;
-    if (code != ENOSPC && code != EDQUOT &&
-        (written < 0 || !disk_reserve_is_full(log->store->disk)))
+    if (code != ENOSPC && code != EDQUOT)
         store_fatal(STORE_INTENT_LOG, "write", code);
     return TG_NOSPACE;
 }

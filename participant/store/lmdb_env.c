@@ -15,7 +15,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "participant/store/disk_reserve.h"
 #include "participant/store/lmdb_guard.h"
 
 enum {
@@ -70,13 +69,19 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code)
 
 int lmdb_env_commit_err(const struct lmdb_env *env, int code)
 {
-    /* LMDB reports a short write, which a full disk causes, as EIO. */
-    if (code == EIO && env->disk != NULL && disk_reserve_is_full(env->disk))
-        return TG_NOSPACE;
     int err = lmdb_env_err(env, "commit", code);
     if (err != 0 && err != TG_NOSPACE && err != TG_NOMEM && err != TG_LIMIT)
         store_fatal(env->name, "commit", code);
     return err;
+}
+
+/* LMDB reports a short write, which a full disk causes, as EIO. Unlike an I/O error, it does not set
+ * errno. Free space would not tell them apart, because some may have been freed since. */
+int lmdb_env_commit(const struct lmdb_env *env, MDB_txn *txn)
+{
+    errno = 0;
+    const int code = mdb_txn_commit(txn);
+    return lmdb_env_commit_err(env, code == EIO && errno == 0 ? ENOSPC : code);
 }
 
 int store_sync_directory(const char *path)
@@ -343,7 +348,7 @@ int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database)
         mdb_txn_abort(txn);
         return lmdb_env_err(env, "open database", code);
     }
-    return lmdb_env_commit_err(env, mdb_txn_commit(txn));
+    return lmdb_env_commit(env, txn);
 }
 
 /* Parses a line of mdb_reader_list: process, thread, and transaction id or "-". */
@@ -526,7 +531,7 @@ int lmdb_env_advance(struct lmdb_env *env)
     if (code == 0)
         code = mdb_put(txn, database, &key, &value, 0);
     if (code == 0)
-        return lmdb_env_commit_err(env, mdb_txn_commit(txn));
+        return lmdb_env_commit(env, txn);
     mdb_txn_abort(txn);
     return lmdb_env_err(env, "advance", code);
 }

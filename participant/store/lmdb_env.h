@@ -83,6 +83,8 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code);
  * Any other failure exits the process: after a failed write or sync the disk's contents are
  * unknown, and a later successful sync would prove nothing. */
 int lmdb_env_commit_err(const struct lmdb_env *env, int code);
+/* Commits and frees the transaction. Errors as above; a short write counts as TG_NOSPACE. */
+int lmdb_env_commit(const struct lmdb_env *env, MDB_txn *txn);
 
 /* Makes a directory's entries durable. Returns 0 or an errno code. */
 int store_sync_directory(const char *path);

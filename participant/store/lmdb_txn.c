@@ -61,10 +61,8 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
         lmdb_txn_abort(txn);
         return txn->err;
     }
-    /* mdb_txn_commit frees the transaction even if it fails. */
-    int code = mdb_txn_commit(txn->txn);
+    txn->err = lmdb_env_commit(txn->env, txn->txn);
     txn->txn = NULL;
-    txn->err = lmdb_env_commit_err(txn->env, code);
     return txn->err;
 }
 

@@ -118,7 +118,6 @@ static void test_zero_disables_reserve(void **state)
     struct disk_reserve *reserve = opened(0);
     assert_int_equal(file_bytes(), 0);
     assert_true(disk_reserve_growth(reserve) > 0);
-    assert_false(disk_reserve_is_full(reserve));
     disk_reserve_close(reserve);
 }
 

@@ -11,13 +11,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include <cmocka.h>
 
-#include "participant/store/disk_reserve.h"
 #include "participant/store/lmdb_guard.h"
 #include "participant/store/lmdb_txn.h"
 #include "tests/lib/test_dir.h"
@@ -200,7 +200,6 @@ static int status_after_commit(int code)
 static void test_failed_commit_exits(void **state)
 {
     (void)state;
-    env.disk = disk_reserve_open(dir.path, 4096);
     assert_int_equal(status_after_commit(EIO), FATAL);
     assert_int_equal(status_after_commit(EROFS), FATAL);
     assert_int_equal(status_after_commit(MDB_PANIC), FATAL);
@@ -211,8 +210,24 @@ static void test_failed_commit_exits(void **state)
     assert_int_equal(lmdb_env_commit_err(&env, ENOSPC), TG_NOSPACE);
     assert_int_equal(lmdb_env_commit_err(&env, MDB_MAP_FULL), TG_NOSPACE);
     assert_int_equal(lmdb_env_commit_err(&env, 0), 0);
-    disk_reserve_close(env.disk);
-    env.disk = NULL;
+}
+
+/* The limit on the file's size shortens the write, like a full disk on which space is freed right after. */
+static void test_short_write_is_not_fatal(void **state)
+{
+    (void)state;
+    static uint8_t value[VALUE_BYTES];
+    struct rlimit before;
+    struct lmdb_txn txn;
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("k"), slice_of(value, sizeof value));
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    const rlim_t limit = pages_now().last * env.page_bytes + VALUE_BYTES / 2;
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){limit, before.rlim_max}), 0);
+    const int err = lmdb_txn_commit(&txn);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(err, TG_NOSPACE);
+    put_all();
 }
 
 /* cmocka replaces signal handlers around each test, so main saves the guard's. */
@@ -317,6 +332,7 @@ int main(void)
         TEST(test_missing_used_page_is_corruption),
         TEST(test_stale_reader_is_cleared),
         TEST(test_failed_commit_exits),
+        TEST(test_short_write_is_not_fatal),
         TEST(test_guard_covers_only_the_map),
         TEST(test_lock_file_stays_locked),
     };
