@@ -515,6 +515,12 @@ static void plan_table(struct plan *p, const struct table *table)
 /* Begins the next step toward replication_num, with the capacity that plan_table has left. */
 static void plan_replication(struct plan *p, const struct table *table)
 {
+    uint32_t unfinished = 0;
+
+    for (uint32_t i = 0; i < table->tablet_count; i++)
+        unfinished += has_surplus(table->tablets[i]);
+    if (unfinished >= MOVE_SURPLUS_MAX)
+        return;
     for (uint32_t i = 0; i < table->tablet_count && p->count < MOVES_MAX; i++) {
         const struct tablet *tablet = table->tablets[i];
 

@@ -22,9 +22,12 @@
 #include "coordinator/state/state.h"
 
 enum {
-    MOVES_MAX = 16,         /* joining replicas in the cluster */
-    MOVES_PER_NODE = 4,     /* joining replicas per participant */
-    MOVE_STEPS_MAX = 64,    /* per plan */
+    MOVES_MAX = 16,      /* joining replicas in the cluster */
+    MOVES_PER_NODE = 4,  /* joining replicas per participant */
+    MOVE_STEPS_MAX = 64, /* per plan */
+    /* A table's change of replication pauses while so many tablets have a surplus replica, because each
+     * plan searches the open transactions for every one of them. */
+    MOVE_SURPLUS_MAX = 64,
     MOVE_GIVE_UP_MS = 60000 /* abandon a move whose target is down this long */
 };
 

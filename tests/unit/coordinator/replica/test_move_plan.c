@@ -672,6 +672,25 @@ static void test_lowering_waits_for_a_repair_that_restores_the_quorum(void **sta
     assert_int_equal(replicas(f, "t", 2), 0);
 }
 
+static void test_blocked_change_pauses(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t surplus = 0;
+
+    table(f, "t", 3 * MOVE_SURPLUS_MAX, 1);
+    assert_int_equal(state_builder_begin(&f->b, 1, "d", "t", "open", true), 0);
+    const txn_id txn = f->b.last.txn;
+    assert_int_equal(state_builder_replication(&f->b, "t", 2), 0);
+    settle(f, 0);
+    const struct table *t = state_builder_find(&f->b, "d", "t");
+    for (uint32_t i = 0; i < t->tablet_count; i++)
+        surplus += __builtin_popcount(tablet_all(t->tablets[i])) > 1;
+    assert_in_range(surplus, MOVE_SURPLUS_MAX, MOVE_SURPLUS_MAX + MOVES_MAX);
+    assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_ABORT, txn), 0);
+    settle(f, 0);
+    assert_changed(f, "t", 2);
+}
+
 static void test_replication_changes_around_a_full_node(void **state)
 {
     struct fixture *f = *state;
@@ -740,6 +759,7 @@ int main(void)
         TEST(test_last_online_replica_stays),
         TEST(test_lowering_waits_for_a_repair_that_restores_the_quorum),
         TEST(test_replication_changes_around_a_full_node),
+        TEST(test_blocked_change_pauses),
         TEST(test_replacing_comes_before_growing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
