@@ -149,7 +149,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     node->epoch = message->epoch;
     node->previous_heartbeat_ms = node->heartbeat_ms;
     node->heartbeat_ms = now_ms;
-    node->suspect = false;
+    node->suspect = node->starting = false;
     node->request_high = message->request_high;
     bool was_low = is_disk_low(node);
     node->disk_free_bytes = message->disk_free_bytes;
@@ -160,6 +160,21 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     if (!was_low && is_disk_low(node))
         log_warn("moves", "target_excluded node=%u reason=%s", node->node, log_quote(DISK_LOW));
     return 0;
+}
+
+void health_record_registration(struct health *health, node_id node, uint64_t epoch,
+                                uint64_t now_ms)
+{
+    if (health_record_heartbeat(health, &(struct msg_heartbeat){.node = node, .epoch = epoch},
+                                now_ms) == 0)
+        ((struct health_node *)health_find(health, node))->starting = true;
+}
+
+bool health_is_starting(const struct health *health, node_id node)
+{
+    const struct health_node *n = health_find(health, node);
+
+    return n == NULL || n->starting;
 }
 
 struct corrupt_version *health_take_corrupt(struct health *health, node_id id, uint32_t *count)

@@ -29,6 +29,7 @@ struct health_node {
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
+    bool starting;       /* the last heartbeat was only its registration */
     bool suspect;        /* an RPC failed since the last heartbeat */
     bool unreachable;    /* it sends heartbeats, but probes fail */
     uint64_t reached_ms; /* last successful probe, or when the node came up */
@@ -78,6 +79,9 @@ void health_reset(struct health *health, uint64_t now_ms);
 /* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
  * TG_LIMIT if the table is full. */
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
+/* A registration counts as a heartbeat, so that the node can be given replicas immediately. */
+void health_record_registration(struct health *health, node_id node, uint64_t epoch,
+                                uint64_t now_ms);
 /* Evicts nodes that are no longer participants. */
 void health_evict_unregistered(struct health *health, const struct participants *participants);
 /* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
@@ -100,6 +104,9 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
 /* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
+/* True until the node's first heartbeat to this leader. It may still be saving its registration, and
+ * refuses requests meanwhile, so clients are sent to it only if there is no other. */
+bool health_is_starting(const struct health *health, node_id node);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
 /* True if the load cannot still be running: its node's lease expired, its epoch ended, or a

@@ -39,6 +39,7 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         memcpy(backend->thrift, participant->thrift, ADDRESS_BYTES);
         backend->alive =
             !is_leader || health_is_reachable(dispatch->health, participant->node, now_ms);
+        backend->starting = is_leader && health_is_starting(dispatch->health, participant->node);
     }
 }
 

@@ -15,9 +15,8 @@ static void on_registered(struct dispatch_request *request)
     reply->epoch = request->result->epoch;
     reply->feature_level = request->state->feature_level;
     memcpy(reply->cluster_uuid, request->state->cluster_uuid, sizeof reply->cluster_uuid);
-    /* Registration counts as a heartbeat, so the node is usable immediately. */
-    struct msg_heartbeat alive = {.node = reply->node, .epoch = reply->epoch};
-    health_record_heartbeat(dispatch->health, &alive, clock_monotonic_ms(dispatch->clock));
+    health_record_registration(dispatch->health, reply->node, reply->epoch,
+                               clock_monotonic_ms(dispatch->clock));
     log_info("members", "registered node=%u epoch=%lu", reply->node, reply->epoch);
     dispatch_reply(request);
 }

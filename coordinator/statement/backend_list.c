@@ -16,16 +16,23 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
-static const struct backend *next_alive(struct backend_list *list)
+static const struct backend *next_of(struct backend_list *list, bool starting)
 {
     for (uint32_t i = 0; i < list->backends.count; i++) {
         const struct backend *backend = &list->backends.list[list->next++ % list->backends.count];
 
         list->next %= list->backends.count;
-        if (backend->alive)
+        if (backend->alive && backend->starting == starting)
             return backend;
     }
     return NULL;
+}
+
+static const struct backend *next_alive(struct backend_list *list)
+{
+    const struct backend *backend = next_of(list, false);
+
+    return backend != NULL ? backend : next_of(list, true);
 }
 
 static void on_refreshed(void *data, const struct rpc_reply *response)

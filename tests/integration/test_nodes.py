@@ -385,8 +385,6 @@ def test_replication_follows_the_cluster_and_alter(cluster):
         work.faults = True
         by_id(c)[1].kill()
         work.wait_progress()
-    # During its first lease, a leader also redirects to a participant that is still registering.
-    work.errors = [error for error in work.errors if "has not joined the cluster" not in error]
     work.verify()
 
 

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The routes of a coordinator over real connections, on a fake consensus. */
+#include "common/base/completion.h"
 #include "coordinator/api/api.h"
 
 #include <setjmp.h>
@@ -26,6 +27,7 @@ struct fixture {
     pthread_t thread;
     struct loop_timer *step;
     struct loop_call stop;
+    struct completion called;
     struct health health;
     struct txn_manager *txns;
     struct query_waits waits;
@@ -265,6 +267,34 @@ static void test_load_redirect(void **state)
     assert_non_null(strstr(location, "@127.0.0.1:8041/api/d/t/_stream_load?x=1")); /* round-robin */
 }
 
+static void register_second(struct loop_call *call)
+{
+    struct fixture *f = call->data;
+    const uint64_t now_ms = clock_monotonic_ms(&f->scene.clock.clock);
+
+    health_record_heartbeat(&f->health, &(struct msg_heartbeat){.node = 1, .epoch = 1}, now_ms);
+    health_record_registration(&f->health, 2, 1, now_ms);
+    completion_signal(&f->called, 0);
+}
+
+/* Participant 2 has only registered, and participant 3 has not been heard from. */
+static void test_load_avoids_starting_participants(void **state)
+{
+    struct fixture *f = *state;
+    static struct loop_call call;
+    char location[512];
+
+    f->called = (struct completion)COMPLETION_INIT;
+    call = (struct loop_call){.run = register_second, .data = f};
+    loop_post(f->loop, &call);
+    assert_int_equal(completion_wait(&f->called), 0);
+    for (int i = 0; i < 3; i++) {
+        send_request(f, "PUT", "/api/d/t/_stream_load", "Expect: 100-continue\r\n", NULL);
+        assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
+        assert_non_null(strstr(location, "@127.0.0.1:8040/"));
+    }
+}
+
 static void test_strict_expect(void **state)
 {
     struct fixture *f = *state;
@@ -419,6 +449,7 @@ int main(void)
         TEST(test_statement_body),
         TEST(test_authentication),
         TEST(test_load_redirect),
+        TEST(test_load_avoids_starting_participants),
         cmocka_unit_test_setup_teardown(test_strict_expect, setup_strict, teardown),
         TEST(test_redirect_skips_dead_nodes),
         TEST(test_two_phase_commit),
