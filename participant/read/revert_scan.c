@@ -38,6 +38,7 @@ struct walk {
     /* Counting. */
     struct msg_revert_reply *reply;
     struct result_writer keys;
+    uint32_t tablets_to_write;
 
     /* Delivering images. */
     revert_scan_rows *deliver;
@@ -209,6 +210,7 @@ static int visit_key(struct walk *w)
 static int visit_keys(struct walk *w)
 {
     const version_t target = w->scan->request->version;
+    const uint64_t reverted = w->reply != NULL ? w->reply->reverted : 0;
     int err = side_open(w, &w->written, target,
                         w->reply != NULL ? w->schema->key_count : schema_stored_count(w->schema));
 
@@ -218,7 +220,15 @@ static int visit_keys(struct walk *w)
     side_close(&w->written);
     side_close(&w->latest);
     side_close(&w->earlier);
-    return err == 0 && w->reply == NULL ? flush_batch(w) : err;
+    if (err != 0 || w->reply == NULL)
+        return err != 0 ? err : flush_batch(w);
+    /* A transaction of several loads can have written more tablets than the revert's one load may. */
+    if (w->reply->reverted > reverted && ++w->tablets_to_write > LOAD_TABLETS_MAX)
+        return tg_fail(w->msg, TG_TOO_LARGE,
+                       "it has keys in more than %d tablets; restore version %" PRIu64
+                       " instead, which also undoes all later versions",
+                       LOAD_TABLETS_MAX, target - 1);
+    return 0;
 }
 
 static int on_loaded_rows(void *data, const struct vector *columns, const struct vector *versions,

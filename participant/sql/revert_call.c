@@ -76,7 +76,10 @@ static void count(struct revert_call *c)
     const int err = revert_scan_count(&c->scan, &c->reply, &msg);
 
     read_memory_end(memory, err, &msg);
-    if (err != 0)
+    if (err == TG_TOO_LARGE)
+        dml_fail(ctx, err, "could not revert version %" PRIu64 " of table %s: %s",
+                 c->message.version, c->message.table, msg.text);
+    else if (err != 0)
         dml_fail(ctx, err, "could not read table %s: %s", c->message.table,
                  msg.text[0] != 0 ? msg.text : tg_strerror(err));
 }

@@ -380,6 +380,24 @@ def test_count_outlasts_its_request(c):
     assert data["skipped_keys"] == [{"_version": 2, "k": 2}]
 
 
+def test_waiting_counts_are_limited(c):
+    c.create_table("waiting", "k INT", "UNIQUE")
+    c.load_ok("waiting", b"1\n")
+    route, offsets, waiting = "_revert?version=1&dry_run=true&offset=", itertools.count(), []
+
+    def is_refused():
+        response = post(c, "waiting", f"{route}{(offset := next(offsets))}&wait_ms=0")
+        if "COUNTING" in response.text():
+            waiting.append(offset)
+        return "too many counts" in response.text()
+
+    wait_until("a count is refused", is_refused)
+    assert len(waiting) >= 16  # more if some have expired
+    for offset in waiting:  # takes them over
+        assert revert(c, "waiting", f"version=1&dry_run=true&offset={offset}")["reverted_rows"] == 1
+    assert not is_refused()
+
+
 @pytest.mark.slow
 def test_small_revert_gives_way_after_a_crash(cluster):
     """Its rows share a block and pass through the intent log. Version 3 is committed before it reads, but

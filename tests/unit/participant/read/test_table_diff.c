@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -182,6 +183,30 @@ static void test_revert_reads_only_its_keys_and_sees_later_writes(void **state)
     close_table(&f);
 }
 
+/* The read point lists one tablet many times. */
+static void test_revert_counts_the_tablets_that_it_would_write(void **state)
+{
+    struct fixture f;
+    struct msg_read_point_reply point;
+
+    (void)state;
+    open_table(&f, true);
+    read_table_load(&f.table, few, 1, 2, BOTH);
+    read_table_point(&f.table, 2, 1, &point);
+    point.tablets = realloc(point.tablets, (LOAD_TABLETS_MAX + 1) * sizeof *point.tablets);
+    for (uint32_t i = 1; i <= LOAD_TABLETS_MAX; i++)
+        point.tablets[i] = point.tablets[0];
+    point.tablet_count = point.partitions.list[0].bucket_count = LOAD_TABLETS_MAX + 1;
+    const struct revert_scan scan = {&f.nodes[0].context, &point,
+                                     &(struct msg_revert){.version = 2}, NULL};
+    struct msg_revert_reply reply = {0};
+    assert_int_equal(revert_scan_count(&scan, &reply, NULL), TG_TOO_LARGE);
+    assert_int_equal(reply.reverted, LOAD_TABLETS_MAX + 1);
+    msg_revert_reply_close(&reply);
+    msg_read_point_reply_close(&point);
+    close_table(&f);
+}
+
 static void keep_token(void *data, const struct msg_read_point_reply *point, const char *token)
 {
     (void)point;
@@ -254,6 +279,7 @@ int main(void)
         cmocka_unit_test(test_truncate_deletes_unwritten_keys),
         cmocka_unit_test(test_reverted_load_differs),
         cmocka_unit_test(test_revert_reads_only_its_keys_and_sees_later_writes),
+        cmocka_unit_test(test_revert_counts_the_tablets_that_it_would_write),
         cmocka_unit_test(test_database_page_ends_with_a_transaction),
         cmocka_unit_test(test_tally_is_exact_in_little_memory),
     };
