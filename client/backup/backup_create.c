@@ -156,6 +156,22 @@ static bool lacks_table(const struct creation *c, const struct json_value *ids)
     return false;
 }
 
+static void append_tables(const struct creation *c, const struct json_value *ids, struct buf *text)
+{
+    size_t left = json_value_count(ids);
+    struct json_iter iter;
+
+    if (lacks_table(c, ids)) {
+        buf_append_u8(text, '!');
+        return;
+    }
+    json_iter_init(&iter, ids);
+    for (const struct json_value *id; json_iter_element(&iter, &id);) {
+        buf_append(text, json_value_text(id).data, json_value_text(id).len);
+        buf_append_u8(text, --left > 0 ? ',' : '=');
+    }
+}
+
 static int put_labels(struct creation *c, const char *db, const struct json_value *page)
 {
     struct buf text = BUF_INIT;
@@ -165,8 +181,8 @@ static int put_labels(struct creation *c, const char *db, const struct json_valu
     json_iter_init(&labels, json_value_get(page, "labels"));
     json_iter_init(&tables, json_value_get(page, "tables"));
     for (const struct json_value *label, *ids; json_iter_element(&labels, &label); count++) {
-        if (json_iter_element(&tables, &ids) && lacks_table(c, ids))
-            buf_append_u8(&text, '!');
+        if (json_iter_element(&tables, &ids))
+            append_tables(c, ids, &text);
         buf_append(&text, json_value_text(label).data, json_value_text(label).len);
         buf_append_u8(&text, '\n');
     }

@@ -21,7 +21,12 @@
 #include "common/types/ids.h"
 #include "common/types/time_zone.h"
 
-enum { LABELS_PER_REQUEST = 1000 };
+enum { LABELS_PER_REQUEST = 1000, LABEL_TABLES_PER_REQUEST = 4000 };
+
+struct table_ids {
+    const char *name;
+    uint64_t saved, restored; /* in the backup, and in the staging database */
+};
 
 struct target {
     const struct json_value *snapshot;
@@ -39,6 +44,8 @@ struct restore {
     struct target *targets;
     size_t target_count;
     const struct target *target; /* the one that a step works on */
+    struct table_ids *ids;       /* of its tables, by `saved`; none if labels cannot have tables */
+    size_t id_count;
     struct buf sql, file;
 };
 
@@ -313,9 +320,74 @@ static int load_table(struct restore *r, const struct json_value *table)
 
 /* ---- Labels ---- */
 
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct table_ids *)a)->name, ((const struct table_ids *)b)->name);
+}
+
+static int by_saved_id(const void *a, const void *b)
+{
+    const struct table_ids *x = a, *y = b;
+
+    return (x->saved > y->saved) - (x->saved < y->saved);
+}
+
+/* Fills r->ids. A cluster that does not list the tables of labels does not accept them either. */
+static int find_table_ids(struct restore *r)
+{
+    const struct json_value *saved = json_value_get(r->target->snapshot, "tables"), *table;
+    struct backup_session *s = &r->session;
+    struct json_iter iter;
+
+    r->id_count = 0;
+    backup_session_target(s, NULL, "_labels?first_txn=%" PRId64, INT64_MAX / 2);
+    int err = backup_session_call(s, "GET", slice_of(NULL, 0));
+    if (err != 0 || json_value_get(s->data, "tables") == NULL)
+        return err;
+    backup_session_target(s, NULL, "_backup");
+    if ((err = backup_session_call(s, "GET", slice_of(NULL, 0))) != 0)
+        return err;
+    r->ids = tg_must_reallocarray(r->ids, json_value_count(saved) + 1, sizeof *r->ids);
+    for (json_iter_init(&iter, saved); json_iter_element(&iter, &table);)
+        r->ids[r->id_count++] =
+            (struct table_ids){backup_text(table, "name"), client_json_uint(table, "id"), 0};
+    qsort(r->ids, r->id_count, sizeof *r->ids, by_name);
+    for (json_iter_init(&iter, json_value_get(s->data, "tables"));
+         json_iter_element(&iter, &table);) {
+        const struct table_ids key = {.name = backup_text(table, "name")};
+        struct table_ids *found = bsearch(&key, r->ids, r->id_count, sizeof key, by_name);
+
+        if (found != NULL)
+            found->restored = client_json_uint(table, "id");
+    }
+    qsort(r->ids, r->id_count, sizeof *r->ids, by_saved_id);
+    return 0;
+}
+
+/* Appends the line at *at with the ids of the restored tables, and moves past it. Returns their number. */
+static unsigned translate_label(const struct restore *r, const char **at, struct buf *out)
+{
+    const char *ids = *at, *end = ids + strspn(ids, "0123456789,");
+    const char *label = *end == '=' ? end + 1 : ids;
+    const size_t len = strcspn(label, "\n");
+    unsigned count = 0;
+
+    for (char *next; ids < label && r->id_count > 0; ids = next + 1, count++) {
+        const struct table_ids key = {.saved = strtoull(ids, &next, 10)};
+        const struct table_ids *found = bsearch(&key, r->ids, r->id_count, sizeof key, by_saved_id);
+
+        buf_printf(out, "%" PRIu64 "%c", found != NULL ? found->restored : 0,
+                   *next); /* 0 is refused */
+    }
+    buf_append(out, label, len);
+    buf_append_u8(out, '\n');
+    *at = label + len + (label[len] == '\n');
+    return count;
+}
+
 static int import_labels(struct restore *r, const struct json_value *file)
 {
-    struct buf text = BUF_INIT;
+    struct buf text = BUF_INIT, body = BUF_INIT;
 
     if (backup_text(file, "table")[0] != '\0' || !backup_file_is_in(file, r->target->snapshot))
         return 0;
@@ -323,11 +395,18 @@ static int import_labels(struct restore *r, const struct json_value *file)
     if (err == 0)
         err = backup_decompress(buf_slice(&r->file), &text, r->session.msg);
     backup_session_target(&r->session, NULL, "_labels");
-    for (size_t begin = 0, end = 0; err == 0 && begin < text.len; begin = end) {
-        for (unsigned count = 0; count < LABELS_PER_REQUEST && end < text.len; end++)
-            count += text.data[end] == '\n';
-        err = backup_session_call(&r->session, "POST", slice_of(text.data + begin, end - begin));
+    const char *at = err == 0 ? buf_cstr(&text) : "";
+    TG_CHECK_MEMORY(at != NULL);
+    while (err == 0 && *at != '\0') {
+        buf_clear(&body);
+        for (unsigned labels = 0, tables = 0;
+             labels < LABELS_PER_REQUEST && tables < LABEL_TABLES_PER_REQUEST && *at != '\0';
+             labels++)
+            tables += translate_label(r, &at, &body);
+        TG_CHECK_MEMORY(body.err == 0);
+        err = backup_session_call(&r->session, "POST", buf_slice(&body));
     }
+    buf_close(&body);
     buf_close(&text);
     return err != 0 ? tg_wrap(r->session.msg, err, "could not restore the labels") : 0;
 }
@@ -387,8 +466,10 @@ static int load_tables(struct restore *r)
 
 static int complete_database(struct restore *r)
 {
-    int err = r->options->without_labels ? 0 : for_each(r, r->manifest->files, import_labels);
+    int err = 0;
 
+    if (!r->options->without_labels && (err = find_table_ids(r)) == 0)
+        err = for_each(r, r->manifest->files, import_labels);
     if (err == 0)
         err = for_each(r, json_value_get(r->target->snapshot, "tables"), resume_dynamic_partitions);
     if (err == 0 && is_of_cluster(r))
@@ -519,5 +600,6 @@ int backup_restore(struct client *client, const struct backup_options *options,
     backup_session_close(&r.session);
     buf_close(&r.file);
     free(r.targets);
+    free(r.ids);
     return err;
 }

@@ -61,6 +61,7 @@ static const struct record_hooks logged_report_hooks = {encode_report, decode_re
 static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE_FIELDS, );
 
 RECORD_DEFINE(imported_label, IMPORTED_LABEL_FIELDS, );
+RECORD_DEFINE(label_table, LABEL_TABLE_FIELDS, );
 RECORD_DEFINE(new_db_name, NEW_DB_NAME_FIELDS, );
 RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
@@ -228,6 +229,8 @@ uint32_t command_timestamps(const struct command *command)
 
 bool command_frees_space(const struct command *command)
 {
+    if (command->type == COMMAND_ACTION_REQUEST)
+        return command->action_request.kind == ACTION_CLEAN;
     return info_of(command)->frees_space;
 }
 

@@ -325,12 +325,18 @@ enum { COMMAND_SEALED_TXNS_MAX = 256 }; /* replaying the log depends on it */
     F(CHARS(LABEL_BYTES), text)  \
     F(CHARS(NAME_BYTES), user) /* may look it up without a grant on the whole database */
 RECORD_DECLARE(imported_label, IMPORTED_LABEL_FIELDS);
-enum { COMMAND_LABELS_MAX = 1000 };
-#define COMMAND_LABELS_FIELDS(F)                                                      \
-    F(CHARS(NAME_BYTES), db)                                                          \
-    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)                  \
-    /* The same, as if that transaction had written a table that was then dropped. */ \
-    F(SINCE(2, LIST(INLINE(imported_label), dropped_count, COMMAND_LABELS_MAX)), dropped)
+#define LABEL_TABLE_FIELDS(F)                          \
+    F(UINT(uint32_t), label) /* its index in `list` */ \
+    F(UINT(table_id), table)
+RECORD_DECLARE(label_table, LABEL_TABLE_FIELDS);
+enum { COMMAND_LABELS_MAX = 1000, COMMAND_LABEL_TABLES_MAX = 8192 };
+#define COMMAND_LABELS_FIELDS(F)                                                          \
+    F(CHARS(NAME_BYTES), db)                                                              \
+    F(LIST(INLINE(imported_label), count, COMMAND_LABELS_MAX), list)                      \
+    /* The same, as if that transaction had written a table that was then dropped. */     \
+    F(SINCE(2, LIST(INLINE(imported_label), dropped_count, COMMAND_LABELS_MAX)), dropped) \
+    /* The tables that have the rows of the labels, in the order of `list`. */            \
+    F(SINCE(2, LIST(INLINE(label_table), table_count, COMMAND_LABEL_TABLES_MAX)), tables)
 
 /* Renames all of these databases or none. The list is sorted by the new names. */
 #define NEW_DB_NAME_FIELDS(F) \
@@ -519,18 +525,18 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(PARTITION_TRUNCATE, 102, partitions, apply_partition_truncate, 1, STATEMENT(partitions)) \
     BODY(keep, COMMAND_KEEP_FIELDS, )                                                              \
         X(SAVEPOINT_CREATE, 80, keep, apply_savepoint_create, 1, STATEMENT(keep))                  \
-        X(SAVEPOINT_DROP, 81, keep, apply_savepoint_drop, 1, STATEMENT(keep))                      \
+        X(SAVEPOINT_DROP, 81, keep, apply_savepoint_drop, 1, STATEMENT(keep), FREES_SPACE)         \
         X(HOLD_SET, 82, keep, apply_hold_set, 1)                                                   \
-        X(HOLD_DROP, 83, keep, apply_hold_drop, 1, STATEMENT(keep))                                \
-        X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1)                                             \
+        X(HOLD_DROP, 83, keep, apply_hold_drop, 1, STATEMENT(keep), FREES_SPACE)                   \
+        X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1, FREES_SPACE)                                \
     BODY(restore, COMMAND_RESTORE_FIELDS, )                                                        \
         X(RESTORE, 110, restore, apply_restore, 1, STATEMENT(restore))                             \
     BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \
-        X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1)                                      \
+        X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1, FREES_SPACE)                         \
     BODY(index, COMMAND_INDEX_FIELDS, )                                                            \
         X(INDEX_CHANGE, 130, index, apply_index_change, 1, STATEMENT(index))                       \
     BODY(clean_end, COMMAND_CLEAN_END_FIELDS, )                                                    \
-        X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
+        X(CLEAN_END, 86, clean_end, apply_clean_end, 1, FREES_SPACE)                               \
     BODY(action_request, COMMAND_ACTION_REQUEST_FIELDS, )                                                \
         X(ACTION_REQUEST, 87, action_request, apply_action_request, 1, STATEMENT(action_request))              \
     BODY(clustering_mark, COMMAND_CLUSTERING_MARK_FIELDS, )                                              \
@@ -538,8 +544,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(rebucket, COMMAND_REBUCKET_FIELDS, )                                                      \
         X(REBUCKET_STEP, 126, rebucket, apply_rebucket_step, 1)                                    \
     BODY(action, COMMAND_ACTION_FIELDS, )                                                                \
-        X(ACTION_START, 88, action, apply_action_start, 1)                                                  \
-        X(ACTION_END, 89, action, apply_action_end, 1)                                                      \
+        X(ACTION_START, 88, action, apply_action_start, 1, FREES_SPACE)                            \
+        X(ACTION_END, 89, action, apply_action_end, 1, FREES_SPACE)                                \
     BODY(load_job, COMMAND_LOAD_JOB_FIELDS, )                                                      \
         X(LOAD_JOB_CREATE, 150, load_job, apply_load_job_create, 1, STATEMENT(load_job), NEW_WORK) \
         X(LOAD_JOB_ALTER, 151, load_job, apply_load_job_alter, 1, STATEMENT(load_job))             \

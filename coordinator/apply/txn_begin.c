@@ -202,6 +202,23 @@ static const struct imported_label *imported_at(const struct command_labels *com
     return i < command->count ? &command->list[i] : &command->dropped[i - command->count];
 }
 
+static int check_label_tables(const struct state *state, db_id db,
+                              const struct command_labels *command, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < command->table_count; i++) {
+        const struct label_table *entry = &command->tables[i];
+        const struct table *table = catalog_table_by_id(&state->catalog, entry->table);
+
+        if (entry->label >= command->count || (i > 0 && entry[-1].label > entry->label) ||
+            (i >= TABLES_PER_TXN_MAX && entry[-TABLES_PER_TXN_MAX].label == entry->label))
+            return tg_fail(msg, TG_INVALID, "a label has at most %d tables", TABLES_PER_TXN_MAX);
+        if (!table_is_live(table) || table->db != db)
+            return tg_fail(msg, TG_NOT_FOUND, "database %s has no table with the id %" PRIu64,
+                           command->db, entry->table);
+    }
+    return 0;
+}
+
 /* The archive is not searched: a second visible transaction does not change what a label means. */
 int apply_labels_import(struct state *state, const struct command_labels *command,
                         struct apply_result *result)
@@ -211,6 +228,8 @@ int apply_labels_import(struct state *state, const struct command_labels *comman
     const uint32_t count = command->count + command->dropped_count;
     for (uint32_t i = 0; err == 0 && i < count; i++)
         err = check_imported(state, database->id, imported_at(command, i)->text, &result->msg);
+    if (err == 0)
+        err = check_label_tables(state, database->id, command, &result->msg);
     if (err != 0 || (err = txn_check_state_size(state, &result->msg)) != 0)
         return err;
     /* Archiving starts at a quarter, and loads are delayed from a half. */
@@ -218,11 +237,16 @@ int apply_labels_import(struct state *state, const struct command_labels *comman
         return tg_fail(&result->msg, TG_LIMIT,
                        "too many transactions wait to be archived; retry later");
 
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0, next = 0; i < count; i++) {
         const struct imported_label *label = imported_at(command, i);
+        table_id tables[TABLES_PER_TXN_MAX] = {0};
+        uint32_t table_count = i >= command->count; /* table 0 */
+
+        for (; next < command->table_count && command->tables[next].label == i; next++)
+            tables[table_count++] = command->tables[next].table;
         const struct txn *txn = txn_table_find_label(&state->txns, database->id, label->text);
         if (txn == NULL || txn->state == TXN_ABORTED)
-            txn_import(state, database, label->text, label->user, i >= command->count);
+            txn_import(state, database, label->text, label->user, tables, table_count);
     }
     return 0;
 }

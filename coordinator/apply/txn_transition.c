@@ -371,14 +371,18 @@ static void set_finished(struct state *state, struct txn *txn)
 }
 
 void txn_import(struct state *state, struct database *database, const char *label, const char *user,
-                bool is_dropped)
+                const table_id *tables, uint32_t table_count)
 {
     struct txn *txn = txn_create(state, state->next_txn++, database, label, user);
     txn->state = TXN_VISIBLE;
     txn->explicit_begin = true;
-    if (is_dropped) { /* no table has the id 0 */
-        txn->tables = tg_must_calloc(1, sizeof *txn->tables);
-        txn->tables[txn->table_count++].dropped = true;
+    if (table_count > 0)
+        txn->tables = tg_must_calloc(table_count, sizeof *txn->tables);
+    for (uint32_t i = 0; i < table_count; i++) {
+        txn->tables[txn->table_count++] =
+            (struct txn_table_ref){.table = tables[i], .dropped = tables[i] == 0};
+        if (tables[i] != 0)
+            catalog_table_ref(catalog_table_by_id(&state->catalog, tables[i]));
     }
     txn->commit_us = txn->visible_us = txn->begin_us;
     txn->commit_elapsed_ms = txn->final_elapsed_ms = state->elapsed_ms;

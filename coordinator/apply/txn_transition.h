@@ -46,9 +46,9 @@ void txn_skip_dropped_table(struct state *state, struct table *table);
 void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
                    struct tablet *tablet);
 
-/* Adds a finished, visible transaction that is in no timeline. It has no tables, or with is_dropped
- * only table 0, which never exists. */
+/* Adds a finished, visible transaction that is in no timeline and has no versions. Its tables must be in
+ * the catalog, unless the only one is 0, which stands for a dropped one. */
 void txn_import(struct state *state, struct database *database, const char *label, const char *user,
-                bool is_dropped);
+                const table_id *tables, uint32_t table_count);
 
 #endif

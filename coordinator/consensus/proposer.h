@@ -36,7 +36,7 @@ struct proposer_time {
 enum proposer_disk {
     PROPOSER_DISK_OK = 0,
     PROPOSER_DISK_LOW = 1, /* accept only commands that finish existing work */
-    PROPOSER_DISK_FULL = 2 /* accept only drops and purges; the log's segments are preallocated */
+    PROPOSER_DISK_FULL = 2 /* accept only what frees space; the log's segments are preallocated */
 };
 
 struct request_list {

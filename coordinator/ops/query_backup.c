@@ -515,6 +515,23 @@ int op_list_labels(struct query_call *call, struct tg_errmsg *msg)
     return 0;
 }
 
+/* Reads "ID,ID=" before the next label of out->list. Returns what follows, or NULL if it is invalid. */
+static const char *parse_label_tables(const char *at, struct command_labels *out)
+{
+    const char *label = at + strspn(at, "0123456789,");
+
+    if (*label++ != '=')
+        return at;
+    for (char *end; at < label; at = end + 1) {
+        const table_id id = strtoull(at, &end, 10);
+
+        if (end == at || out->table_count == COMMAND_LABEL_TABLES_MAX)
+            return NULL;
+        out->tables[out->table_count++] = (struct label_table){out->count, id};
+    }
+    return label;
+}
+
 static bool parse_labels(const struct buf *text, struct command_labels *out)
 {
     const char *at = (const char *)text->data;
@@ -524,7 +541,8 @@ static bool parse_labels(const struct buf *text, struct command_labels *out)
     for (size_t len; *at != '\0'; at += len + (at[len] == '\n')) {
         const bool is_dropped = *at == '!';
 
-        at += is_dropped;
+        if ((at = is_dropped ? at + 1 : parse_label_tables(at, out)) == NULL)
+            return false;
         len = strcspn(at, "\n");
         const size_t label_len = strcspn(at, " \n"), user_at = MIN(label_len + 1, len);
         if (label_len >= LABEL_BYTES || len - user_at >= NAME_BYTES ||
@@ -543,15 +561,16 @@ int op_import_labels(struct query_call *call, struct tg_errmsg *msg)
     struct command command = {
         .type = COMMAND_LABELS_IMPORT,
         .labels.list = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label)),
-        .labels.dropped = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label))};
+        .labels.dropped = tg_must_calloc(COMMAND_LABELS_MAX, sizeof(struct imported_label)),
+        .labels.tables = tg_must_calloc(COMMAND_LABEL_TABLES_MAX, sizeof(struct label_table))};
     int err = 0;
 
     memcpy(command.labels.db, call->db, sizeof call->db);
     if (!parse_labels(&call->text, &command.labels))
-        err =
-            tg_fail(msg, TG_INVALID, "invalid body; expected up to 1000 lines of [!]LABEL [USER]");
-    else if (command.labels.dropped_count > 0)
-        err = state_require_level(query_state(call), 2, "a label of a dropped table", msg);
+        err = tg_fail(msg, TG_INVALID,
+                      "invalid body; expected up to 1000 lines of [!|TABLE_ID,...=]LABEL [USER]");
+    else if (command.labels.dropped_count + command.labels.table_count > 0)
+        err = state_require_level(query_state(call), 2, "a label with tables", msg);
     if (err == 0)
         query_propose(call, &command, NULL);
     command_close(&command);

@@ -1470,7 +1470,7 @@ paths:
       parameters: [{$ref: '#/components/parameters/db'}]
       requestBody:
         required: true
-        description: Lines of LABEL [USER]; a leading ! means that the table of the load was dropped
+        description: Lines of LABEL [USER]; a leading TABLE_ID,...= gives the tables of the load, and a leading ! means that one was dropped
         content:
           text/plain:
             schema: {type: string}

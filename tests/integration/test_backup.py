@@ -368,6 +368,13 @@ def test_dropped_tables_reverts_and_replication(cluster):
         for table in "kept", "keys", "grows":
             query = f"SHOW REPLICATION FROM {table}"
             assert c.sql(query, db)["data"][0][:2] == c.sql(query, "d")["data"][0][:2]
+        c.sql(f"DROP TABLE {db}.keys")
+        assert "was dropped" in c.load("kept", "", {"label": "keys-good"}, db)["Message"]
+        assert c.load("kept", "", {"label": "kept-good"}, db)["ExistingJobStatus"] == "FINISHED"
+    for body in "1,,2=a", "=a", "99999=a":
+        assert (
+            tide.request(c.address(), "POST", "/api/f/_labels", body.encode()).json()["code"] != 0
+        )
 
 
 def add_users(c):

@@ -291,6 +291,31 @@ def test_new_tablets_avoid_a_full_participant(cluster):
     c.create_table("both", "k INT", replicas=2)
 
 
+def test_clean_while_the_coordinator_is_full(cluster):
+    c = cluster(1, 1, ["clean_interval_ms=50"], ["heartbeat_ms=50"])
+    if shutil.disk_usage(c.top).free > 255 << 30:
+        pytest.skip("free space exceeds a quarter of the largest disk reserve")
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", "UNIQUE", replicas=1)
+    c.load_ok("t", b"1\n")
+    c.sql("CREATE SAVEPOINT s ON t", "d")
+    c.load_ok("t", b"1\n")
+    assert c.scan("t") == [["1"]]
+
+    def run(action):
+        return request(c.address(), "POST", f"/api/d/t/{action}").text()
+
+    wait_until("the loads are published", lambda: "COMPLETED" in run("_compact"))
+    (node,) = c.coordinators
+    node.stop()
+    node.set_option("disk_reserve_bytes", "1024g")
+    node.start()
+    wait_until("compaction is refused", lambda: "disk full" in run("_compact"))
+    c.sql("DROP SAVEPOINT s ON t", "d")
+    wait_until("the clean completes", lambda: "COMPLETED" in run("_clean?keep=1"))
+    assert request(c.address(), "GET", "/api/d/t/_scan?version=1").status == 410
+
+
 def purge(c, table):
     c.sql(f"DROP TABLE {table}", "d")
     c.sql(f"PURGE TABLE {table}", "d")
