@@ -326,7 +326,9 @@ static int open_loads(struct participant_core *core, struct tg_errmsg *msg)
 int participant_core_open(struct participant_core *core, const struct participant_env *env,
                           struct tg_errmsg *msg)
 {
-    *core = (struct participant_core){.env = *env, .pins = READ_PINS_INIT};
+    memset(core, 0, sizeof *core); /* too large for a temporary on the stack */
+    core->env = *env;
+    core->pins = READ_PINS_INIT;
     open_memory(core);
     int err = open_store(core, msg);
     if (err == 0)
