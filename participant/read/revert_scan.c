@@ -129,9 +129,10 @@ static int flush_batch(struct walk *w)
 /* Appends a stored column of the tombstone for the key of w->written. */
 static int append_deleted(const struct walk *w, uint32_t index, struct vector *out)
 {
+    const int8_t sign = w->schema->has_sequence ? DELETE_SIGN_ABSENT : 1;
+
     if (index == w->schema->column_count)
-        return vector_append_fixed(out,
-                                   &(int8_t){w->schema->has_sequence ? DELETE_SIGN_ABSENT : 1});
+        return vector_append_fixed(out, &sign);
     if (index >= w->schema->key_count && w->schema->columns[index].nullable)
         return vector_append_null(out);
     return vector_append_row(out, &w->written.columns[index], w->written.row);

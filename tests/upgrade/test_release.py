@@ -377,7 +377,7 @@ ROUTES = [
 
 
 def responses(node):
-    """What a coordinator responds over HTTP and MySQL, without the times that differ."""
+    """What a coordinator responds over HTTP and MySQL, without times and newer fields."""
     seen = []
     host, port = tide.split_address(node.mysql)
     for statement in STATEMENTS:
@@ -391,10 +391,9 @@ def responses(node):
     for method, route in ROUTES:
         seen.append(tide.request(node.http, method, f"/api/{route}").text())
     seen.append(str(node.get("/rest/v2/manager/node/frontends").json()["data"]["columnNames"]))
-    return [
-        re.sub(r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+', "", r)
-        for r in seen
-    ]
+    times = r'"(time|closed|closed_us)":[^,}]+|(?<=900, )\d+|(?<=900,)[^],]+'
+    added = r'"db":"d",(?="table":"t","bucket")'
+    return [re.sub(f"{times}|{added}", "", r) for r in seen]
 
 
 def test_statements_and_operations_between_versions(release, cluster):
