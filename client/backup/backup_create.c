@@ -125,8 +125,7 @@ static int take_snapshot(struct creation *c)
     if (err != 0)
         return c->options->db[0] != '\0'
                    ? err
-                   : tg_wrap(c->session.msg, err,
-                             "could not back up the cluster (which needs feature level 2)");
+                   : tg_wrap(c->session.msg, err, "could not back up the cluster");
     json_doc_close(c->doc);
     c->doc = c->session.doc;
     c->session.doc = NULL;

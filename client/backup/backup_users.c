@@ -69,8 +69,7 @@ int backup_users_check(struct backup_session *s, const struct json_value *snapsh
     backup_session_target(s, NULL, "_backup?users_only=true");
     int err = backup_session_call(s, "POST", slice_of(NULL, 0));
     if (err != 0)
-        return tg_wrap(s->msg, err,
-                       "could not restore a cluster (which needs ADMIN_PRIV and feature level 2)");
+        return tg_wrap(s->msg, err, "could not restore a cluster");
     json_iter_init(&users, json_value_get(snapshot, "users"));
     for (const struct json_value *user; json_iter_element(&users, &user);) {
         const struct json_value *existing = find_user(s->data, user);

@@ -20,6 +20,7 @@ struct directory {
     struct storage storage; /* must be first */
     const char *path;
     DIR *dir;
+    bool is_new;
 };
 
 /* These return 0 or an errno value, and close the descriptor, which is -1 if it could not be opened. */
@@ -88,7 +89,11 @@ static int get(struct storage *storage, const char *name, struct buf *out, struc
 
 static void close_directory(struct storage *storage)
 {
-    closedir(((struct directory *)storage)->dir);
+    const struct directory *d = (struct directory *)storage;
+
+    if (d->is_new)
+        (void)rmdir(d->path); /* succeeds only if nothing was written */
+    closedir(d->dir);
     free(storage);
 }
 
@@ -126,7 +131,7 @@ int storage_open_directory(const char *path, bool for_writing, struct storage **
         return err;
     }
     struct directory *d = tg_must_malloc(sizeof *d);
-    *d = (struct directory){{put, get, close_directory}, path, dir};
+    *d = (struct directory){{put, get, close_directory}, path, dir, is_new};
     *storage = &d->storage;
     return 0;
 }

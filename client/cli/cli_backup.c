@@ -241,7 +241,14 @@ int cli_backup(int argc, char **argv)
         return cli_usage_error(&usage, "--all is for create and restore");
     if (only != NULL && (verb != RESTORE || all))
         return cli_usage_error(&usage, "--only is for restore, without --all");
-    options.db = verb == VERIFY ? "" : connect.db;
+    if (verb == VERIFY && (connect.db[0] != '\0' || options.without_labels))
+        return cli_usage_error(&usage, "--db and --without-labels are for create and restore");
+    if (verb != RESTORE && (options.replication != 0 || options.without_dynamic_partitions))
+        return cli_usage_error(
+            &usage, "--replication-num and --without-dynamic-partitions are for restore");
+    if (verb != CREATE && file_mb != FILE_MB_DEFAULT)
+        return cli_usage_error(&usage, "--file-mb is for create");
+    options.db = connect.db;
     options.file_bytes = file_mb << 20;
     if (verb != VERIFY)
         rc = cli_connect(&connect, &clients[0]);

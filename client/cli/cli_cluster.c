@@ -173,6 +173,22 @@ static void stop_started(struct cluster *cluster, unsigned started)
     cluster_json_write(cluster, NULL);
 }
 
+/* The default URL has one coordinator, so it fails with that one. */
+static void print_url(const struct cluster *cluster)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < cluster->count; i++)
+        count += cluster->nodes[i].is_coordinator;
+    if (count == 1 && cluster->nodes[0].http_port == CLUSTER_HTTP_PORT)
+        return;
+    printf("To connect: export TIDEGATE_URL");
+    for (unsigned i = 0, printed = 0; i < cluster->count; i++)
+        if (cluster->nodes[i].is_coordinator)
+            printf("%c127.0.0.1:%u", printed++ == 0 ? '=' : ',', cluster->nodes[i].http_port);
+    putchar('\n');
+}
+
 static void print_nodes(const struct cluster *cluster)
 {
     char path[CLUSTER_CA_PATH_BYTES];
@@ -187,8 +203,7 @@ static void print_nodes(const struct cluster *cluster)
             printf("  mysql 127.0.0.1:%u", node->mysql_port);
         putchar('\n');
     }
-    if (cluster->nodes[0].http_port != CLUSTER_HTTP_PORT)
-        printf("To connect: export TIDEGATE_URL=127.0.0.1:%u\n", cluster->nodes[0].http_port);
+    print_url(cluster);
     if (ca_file != NULL)
         printf("To connect: export TIDEGATE_CA_FILE=%s\n", ca_file);
 }

@@ -27,12 +27,11 @@ struct cli_connect {
 
 /* The connection flags, for inclusion in a subcommand's flag table. */
 /* clang-format off */
-#define CLI_CONNECT_TABLE(connect)                                                               \
+#define CLI_CLUSTER_TABLE(connect)                                                               \
     {"url", 0, CLI_TEXT, &(connect).url, 0, "HOST:PORT",                                         \
      "coordinators, comma-separated (default $TIDEGATE_URL or 127.0.0.1:8030)"},                 \
     {"ca-file", 0, CLI_TEXT, &(connect).ca_file, 0, "FILE",                                      \
      "use TLS and trust this CA (default $TIDEGATE_CA_FILE)"},                                   \
-    {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                                 \
     {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME",                                          \
      "user (default $TIDEGATE_USER, or root)"},                                                  \
     {"password", 'p', CLI_SECRET, (connect).password, CLI_PASSWORD_BYTES, "TEXT",                \
@@ -43,6 +42,9 @@ struct cli_connect {
      "prompt for the password"},                                                                 \
     {"wait", 0, CLI_UINT, &(connect).timeout_s, CLI_TIMEOUT_S_MAX, "SECONDS",                    \
      "idle timeout (default 60; 3600 for load)"}
+/* The same and --db, which comes first, for a subcommand that uses it. */
+#define CLI_CONNECT_TABLE(connect)                                                               \
+    {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"}, CLI_CLUSTER_TABLE(connect)
 /* clang-format on */
 
 struct cli_condition {

@@ -103,7 +103,7 @@ int cli_node(int argc, char **argv)
     const char *dir = NULL;
     bool as_json = false;
     const struct cli_flag flags[] = {
-        CLI_CONNECT_TABLE(connect),
+        CLI_CLUSTER_TABLE(connect),
         {"json", 0, CLI_BOOL, &as_json, 0, NULL, "print JSON, not a table"},
         {"dir", 'd', CLI_TEXT, &dir, 0, "DIR", "add: directory of the local cluster"},
         {"participant-option", 0, CLI_LIST, &options, 0, "K=V",
@@ -136,6 +136,8 @@ int cli_node(int argc, char **argv)
     if (args.count != (needs_id ? 2 : 1))
         return cli_usage_error(&usage,
                                needs_id ? "a participant ID is required" : "too many arguments");
+    if (strcmp(verb, "add") != 0 && (dir != NULL || options.count > 0))
+        return cli_usage_error(&usage, "--dir and --participant-option are for add; use --url");
     if (strcmp(verb, "add") == 0)
         return run_add(dir, &options);
     if (needs_id && op_args_put(&request, "id", args.items[1], &msg) != 0)

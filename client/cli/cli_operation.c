@@ -345,21 +345,21 @@ static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, 
     struct tg_errmsg msg;
 
     if (op->help.usage != NULL && strstr(op->help.usage, "DB TABLE") != NULL &&
-        args->count == at + 2) {
+        args->count == at + 2 && request->connect.db[0] == '\0' && request->table == NULL) {
         request->connect.db = args->items[at++];
         request->table = args->items[at++];
     } else if (strstr(op->path, "{table}") != NULL &&
                !cli_take_table(args, at, &request->connect, &request->table)) {
         return cli_usage_error(usage, "expected either DB.TABLE, or --db and --table");
-    } else if (strstr(op->path, "{db}/_") != NULL && at < args->count) {
+    } else if (strstr(op->path, "{db}/_") != NULL && at < args->count &&
+               request->connect.db[0] == '\0') {
         request->connect.db = args->items[at++];
     }
     if (strstr(op->path, "{db}") != NULL && request->connect.db[0] == '\0')
         return cli_usage_error(usage, "--db is required");
-    /* Otherwise a change would affect more than the user has named. */
-    if (strcmp(op->method, "GET") != 0 &&
-        ((request->table != NULL && strstr(op->path, "{table}") == NULL) ||
-         (request->connect.db[0] != '\0' && strstr(op->path, "{db}") == NULL)))
+    /* Otherwise it would affect more than the user has named. */
+    if ((request->table != NULL && strstr(op->path, "{table}") == NULL) ||
+        (request->connect.db[0] != '\0' && strstr(op->path, "{db}") == NULL))
         return cli_usage_error(usage, "%s cannot be limited to a %s", op->command,
                                request->table != NULL ? "table" : "database");
     for (const struct op_parameter *p = op->parameters; p->name != NULL; p++) {
@@ -386,10 +386,13 @@ static int bind_arguments(const struct cli_usage *usage, struct cli_args *args, 
 static int parse(const struct operation *first, const char *name, int argc, char **argv,
                  struct request *request)
 {
+    enum { SCOPE_FLAGS = 2 }; /* --table and --db */
     const struct cli_flag common[] = {
         {"table", 't', CLI_TEXT, &request->table, 0, "NAME", "with --db, instead of DB.TABLE"},
-        {"json", 0, CLI_BOOL, &request->json, 0, NULL, "print the response as JSON"},
-        CLI_CONNECT_TABLE(request->connect)};
+        CLI_CONNECT_TABLE(request->connect),
+        {"json", 0, CLI_BOOL, &request->json, 0, NULL, "print the response as JSON"}};
+    const size_t skipped = strstr(first->path, "{db}") != NULL ? 0 : SCOPE_FLAGS;
+    const size_t common_count = sizeof common / sizeof *common - skipped;
     struct cli_args args;
     char line[TG_ERRMSG_MAX];
 
@@ -397,9 +400,10 @@ static int parse(const struct operation *first, const char *name, int argc, char
         if (action_of(op, name) != NULL)
             add_flags(request, op);
     const struct cli_usage usage = {line, first->help.description, request->flags,
-                                    request->parameter_count + sizeof common / sizeof *common};
+                                    request->parameter_count + common_count};
     TG_CHECK(usage.flag_count <= CLI_FLAGS_MAX);
-    memcpy(request->flags + request->parameter_count, common, sizeof common);
+    memcpy(request->flags + request->parameter_count, common + skipped,
+           common_count * sizeof *common);
     snprintf(line, sizeof line, "tidegate %s %s", name, first->help.usage);
     const int rc = cli_flags_parse(&usage, argc, argv, &args);
     if (rc != CLI_OK)

@@ -90,7 +90,7 @@ int cli_status(int argc, char **argv)
     bool json = false;
     const struct cli_flag flags[] = {
         {"json", 0, CLI_BOOL, &json, 0, NULL, "print the status as JSON"},
-        CLI_CONNECT_TABLE(connect)};
+        CLI_CLUSTER_TABLE(connect)};
     const struct cli_usage usage = {"tidegate status [--json]",
                                     "Says whether loads and reads work, what is wrong, and what to "
                                     "do. It needs only one coordinator.\n"

@@ -387,9 +387,15 @@ static int run_job(struct job *job, const char *const *paths, size_t count)
     err = destination_begin(d);
     if (err == 0)
         return run_transaction(job);
-    if (err == TG_EXISTS && (err = destination_check_loaded(d)) == 0)
+    if (err != TG_EXISTS || (err = destination_check_loaded(d)) != 0)
+        return err;
+    if (options->label == NULL) /* only a derived label says what the input was */
         printf("Already loaded (label %s). To load it again, give a new --label.\n", d->label);
-    return err;
+    else
+        printf("Already used: label %s, so nothing was loaded. If this input differs from that "
+               "load's, give a new --label.\n",
+               d->label);
+    return 0;
 }
 
 int load_files(const struct load_files_options *options, const char *const *paths, size_t count)

@@ -233,10 +233,12 @@ int destination_check_loaded(struct destination *d)
             snprintf(filter, sizeof filter, "action=%s&from=%" PRIu64, undoing[i], loaded_us + 1);
         err = find_instant(d, filter, &later, &later_us);
         if (err == 0 && (!by_label || later != 0))
-            return tg_fail(&d->msg, TG_REFUSED,
-                           "this input was loaded as version %" PRIu64 ", but version %" PRIu64
-                           " (%s) may have removed its rows; to load it again, give a new --label",
-                           version, later, undoing[i]);
+            return tg_fail(
+                &d->msg, TG_REFUSED,
+                "nothing was loaded: label %s was used by version %" PRIu64
+                ", and stays taken although version %" PRIu64
+                " (%s) may have removed its rows; to load this input, give a new --label",
+                d->label, version, later, undoing[i]);
         err = err == TG_NOT_FOUND ? 0 : err;
     }
     return err;

@@ -46,11 +46,14 @@
     {"name", NULL, OP_TEXT, .rule = OP_REQUIRED, .min = 1, .max = NAME_BYTES - 1}
 #define ENTRY_PARAMETER                                                                           \
     {"id", NULL, OP_NUMBER, .min = 1, .max = INT64_MAX,                                           \
-     .flag = {"N", "id in the recycle bin (default: the newest with the name)"}}
+     .flag = {"N", "id in the recycle bin, if several entries have the name"}}
 #define AS_PARAMETER                                                                              \
-    {"as", "AS", OP_TEXT, .min = 1, .max = NAME_BYTES - 1, .flag = {"NAME", "give it this name"}}
+    {"as", "AS", OP_TEXT, .min = 1, .max = 2 * NAME_BYTES - 1,                                    \
+     .flag = {"NAME", "give it this name"}}
 #define RECOVERED_COLUMNS {{"Recovered", "recovered", RESULT_TEXT}}, .line = "{recovered}: recovered"
-#define PURGED_COLUMNS {{"Purged", "purged", RESULT_TEXT}}, .line = "{purged}: purged"
+#define PURGED_COLUMNS                                                                            \
+    {{"Purged", "purged", RESULT_TEXT}, {"Id", "id", RESULT_NUMBER}},                             \
+    .line = "{purged} (id {id}): purged"
 
 /* ---- History ---- */
 
@@ -236,7 +239,8 @@ OPERATION(RECOVER_TABLE, 56, step, op_recover_table, .level = 2, .need = PRIV_DR
     .command = "recover table",
     .help = {"table|database|partition DB[.TABLE] [PARTITION]",
         "bring back a dropped table, database or partition",
-        "Takes it out of the recycle bin, with its history, savepoints and labels."},
+        "Takes it out of the recycle bin, with its history, savepoints and labels. Without --id it\n"
+        "takes the newest entry with the name."},
     .parameters = {ENTRY_PARAMETER, AS_PARAMETER},
     .columns = RECOVERED_COLUMNS)
 
@@ -283,7 +287,7 @@ OPERATION(PURGE_ALL, 62, step, op_purge_all, .level = 2, .need = PRIV_ADMIN,
     .method = "DELETE", .path = "/api/_recycle_bin",
     .sql = {.keywords = "PURGE CATALOG RECYCLE BIN", .operands = ""},
     .command = "purge all",
-    .columns = PURGED_COLUMNS)
+    .columns = {{"Purged", "purged", RESULT_TEXT}}, .line = "{purged}: purged")
 
 /* ---- Layout ---- */
 

@@ -101,6 +101,35 @@ static const struct operation *find(const char *method, const char *pattern)
     return op;
 }
 
+static bool has_header(const struct http_request *http, const char *name)
+{
+    return http_request_raw_header(http, name) != NULL ||
+           http_request_misspelled_header(http, &name, 1) != NULL;
+}
+
+/* Loads take their options in headers, so users send an operation's there too. A safeguard must not be
+ * ignored even by an operation that lacks it. */
+static int check_headers(const struct operation *op, const struct http_request *http,
+                         struct tg_errmsg *msg)
+{
+    static const char *const safeguards[] = {"dry_run", "if_version", "if_unchanged_since"};
+    const char *name = NULL;
+
+    for (const struct op_parameter *p = op->parameters; p->name != NULL; p++)
+        name = has_header(http, p->name) ? p->name : name;
+    if (op->has_filters && name == NULL)
+        name = has_header(http, "db") ? "db" : has_header(http, "table") ? "table" : NULL;
+    if (name != NULL)
+        return tg_fail(msg, TG_INVALID, "parameter '%s' must be in the URL, not in a header", name);
+    for (size_t i = 0; i < sizeof safeguards / sizeof *safeguards; i++)
+        if (strcmp(op->method, "GET") != 0 && has_header(http, safeguards[i]))
+            return tg_fail(msg, TG_INVALID,
+                           "this route does not support '%s', so nothing was done; its parameters "
+                           "go in the URL",
+                           safeguards[i]);
+    return 0;
+}
+
 static void handle(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
@@ -115,15 +144,12 @@ static void handle(void *ctx, struct http_exchange *exchange, const struct http_
     memcpy(message->client, request->requester.client, sizeof message->client);
     if (state_require_level(frontend_state(ctx), op->level, op->path, &msg) != 0) {
         api_respond_failure(request, TG_UNSUPPORTED, msg.text);
+    } else if (check_headers(op, http, &msg) != 0) {
+        api_respond_failure(request, TG_INVALID, msg.text);
     } else if (op->has_rpc) {
         send_rpc(request, op, params, http->query);
     } else if (op->has_doris_errors) {
         send_with_doris_errors(request, op, db, table, http->query);
-    } else if (op->writes_rows && (http_request_raw_header(http, "if_version") != NULL ||
-                                   http_request_raw_header(http, "if_unchanged_since") != NULL)) {
-        /* A load takes them there, so ignoring them would lose the condition. */
-        api_respond_failure(request, TG_INVALID,
-                            "this route takes no condition in a header; put if_version in the URL");
     } else if (snprintf(message->db, NAME_BYTES, "%s", db) >= NAME_BYTES ||
                snprintf(message->table, NAME_BYTES, "%s", table) >= NAME_BYTES) {
         api_respond_failure(request, TG_INVALID, "database or table name is too long");

@@ -17,7 +17,7 @@ struct apply_result {
     txn_id txn;
     enum txn_state txn_state;
     rowset_id rowset; /* TXN_BEGIN, LOAD_START */
-    table_id table;   /* TXN_BEGIN, LOAD_START, CREATE_TABLE */
+    table_id table;   /* TXN_BEGIN, LOAD_START, CREATE_TABLE; RECYCLE_PURGE: the id of the entry */
     node_id node;     /* PARTICIPANT_REGISTER */
     uint64_t epoch;
     uint64_t time_us;

@@ -6,11 +6,13 @@
 #include "coordinator/apply/recycle_bin.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/check.h"
+#include "common/base/time_text.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/restore.h"
 #include "coordinator/apply/txn_transition.h"
@@ -86,13 +88,17 @@ void recycle_table(struct state *state, struct table *table, uint64_t time_us, u
 
 /* ---- Finding the entry that a command names ---- */
 
+enum { LISTED_MAX = 5 };
+
 struct search {
     const struct state *state;
     const struct command_recycled *command;
-    const char *name;
+    const char *user, *name;
     const struct database *database; /* this and the table: where to look, or NULL */
     const struct table *table;
     struct recycle_entry newest;
+    size_t count;
+    char list[LISTED_MAX * (TIME_TEXT_SIZE + 40)]; /* of the first matches */
 };
 
 static void consider(void *data, const struct recycle_entry *entry)
@@ -104,15 +110,23 @@ static void consider(void *data, const struct recycle_entry *entry)
         (s->table != NULL && entry->table != s->table) ||
         (entry->kind == RECYCLE_PARTITION ? strcasecmp : strcmp)(entry->name, s->name) != 0)
         return;
-    if ((s->newest.recycled == NULL ||
-         s->newest.recycled->dropped_us < entry->recycled->dropped_us) &&
-        recycle_entry_allows(s->state, entry, s->state->acting_user))
+    if (!recycle_entry_allows(s->state, entry, s->user))
+        return;
+    if (s->newest.recycled == NULL || s->newest.recycled->dropped_us < entry->recycled->dropped_us)
         s->newest = *entry;
+    if (s->count++ < LISTED_MAX) {
+        const size_t len = strlen(s->list);
+        char time[TIME_TEXT_SIZE];
+
+        time_text_print(entry->recycled->dropped_us, time);
+        snprintf(s->list + len, sizeof s->list - len, "%s%" PRIu64 " (dropped %s)",
+                 len > 0 ? ", " : "", entry->id, time);
+    }
 }
 
-/* An entry that the user may not use is reported like one that does not exist. */
-static int find_entry(const struct state *state, const struct command_recycled *command,
-                      struct recycle_entry *entry, struct tg_errmsg *msg)
+int recycle_find(const struct state *state, const struct command_recycled *command,
+                 const char *user, bool must_be_unique, struct recycle_entry *entry,
+                 struct tg_errmsg *msg)
 {
     const char *const names[] = {[RECYCLE_DATABASE] = command->db,
                                  [RECYCLE_TABLE] = command->table,
@@ -126,15 +140,25 @@ static int find_entry(const struct state *state, const struct command_recycled *
     if (err == 0 && command->kind == RECYCLE_PARTITION)
         err = catalog_find_table(database, command->table, &table, msg);
     if (err == TG_NOT_FOUND)
-        tg_fail(msg, err, "'%s' does not exist; if the %s was dropped too, recover or purge that",
-                database == NULL ? command->db : command->table,
-                database == NULL ? "database" : "table");
+        tg_fail(msg, err, "%s '%s' does not exist; if it was dropped too, recover it first",
+                database == NULL ? "database" : "table",
+                database == NULL ? command->db : command->table);
     if (err != 0)
         return err;
 
-    struct search search = {state, command, names[command->kind], database, table, {0}};
+    struct search search = {.state = state,
+                            .command = command,
+                            .user = user,
+                            .name = names[command->kind],
+                            .database = database,
+                            .table = table};
     recycle_bin_each(&state->catalog, consider, &search);
     *entry = search.newest;
+    if (must_be_unique && search.count > 1)
+        return tg_fail(msg, TG_INVALID,
+                       "the recycle bin has %zu %ss named '%s'; give the id of one: %s%s",
+                       search.count, recycle_kind_name(command->kind), search.name, search.list,
+                       search.count > LISTED_MAX ? ", or see SHOW CATALOG RECYCLE BIN" : "");
     if (entry->recycled != NULL)
         return 0;
     tg_fail(msg, TG_NOT_FOUND,
@@ -267,7 +291,7 @@ int apply_recycle_recover(struct state *state, const struct command_recycled *co
 {
     struct recycle_entry entry;
     char name[NAME_BYTES];
-    int err = find_entry(state, command, &entry, &result->msg);
+    int err = recycle_find(state, command, state->acting_user, false, &entry, &result->msg);
 
     if (err != 0)
         return err;
@@ -286,10 +310,12 @@ int apply_recycle_purge(struct state *state, const struct command_recycled *comm
                         struct apply_result *result)
 {
     struct recycle_entry entry;
-    int err = find_entry(state, command, &entry, &result->msg);
+    /* If it took the newest, repeating the statement would delete another. */
+    int err = recycle_find(state, command, state->acting_user, true, &entry, &result->msg);
 
     if (err != 0)
         return err;
+    result->table = entry.id;
     if (entry.kind == RECYCLE_DATABASE) {
         delete_database(state, entry.database);
     } else if (entry.kind == RECYCLE_TABLE) {

@@ -163,7 +163,7 @@ int restore_dropped_partition(struct state *state, struct table *table, struct p
         return tg_fail(&result->msg, TG_REFUSED,
                        "could not recover partition '%s': version %" PRIu64
                        " restored other columns of table %s, which may not hold its rows; restore "
-                       "version %" PRIu64 " instead",
+                       "version %" PRIu64 " instead, which also undoes every later load",
                        partition->name, table->history.narrowed, table->name, last);
     int err = check_limits(state, table, table->committed, &result->msg);
     if (err != 0)

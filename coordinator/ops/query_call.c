@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/apply/recycle_bin.h"
 #include "coordinator/ops/query_note.h"
 #include "coordinator/state/archive_expiry.h"
 #include "coordinator/state/txn_access.h"
@@ -404,6 +405,21 @@ int query_find_db(const struct query_call *call, const struct database **db, str
     return 0;
 }
 
+int query_fail_unknown_table(const struct query_call *call, const char name[NAME_BYTES],
+                             struct tg_errmsg *msg)
+{
+    struct command_recycled wanted = {.kind = RECYCLE_TABLE};
+    struct recycle_entry entry;
+
+    memcpy(wanted.db, call->db, sizeof call->db);
+    memcpy(wanted.table, name, NAME_BYTES);
+    const bool is_in_bin =
+        recycle_find(query_state(call), &wanted, call->user, false, &entry, NULL) == 0;
+    tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'%s", name,
+            is_in_bin ? "; it is in the recycle bin, and RECOVER TABLE brings it back" : "");
+    return TG_NOT_FOUND;
+}
+
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg)
 {
@@ -414,6 +430,6 @@ int query_find_table(const struct query_call *call, const struct table **table,
         return err;
     *table = catalog_table(db, call->table);
     if (*table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", call->table);
+        return query_fail_unknown_table(call, call->table, msg);
     return 0;
 }

@@ -151,6 +151,9 @@ bool query_may_see(const struct query_call *call, const char *db, const char *ta
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg);
+/* Returns TG_NOT_FOUND for a table of call->db, and says so if the user could recover it. */
+int query_fail_unknown_table(const struct query_call *call, const char name[NAME_BYTES],
+                             struct tg_errmsg *msg);
 /* Returns TG_TOO_LARGE once the output no longer fits in a reply. */
 int query_check_size(const struct buf *out, struct tg_errmsg *msg);
 

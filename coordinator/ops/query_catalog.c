@@ -70,7 +70,7 @@ static int find_schema(const struct query_call *call, const struct schema **sche
         return err;
     const struct table *table = catalog_table(database, name);
     if (table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", name);
+        return query_fail_unknown_table(call, name, msg);
     err = table_resolve_bound(state, table, bound, &version, msg);
     if (err == 0)
         *schema = bound.at == READ_LATEST ? &table->schema : table_schema_at(table, version);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* SHOW CATALOG RECYCLE BIN, RECOVER and PURGE (docs/guide/restore.md). */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/utf8.h"
+#include "coordinator/apply/recycle_bin.h"
 #include "coordinator/ops/query_call.h"
 #include "coordinator/state/recycle_bin.h"
 
@@ -119,6 +122,38 @@ static int list_name(const struct query_call *call, struct result *out, struct t
     return 0;
 }
 
+static int list_purged(const struct query_call *call, struct result *out, struct tg_errmsg *msg)
+{
+    (void)msg;
+    result_text(out, call->draft.name);
+    result_uint(out, call->applied->table);
+    return 0;
+}
+
+static int finish_purge(struct query_call *call, struct tg_errmsg *msg)
+{
+    (void)msg;
+    call->list = list_purged;
+    query_finish(call);
+    return 0;
+}
+
+/* Gives a purge the id of its entry, for the audit trail. Errors are left to apply, which recognizes
+ * a retry. */
+static void resolve_id(struct query_call *call, struct command_recycled *command)
+{
+    struct recycle_entry entry;
+    struct tg_errmsg msg;
+    char id[24];
+
+    if (command->id != 0 ||
+        recycle_find(query_state(call), command, call->user, true, &entry, &msg) != 0)
+        return;
+    command->id = entry.id;
+    snprintf(id, sizeof id, "%" PRIu64, entry.id);
+    (void)op_args_put(&call->args, "id", id, &msg);
+}
+
 /* `partition` and `new_name` may be "". */
 static int propose(struct query_call *call, enum command_type type, enum recycle_kind kind,
                    const char *partition, const char *new_name)
@@ -137,7 +172,9 @@ static int propose(struct query_call *call, enum command_type type, enum recycle
     memcpy(command.recycled.new_name, new_name, strnlen(new_name, NAME_BYTES - 1));
     memcpy(call->draft.name, name, strnlen(name, NAME_BYTES - 1));
     call->list = list_name;
-    query_propose(call, &command, NULL);
+    if (type == COMMAND_RECYCLE_PURGE)
+        resolve_id(call, &command.recycled);
+    query_propose(call, &command, type == COMMAND_RECYCLE_PURGE ? finish_purge : NULL);
     return 0;
 }
 
@@ -145,7 +182,24 @@ static int recover(struct query_call *call, enum recycle_kind kind, const char *
                    struct tg_errmsg *msg)
 {
     const char *new_name = query_arg(call, "as")->text;
+    const char *old_name = kind == RECYCLE_PARTITION ? partition
+                           : kind == RECYCLE_TABLE   ? call->table
+                                                     : call->db;
+    const size_t db_len = strlen(call->db);
 
+    if (strcmp(new_name, old_name) == 0)
+        return propose(call, COMMAND_RECYCLE_RECOVER, kind, partition, new_name);
+    if (kind == RECYCLE_TABLE && strncmp(new_name, call->db, db_len) == 0 &&
+        new_name[db_len] == '.' && new_name[db_len + 1] != '\0')
+        new_name += db_len + 1;
+    if (strchr(new_name, '.') != NULL)
+        return tg_fail(msg, TG_INVALID, "could not recover %s '%s' as '%s': %s",
+                       recycle_kind_name(kind), old_name, new_name,
+                       kind == RECYCLE_TABLE
+                           ? "a table stays in its database; give a name without a dot"
+                           : "give a name without a dot");
+    if (strlen(new_name) >= NAME_BYTES)
+        return tg_fail(msg, TG_INVALID, "the new name is longer than %d bytes", NAME_BYTES - 1);
     if (!utf8_valid(new_name, strlen(new_name)))
         return tg_fail(msg, TG_INVALID, "the new name is not valid UTF-8");
     if (kind == RECYCLE_DATABASE && ddl_is_information_schema(new_name))

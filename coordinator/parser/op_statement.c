@@ -36,6 +36,20 @@ int op_statement_find(struct slice text, const struct operation **op)
     return err == TG_NOMEM ? err : 0; /* the statement's parser reports any other */
 }
 
+/* The handler checks the database, because the other front ends give it this text too. */
+static void parse_new_name(struct sql_lexer *lexer, const struct op_parameter *p,
+                           struct op_args *args)
+{
+    char db[NAME_BYTES] = "", name[NAME_BYTES] = "", text[2 * NAME_BYTES];
+    struct tg_errmsg msg;
+
+    if (ddl_parse_table_name(lexer, db, name) != 0)
+        return;
+    snprintf(text, sizeof text, "%s%s%s", db, db[0] != '\0' ? "." : "", name);
+    if (op_args_set(args, p, text, &msg) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
+}
+
 static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, struct op_args *args)
 {
     const char *implied = p->type == OP_SWITCH ? "true" : p->implied;
@@ -43,6 +57,8 @@ static void parse_value(struct sql_lexer *lexer, const struct op_parameter *p, s
 
     if (implied == NULL && (lexer->token.kind == SQL_END || lexer->token.kind == SQL_SYMBOL))
         sql_lexer_fail(lexer, "a name, number or string");
+    else if (are_keywords(p->keyword, "AS") && lexer->token.kind != SQL_STRING)
+        parse_new_name(lexer, p, args);
     else if (op_args_set(args, p, implied != NULL ? implied : lexer->token.text, &msg) != 0)
         sql_lexer_fail_at(lexer, TG_INVALID, "%s", msg.text);
     else if (implied == NULL)

@@ -33,10 +33,11 @@ static int fail_replaced(version_t target, version_t by, const char *how, const 
 {
     return tg_fail(msg, TG_CONFLICT,
                    "version %" PRIu64 " %s %s%s%s%s; restore version %" PRIu64
-                   " instead, which also undoes all later versions",
+                   " instead only if every later load and change should be undone too%s",
                    by, how, partition != NULL ? "partition '" : "the table",
                    partition != NULL ? partition : "", partition != NULL ? "'" : "",
-                   by > target ? " afterwards" : "", target - 1);
+                   by > target ? " afterwards" : "", target - 1,
+                   by > target ? ", and otherwise delete or reload the rows" : "");
 }
 
 static version_t last_restore(const struct table_retention *retention)
@@ -44,6 +45,20 @@ static version_t last_restore(const struct table_retention *retention)
     const uint32_t count = retention->restore_count;
 
     return count > 0 ? retention->restores[count - 1].version : 0;
+}
+
+/* RECOVER PARTITION commits a restore of the latest version. Returns NULL for any other version. */
+static const char *recovered_partition(const struct table *table, version_t version)
+{
+    const struct restore *restore = restore_find(&table->retention, version);
+
+    if (restore == NULL || restore->parent != version - 1)
+        return NULL;
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (partition_is_dropped_at(&table->partitions.list[i], version - 1) &&
+            !partition_is_dropped_at(&table->partitions.list[i], version))
+            return table->partitions.list[i].name;
+    return NULL;
 }
 
 static int check_table(const struct table *table, version_t target, struct tg_errmsg *msg)
@@ -56,6 +71,9 @@ static int check_table(const struct table *table, version_t target, struct tg_er
                        "an AGGREGATE table combines the values of its loads; load the same rows "
                        "with the header 'negative: true' to undo sums, or restore an earlier "
                        "version");
+    if (restored >= target && restored > truncated && recovered_partition(table, restored) != NULL)
+        return fail_replaced(target, restored, "recovered", recovered_partition(table, restored),
+                             msg);
     if (MAX(truncated, restored) >= target)
         return fail_replaced(target, MAX(truncated, restored),
                              restored > truncated ? "restored" : "truncated or overwrote", NULL,
@@ -104,10 +122,18 @@ int revert_check_in_effect(const struct table *table, const struct revert *rever
     version_t last = revert->version;
     bool is_undone = false;
 
-    if (last_restore(retention) > revert->version)
-        return wrap(table, revert->target,
-                    fail_replaced(revert->target, last_restore(retention), "restored", NULL, msg),
-                    msg);
+    for (uint32_t i = retention->restore_count; i-- > 0;) {
+        const struct restore *restore = &retention->restores[i];
+
+        /* A restore of the latest version, as by RECOVER PARTITION, undoes nothing. */
+        if (restore->version > revert->version && restore->parent != restore->version - 1)
+            return tg_fail(msg, TG_CONFLICT,
+                           "version %" PRIu64 " of table %s was reverted by version %" PRIu64
+                           ", but version %" PRIu64 " restored the table to version %" PRIu64
+                           " afterwards; if that brought its rows back, delete or reload them",
+                           revert->target, table->name, revert->version, restore->version,
+                           restore->parent);
+    }
     for (uint32_t i = 0; i < retention->revert_count; i++) {
         if (retention->reverts[i].target != last)
             continue;
@@ -176,7 +202,8 @@ static int check_plan(const struct table *table, const struct revert_intent *pla
     int err = check_table(table, target, msg);
     if (err == 0 && plan->partition_count == 0)
         err = tg_fail(msg, TG_REFUSED,
-                      "it changed no rows; to undo a schema change, restore version %" PRIu64,
+                      "it changed no rows; to undo a schema change, restore version %" PRIu64
+                      ", which also undoes every later load",
                       target - 1);
     for (uint32_t i = 0; i < plan->partition_count && err == 0; i++)
         err = check_partition(table, partition_by_id(&table->partitions, plan->partitions[i].id),

@@ -2053,9 +2053,9 @@ components:
     entry_id:
       name: id
       in: query
-      description: The entry in the recycle bin; by default the newest with the name
+      description: The entry in the recycle bin; if several have the name, a purge requires it and a recovery takes the newest
       schema: {type: integer, format: int64}
-    entry_as: {name: as, in: query, description: A new name, schema: {type: string}}
+    entry_as: {name: as, in: query, description: A new name; that of a table may start with its database and a dot, schema: {type: string}}
     name:
       name: name
       in: query
@@ -2481,7 +2481,7 @@ components:
         user: {type: string, description: Who dropped it; empty for dynamic partitioning}
         expires_in: {type: integer, format: int64, description: Seconds}
     Recovered: {type: object, properties: {recovered: {type: string}}}
-    Purged: {type: object, properties: {purged: {type: string}}}
+    Purged: {type: object, properties: {purged: {type: string}, id: {type: integer, format: int64}}}
     Revert:
       type: object
       properties:

@@ -50,7 +50,73 @@ def test_safeguard_in_the_wrong_place(c):
     assert c.scan("guarded") == [["1"]]
 
 
+@pytest.mark.parametrize(
+    ("method", "path", "header"),
+    [
+        ("POST", "/api/d/t/_revert?version=1", "dry_run"),
+        ("POST", "/api/d/t/_clean", "Dry-Run"),
+        ("POST", "/api/d/t/_restore?version=0", "dry_run"),
+        ("POST", "/api/d/t/_purge", "id"),
+        ("POST", "/api/d/t/_declare_lost", "tablet"),
+        ("GET", "/api/d/t/_timeline", "limit"),
+        ("GET", "/api/_tables", "db"),
+    ],
+)
+def test_parameter_in_a_header(c, method, path, header):
+    response = tide.request(c.address(), method, path, b"", {header: "1"})
+    assert response.status == 400 and "in the URL" in response.text()
+
+
+def test_recovering_under_a_qualified_name(c):
+    c.create_table("r", "k INT")
+    c.sql("DROP TABLE d.r")
+    for statement in "DESC d.r", "CLEAN TABLE d.r":
+        assert "it is in the recycle bin" in c.sql(statement, fails=True)
+    c.sql("CREATE USER reader IDENTIFIED BY 'pw'")
+    c.sql("GRANT SELECT_PRIV ON d.* TO reader")
+    error = tool(c, "savepoint list d.r -u reader -p pw", status=1)
+    assert "Unknown table" in error and "recycle" not in error
+    assert "stays in its database" in tool(c, "recover table d.r --as e.r2", status=1)
+    assert "stays in its database" in c.sql("RECOVER TABLE d.r AS e.r2", fails=True)
+    assert "longer than" in tool(c, f"recover table d.r --as {'x' * 100}", status=1)
+    assert tool(c, "recover table d.r --as d.r2") == "r2: recovered\n"
+    c.sql("DROP TABLE d.r2")
+    c.sql("RECOVER TABLE d.r2 AS d.r3")
+    assert c.scan("r3") == []
+
+
+def test_purging_one_of_several_entries(c):
+    for _ in range(2):
+        c.create_table("twice", "k INT")
+        c.sql("DROP TABLE d.twice")
+    new, old = (entry["id"] for entry in c.status("/api/_recycle_bin?name=twice")["entries"])
+    error = tool(c, "purge table d.twice", status=1)
+    assert f"{old} (dropped" in error and f"{new} (dropped" in error
+    assert tool(c, f"purge table d.twice --id {new}") == f"twice (id {new}): purged\n"
+    assert tool(c, "purge table d.twice") == f"twice (id {old}): purged\n"
+    assert c.status("/api/_audit?object=d.twice&limit=1")["events"][0]["detail"] == f"id={old}"
+
+
+def test_denied_backup_leaves_nothing(c, tmp_path):
+    c.sql("CREATE USER guest IDENTIFIED BY 'pw'")
+    error = tool(c, f"backup create --all {tmp_path}/new -u guest -p pw", status=1)
+    assert "ADMIN_PRIV" in error and "feature level" not in error
+    tool(c, f"backup create --all {tmp_path} -u guest -p pw", status=1)
+    assert list(tmp_path.iterdir()) == []
+
+
 def test_flags_that_would_be_ignored(c, tmp_path):
+    for command in "audit", "recycle-bin", "status", "node list", "coordinator list":
+        assert "unknown flag -D" in tool(c, f"{command} -D d", status=2)
+    for command in (
+        "audit -t t",
+        "recover database a -D b",
+        "declare-lost d t -D e",
+        "node list --dir x",
+        "backup verify x -D d",
+        "backup create x -D d --replication-num 1",
+    ):
+        tool(c, command, status=2)
     assert "invalid --tablet" in tool(c, "declare-lost d t --tablet 0", status=1)
     assert "invalid --keep '0'" in tool(c, "clean d.t --keep 0", status=1)
     assert "hold drop has no --ttl" in tool(c, "hold drop d.t h --ttl 1", status=2)
@@ -153,6 +219,12 @@ def test_diff_shows_a_dropped_column(c):
 
 def test_cluster_on_other_ports_says_how_to_connect(c):
     assert f"export TIDEGATE_URL={c.address()}\n" in c.tool("start")
+
+
+def test_cluster_names_all_its_coordinators(cluster):
+    c = cluster(3, 1)
+    url = ",".join(node.http for node in c.coordinators)
+    assert f"export TIDEGATE_URL={url}\n" in c.tool("start")
 
 
 def test_restoring_a_backup_as_a_limited_user(c, tmp_path):

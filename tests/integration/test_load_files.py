@@ -455,11 +455,12 @@ def test_running_again(tool):
         tool.load("t", body, "--create")
     tool.c.sql("REVERT TABLE d.t VERSION 2")
     assert "Already loaded" in tool.load("t", "k\n1\n", "--create")
-    assert "(revert) may have removed" in tool.load("t", "k\n2\n", "--create", status=1)
+    error = tool.load("t", "k\n2\n", "--create", status=1)
+    assert "was used by version 2" in error and "(revert) may have removed" in error
     tool.c.sql("DROP TABLE d.t")
 
     tide.run("tidegate", "txn", "begin", "-Dd", "--label", "left_open")
-    for expected in "Loaded", "Already":
+    for expected in "Loaded", "Already used: label left_open":
         assert expected in tool.load("t", "k\n1\n", "--create", "-lleft_open")
     assert "this table" in tool.load("u", "k\n1\n", "--create", "-lleft_open", status=1)
 

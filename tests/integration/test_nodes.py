@@ -3,8 +3,10 @@
 """Participants are added, decommissioned and dropped under load. No data is lost, no load fails,
 and a replica is never removed before its replacement is healthy."""
 
+import json
 import threading
 import time
+from collections import Counter
 
 import pytest
 
@@ -293,6 +295,26 @@ class Workload:
                     f"{node.name}, one of them {min(missing, default=None)}"
                 )
 
+    def verify_once(self):
+        """A UNIQUE table hides a repeated load, but its feed has every write. No two labels write
+        the same key."""
+        self.verify()
+        for table, keys in self.rows.items():
+            for node in [p for p in self.c.participants if p.alive()]:
+                writes = Counter(change["k"] for change in feed_eventually(table, node))
+                assert keys <= set(writes) and set(writes.values()) == {1}, (table, node.name)
+
+
+def feed_eventually(table, node):
+    def read():
+        try:
+            response = request(node.http, "GET", f"/api/d/{table}/_changes?after=0&mode=log")
+            return response.status == 200 and [response.text().splitlines()]
+        except REQUEST_ERRORS:
+            return None
+
+    return map(json.loads, wait_until(f"{node.name} reads the feed of {table}", read)[0])
+
 
 def scan_eventually(c, table, node):
     def read():
@@ -385,7 +407,7 @@ def test_replication_follows_the_cluster_and_alter(cluster):
         work.faults = True
         by_id(c)[1].kill()
         work.wait_progress()
-    work.verify()
+    work.verify_once()
 
 
 @pytest.mark.slow
@@ -407,7 +429,7 @@ def test_replicas_spread_and_survive_a_host(cluster):
             node.kill()
         work.wait_progress()
     work.rows["t"].update(range(-49, 0))
-    work.verify()
+    work.verify_once()
 
 
 def test_unsafe_drop_is_rejected(cluster):

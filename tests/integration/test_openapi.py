@@ -114,6 +114,8 @@ def test_handlers_read_exactly_their_parameters():
 def send_example(node, method, path, operation, **extra):
     values = {"path": {}, "query": extra, "header": {"label": str(uuid.uuid4())}}
     for parameter in operation.get("parameters", []):
+        if (parameter["in"], parameter["name"]) == ("query", "label"):
+            del values["header"]["label"]  # the route would refuse it
         if "example" in parameter:
             example = parameter["example"]
             values[parameter["in"]][parameter["name"]] = "true" if example is True else example
@@ -140,6 +142,7 @@ def check_response(operation, response):
 def drop_example(c, path):
     """Puts the object that the route's example names into the recycle bin."""
     c.sql("DROP DATABASE IF EXISTS old FORCE")
+    c.sql("PURGE CATALOG RECYCLE BIN")
     c.sql("CREATE DATABASE old")
     c.sql("CREATE TABLE old.visits (k INT) PARTITION BY LIST(k) (PARTITION p1 VALUES IN (1))")
     if path.endswith("_partition"):

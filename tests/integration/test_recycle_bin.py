@@ -87,7 +87,8 @@ def test_tables_partitions_and_labels(cluster):
     ]
     assert "cannot be limited to a database" in tool(c, "purge all --db d", status=2)
     assert written <= stored_tablets(node)
-    assert tool(c, "purge database d") == "d: purged\n"
+    entry = entries(c)[0]
+    assert tool(c, "purge database d") == f"d (id {entry['id']}): purged\n"
     assert entries(c) == []
     wait_until("the tablets are deleted", lambda: not written & stored_tablets(node))
 

@@ -289,6 +289,18 @@ def test_feed_has_the_rows_that_a_restore_shows_again(c):
         assert sorted(int(line.split(",")[3]) for line in changes) == [2, 3, 4, 12, 13, 14]
 
 
+def test_revert_after_a_recovered_partition(c):
+    reverted_load(c, "back")
+    change(c, "back", "ALTER TABLE d.back DROP PARTITION p_0_10")
+    change(c, "back", "RECOVER PARTITION p_0_10 FROM d.back")
+    error = refusal(c, "back", "version=1", 409)
+    assert "version 5 recovered partition 'p_0_10'" in error and "every later load" in error
+    repeated = revert(c, "back", "version=2")
+    assert (repeated["version"], repeated["repeated"]) == (3, True)
+    change(c, "back", "RESTORE TABLE d.back TO VERSION 2")
+    assert "was reverted by version 3, but version 6" in refusal(c, "back", "version=2", 409)
+
+
 def test_recovered_partition_lacks_the_reverted_load(c):
     reverted_load(c, "binned")
     change(c, "binned", "ALTER TABLE d.binned DROP PARTITION p_0_10")

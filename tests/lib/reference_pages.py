@@ -66,7 +66,7 @@ def commands():
     summaries = re.findall(r"^  ([a-z][\w-]*) +(.*)", tide.run("tidegate", "--help"), re.M)
     helps = {name: tide.run("tidegate", name, "--help").splitlines(True) for name, _ in summaries}
     uses = Counter(line for lines in helps.values() for line in lines if re.match(r" +-", line))
-    common = [line for line, count in uses.items() if count > len(helps) * 3 / 4]
+    common = [line for line, n in uses.items() if n > len(helps) * 3 / 4 and "--db " not in line]
     rows = [(f"[`{name}`](#{name})", sentence(summary)) for name, summary in summaries]
     parts = [COMMANDS, table(("Command", "Purpose"), rows)]
     parts += ["## Common flags\n", f"```text\n{''.join(common)}```\n"]

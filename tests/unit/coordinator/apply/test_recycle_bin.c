@@ -174,8 +174,11 @@ static void test_entries_of_one_name(void **state)
     assert_int_equal(find("oldest")->id, ids[0]);
     assert_int_equal(on_entry(COMMAND_RECYCLE_PURGE, "t", "", find("t")->id, ""), TG_NOT_FOUND);
     assert_int_equal(purge("oldest"), TG_NOT_FOUND);
-    assert_int_equal(purge("t"), 0);
+    assert_int_equal(purge("t"), TG_INVALID);
+    assert_says("has 2 tables named 't'");
+    assert_int_equal(on_entry(COMMAND_RECYCLE_PURGE, "t", "", ids[2], ""), 0);
     assert_null(by_id(ids[2]));
+    assert_int_equal(on_entry(COMMAND_RECYCLE_PURGE, "t", "", ids[2], ""), TG_NOT_FOUND);
     assert_int_equal(recover("t", "second"), 0);
     assert_int_equal(find("second")->id, ids[1]);
 }
@@ -208,7 +211,7 @@ static void test_database_is_one_entry(void **state)
     drop("earlier");
     drop("");
     assert_int_equal(recover("t", ""), TG_NOT_FOUND);
-    assert_says("if the database was dropped too");
+    assert_says("database 'd' does not exist; if it was dropped too, recover it first");
     assert_int_equal(state_builder_db(b, "d"), 0);
     assert_int_equal(recover("t", ""), TG_NOT_FOUND); /* it belongs to the other d */
     assert_int_equal(recover("", ""), TG_EXISTS);
@@ -303,10 +306,11 @@ static void test_entries_count_toward_limits(void **state)
         assert_true(state_bytes(&b->state) >= bytes);
         assert_int_equal(create("t", 8, NULL), 0);
     }
+    const table_id last = find("t")->id;
     drop("t");
     assert_int_equal(create("t", 1, NULL), TG_LIMIT);
     assert_says("purge the recycle bin");
-    assert_int_equal(purge("t"), 0);
+    assert_int_equal(on_entry(COMMAND_RECYCLE_PURGE, "t", "", last, ""), 0);
     assert_int_equal(create("t", 16, NULL), TG_LIMIT);
     assert_says("purge the recycle bin");
     assert_int_equal(move_check_drain(&b->state, 1, 2, &msg), TG_REFUSED);

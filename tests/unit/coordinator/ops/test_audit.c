@@ -177,7 +177,7 @@ static void test_each_change_is_one_event_without_secrets(void **unused)
         {"DROP TABLE IF EXISTS t", NULL},
         {"RECOVER TABLE t AS u", EVENT("recover_table", "d.t", "as=u")},
         {"DROP TABLE u", EVENT("drop_table", "d.u", "DROP TABLE u")},
-        {"PURGE TABLE u", EVENT("purge_table", "d.u", "")},
+        {"PURGE TABLE u", "\"object\":\"d.u\",\"detail\":\"id="},
         {"DROP DATABASE e", EVENT("drop_db", "e", "DROP DATABASE e")},
         {"RECOVER DATABASE e", EVENT("recover_database", "e", "")},
         {"PURGE CATALOG RECYCLE BIN", EVENT("purge_all", "", "")}};

@@ -530,9 +530,11 @@ static void run_recycle_bin(struct state_builder *b)
     assert_int_equal(state_builder_db(b, "bin"), 0);
     for (int i = 0; i < 3; i++) {
         assert_int_equal(state_builder_table(b, &table), 0);
+        entry.recycled.id = state_builder_find(b, "bin", "t")->id;
         apply(b, &drop);
     }
     apply(b, &entry);
+    entry.recycled.id = 0;
     entry.type = COMMAND_RECYCLE_RECOVER;
     strcpy(entry.recycled.new_name, "u");
     apply(b, &entry);
